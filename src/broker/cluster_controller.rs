@@ -1,67 +1,78 @@
-//! Opens the metadata log of a controller, which decides for brokers of Klamm and of Apache Kafka. It is a node without partitions
+//! Starts a controller, which decides for brokers of Klamm and of Apache Kafka. It is a node without partitions
 //! (`process.roles=controller`), or also a broker.
 //!
 //! Invariants:
 //! * a node that is only a controller does not change the directory of a broker;
-//! * a new metadata log begins with the records that a cluster of Kafka 4.3 begins with, in one batch. Brokers need them: without the levels
-//!   of the features, they do not start.
+//! * a new metadata log gets a new directory id, so a voter that has lost its log cannot pass for the one that it was.
 //!
-//! Source: `BootstrapMetadata`, `ActivationRecordsGenerator`, `ControllerRegistrationManager`.
+//! Source: `ControllerServer`, `ControllerRegistrationManager`.
 
-use super::{Error, METADATA_FOLDER, controller, open_directory};
-use crate::config::BrokerConfig;
+use super::listeners::{Opened, registration};
+use super::other_controllers::OtherControllers;
+use super::supervisor::Supervisor;
+use super::{Error, METADATA_FOLDER, controller, new_cluster_id, open_directory, users};
+use crate::client::text;
+use crate::config::{BrokerConfig, ControllerConfig, Password};
 use crate::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
-use crate::metadata::records::{
-    ConfigRecord, FeatureLevelRecord, MetadataRecord, RegisterControllerRecord, resource_type,
-};
-use crate::metadata::{
-    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, METADATA_VERSION, METADATA_VERSION_4_3, SupportedFeature,
-};
-use crate::quorum::{self, Quorum, QuorumConfig, VoterEndpoint};
+use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
+use crate::quorum::{self, Found, Leader, PeerSettings, Quorum, QuorumConfig, VoterEndpoint};
 use crate::runtime::{Clock, Disk};
-use crate::storage::DataDirectory;
+use crate::storage::{DataDirectory, QuorumStateFile};
 use crate::types::{ClusterId, TopicId};
+use crate::wire::name_of;
+use kafka_protocol::messages::ControllerRegistrationRequest;
+use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use std::sync::Arc;
+use std::time::Duration;
+use tracing::debug;
 
-/// The features of a new cluster, with their levels in Kafka 4.3.
-const INITIAL_LEVELS: [(&str, i16); 4] =
-    [(METADATA_VERSION, METADATA_VERSION_4_3), (ELR_VERSION, 1), ("group.version", 1), ("transaction.version", 2)];
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Opens the metadata log, or creates it, and leads the quorum. `registration` has the endpoints for the other nodes.
+/// A controller whose metadata log is open.
+pub(super) struct ClusterController {
+    pub(super) controller: Arc<Controller>,
+    quorum: Quorum,
+    others: Arc<OtherControllers>,
+    registration: BrokerRegistration,
+}
+
+/// Opens the metadata log, or creates it. Other nodes reach the controller on `listeners`.
 pub(super) async fn open(
     config: &Arc<BrokerConfig>,
     disk: Disk,
     clock: &Clock,
-    registration: BrokerRegistration,
-) -> Result<(DataDirectory, ClusterId, Controller), Error> {
-    let (mut directory, cluster_id) = open_directory(config, &disk)?;
-    let folder = config.data_dir.join(METADATA_FOLDER);
+    listeners: &[Opened],
+) -> Result<(DataDirectory, ClusterId, ClusterController), Error> {
+    let settings = config.controller.as_ref().expect("the node is a controller");
+    let (mut directory, known) = open_directory(config, &disk)?;
+    let (folder, node_id) = (config.data_dir.join(METADATA_FOLDER), config.node_id);
+    let (registration, others) = (registration(config, listeners), Arc::new(OtherControllers::new(node_id, settings)));
+    let peers = peer_settings(config, settings, &registration, &others);
+    let cluster_id = match known {
+        Some(known) => known,
+        None if config.cluster_id.is_some() => new_cluster_id(config),
+        None => tokio::select! {
+            found = quorum::find_cluster_id(node_id, &peers) => found.unwrap_or_else(|| new_cluster_id(config)),
+            never = refuse_connections(listeners) => match never {},
+        },
+    };
+    if settings.has_others() && Quorum::find(&folder)? == Found::Nothing {
+        directory.format_as(&cluster_id, TopicId::random())?;
+    }
     let directory_id = directory.directory_id().unwrap_or_else(TopicId::random).0;
-    let node_id = config.node_id;
     let quorum_config = QuorumConfig { node_id, cluster_id: cluster_id.clone(), directory_id, disk };
     let stored = Quorum::read(&folder, &quorum_config)?;
     if config.cluster.is_none() && stored.brokers.contains_key(&node_id) {
         return Err(Error::OfBroker { path: config.data_dir.clone() });
     }
-    if registration.endpoints.is_empty() {
+    if listeners.is_empty() {
         expect_no_other_nodes(config, &stored)?;
     }
+    // An older version must not control a cluster that was upgraded.
+    check_finalized(&stored, CLUSTER_FEATURES)?;
     directory.release_startup_reserve()?;
-    let endpoints = registration.endpoints.iter().map(|endpoint| VoterEndpoint {
-        name: endpoint.name.clone(),
-        host: endpoint.host.clone(),
-        port: endpoint.port,
-    });
-    let quorum = Quorum::open_for_cluster(&folder, quorum_config, endpoints.collect()).await?;
+    let quorum = Quorum::open_for_cluster(&folder, quorum_config, peers).await?;
     directory.format(&cluster_id)?;
-    let image = quorum.image();
-    // An older version must not lead a cluster that was upgraded.
-    check_finalized(&image, CLUSTER_FEATURES)?;
-    let mut records = if image.features.is_empty() { initial_records(config) } else { Vec::new() };
-    records.push(registered(registration));
-    let change = quorum::Change { decided_on: image.position.offset, time: clock.now(), records };
-    quorum.propose(change).await.map_err(crate::controller::Error::from)?;
-    let settings = config.controller.as_ref().expect("the node is a controller");
     let settings = ClusterSettings {
         session_timeout: settings.session_timeout,
         leader_balance_interval: settings.leader_balance_interval,
@@ -69,7 +80,46 @@ pub(super) async fn open(
         min_insync_replicas: config.log.insync_replicas_min as usize,
         ..ClusterSettings::default()
     };
-    Ok((directory, cluster_id, controller(config, quorum, clock).with_cluster_settings(settings)))
+    let controller = Arc::new(controller(config, quorum.clone(), clock).with_cluster_settings(settings));
+    Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration }))
+}
+
+fn peer_settings(
+    config: &BrokerConfig,
+    settings: &ControllerConfig,
+    registration: &BrokerRegistration,
+    others: &Arc<OtherControllers>,
+) -> PeerSettings {
+    let endpoints = registration.endpoints.iter().cloned();
+    let mut endpoints: Vec<_> =
+        endpoints.map(|at| VoterEndpoint { name: at.name, host: at.host, port: at.port }).collect();
+    endpoints.sort_by_key(|endpoint| endpoint.name != settings.to_controllers.listener);
+    // The quorum reports a damaged file.
+    let formatted =
+        QuorumStateFile::read(&config.data_dir.join(METADATA_FOLDER)).ok().flatten().and_then(|state| state.klamm);
+    let formatted = formatted.map(|owner| owner.initial_voters).filter(|voters| !voters.is_empty());
+    PeerSettings {
+        endpoints,
+        initial_voters: formatted.unwrap_or_else(|| settings.voters.clone()),
+        bootstrap: settings.bootstrap.clone(),
+        joins_as_voter: settings.joins_as_voter || settings.voters.contains_key(&config.node_id),
+        timeout: settings.quorum_timeout,
+        transport: Some(others.clone()),
+    }
+}
+
+/// Closes new connections, so that nodes which ask each other for the cluster ID do not wait for a response.
+async fn refuse_connections(listeners: &[Opened]) -> std::convert::Infallible {
+    let mut loops = Vec::new();
+    for listener in listeners {
+        loops.push(async {
+            loop {
+                drop(listener.socket.accept().await);
+            }
+        });
+    }
+    let _: Vec<()> = futures_util::future::join_all(loops).await;
+    std::future::pending().await
 }
 
 /// Checks that no other broker needs this node, which none of them could reach.
@@ -85,27 +135,68 @@ pub(super) fn expect_no_other_nodes(config: &BrokerConfig, image: &ClusterImage)
     if others.is_empty() { Ok(()) } else { Err(Error::Unreachable { brokers: others.join(", ") }) }
 }
 
-fn initial_records(config: &BrokerConfig) -> Vec<MetadataRecord> {
-    let levels =
-        INITIAL_LEVELS.map(|(name, level)| FeatureLevelRecord { name: name.into(), feature_level: level }.into());
-    // With eligible leader replicas, elections depend on this setting, so that it must be the same for all nodes.
-    let in_sync = ConfigRecord {
-        resource_type: resource_type::BROKER,
-        resource_name: String::new(),
-        name: "min.insync.replicas".into(),
-        value: Some(config.log.insync_replicas_min.to_string()),
-    };
-    levels.into_iter().chain([in_sync.into()]).collect()
-}
-
-fn registered(registration: BrokerRegistration) -> MetadataRecord {
-    let BrokerRegistration { id, incarnation, endpoints, .. } = registration;
-    RegisterControllerRecord {
-        controller_id: id,
-        incarnation_id: incarnation,
-        zk_migration_ready: false,
-        endpoints,
-        features: CLUSTER_FEATURES.iter().map(SupportedFeature::from).collect(),
+impl ClusterController {
+    /// Starts the background work. The only voter of a quorum is active when this returns.
+    pub(super) async fn start(self, mut users: Vec<(String, Password)>, supervisor: &Supervisor) -> Result<(), Error> {
+        let mut leaders = self.quorum.subscribe_leader();
+        let mut registered_with = self.quorum.leader().filter(|leader| leader.id == self.registration.id);
+        if let Some(leader) = &registered_with {
+            self.register(leader, &mut users).await?;
+        }
+        supervisor.fail_with(self.controller.authority().clone().failed());
+        supervisor.run(self.controller.clone().run_cluster_duties());
+        supervisor.fail_with(async move {
+            loop {
+                let is_new = |leader: &Option<Leader>| leader.is_some() && *leader != registered_with;
+                let leader = leaders.wait_for(is_new).await.ok().and_then(|leader| leader.clone());
+                let leader = leader.expect("the quorum holds the sender");
+                match self.register(&leader, &mut users).await {
+                    Ok(()) => registered_with = Some(leader),
+                    Err(Error::Controller(error @ crate::controller::Error::UnsupportedFeature { .. })) => {
+                        return error.to_string();
+                    }
+                    Err(error) => {
+                        debug!(%error, "could not register this controller; retrying");
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
+                }
+            }
+        });
+        Ok(())
     }
-    .into()
+
+    /// Registers this controller with a new leader. If that is this node, it first writes what a new cluster begins with.
+    async fn register(&self, leader: &Leader, first_users: &mut Vec<(String, Password)>) -> Result<(), Error> {
+        let response = if leader.id == self.registration.id {
+            self.controller.activate().await?;
+            users::create(&self.controller, first_users.clone()).await?;
+            self.controller.controller_registration(self.request()).await
+        } else {
+            self.others.ask(&leader.voter.address(), self.request()).await.map_err(Error::Cluster)?
+        };
+        // A later election must not bring back users that were deleted meanwhile.
+        let image = self.quorum.image();
+        first_users.retain(|(name, _)| !image.scram_users.contains_key(name));
+        match response.error_code {
+            0 => Ok(()),
+            code => Err(Error::Cluster(format!("the active controller returned {}", name_of(code)))),
+        }
+    }
+
+    fn request(&self) -> ControllerRegistrationRequest {
+        let listeners = self.registration.endpoints.iter().map(|endpoint| {
+            let listener = Listener::default().with_name(text(&endpoint.name)).with_host(text(&endpoint.host));
+            listener.with_port(endpoint.port).with_security_protocol(endpoint.protocol.code())
+        });
+        let features = CLUSTER_FEATURES.iter().map(|feature| {
+            let (lowest, highest) = feature.levels.clone().into_inner();
+            let named = Feature::default().with_name(text(feature.name));
+            named.with_min_supported_version(lowest).with_max_supported_version(highest)
+        });
+        ControllerRegistrationRequest::default()
+            .with_controller_id(self.registration.id.0)
+            .with_incarnation_id(self.registration.incarnation)
+            .with_listeners(listeners.collect())
+            .with_features(features.collect())
+    }
 }

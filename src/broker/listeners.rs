@@ -55,7 +55,7 @@ pub(super) async fn bind(
         let is_of_own_controller = wanted.is_for_controllers && config.cluster.is_some();
         let socket = match listen_on(&wanted.bind, config.network.listen_backlog).await {
             Ok(socket) => socket,
-            Err(error) if is_of_own_controller => {
+            Err(error) if is_of_own_controller && !config.controller.as_ref().is_some_and(|own| own.has_others()) => {
                 warn!(
                     address = %wanted.bind, %error,
                     "could not open the controller's listener; started without it, so that no broker can join"

@@ -23,9 +23,11 @@ mod error;
 mod housekeeping;
 mod listeners;
 mod membership;
+mod other_controllers;
 mod own_controller;
 mod roles;
 mod secured;
+mod supervisor;
 mod temporary;
 #[cfg(test)]
 mod tests;
@@ -54,11 +56,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Supervisor;
 use temporary::Temporary;
 use threads::Threads;
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 pub use crate::config::BrokerConfig;
 pub use crate::handlers::Fault;
@@ -89,8 +90,7 @@ pub struct Broker {
     server: Server,
     listener_security: Arc<[Arc<ListenerSecurity>]>,
     admin: Option<Admin>,
-    stop: CancellationToken,
-    failure: watch::Sender<Option<String>>,
+    supervisor: Supervisor,
     /// The data directory of an ephemeral broker, removed on drop.
     temporary: Option<Temporary>,
     authority: Option<PathBuf>,
@@ -123,7 +123,8 @@ impl Broker {
 
     async fn start_on(config: BrokerConfig, clock: Clock, disk: Disk) -> Result<Broker, Error> {
         let config = Arc::new(membership::keep_standalone(config)?);
-        let stop = CancellationToken::new();
+        let supervisor = Supervisor::default();
+        let stop = supervisor.stop.clone();
         let listener_security = listener_security(&config)?;
         let first_users = users::read(&config)?;
         let (listeners, for_nodes) = bind(&config, &listener_security).await?;
@@ -131,8 +132,15 @@ impl Broker {
         let admin = serve_admin(&config, &listener_security, &stop).await?;
         // If the start fails, the controller of this process stops.
         let unless_started = stop.clone().drop_guard();
-        let node =
-            Node { config: &config, clock: &clock, disk, listeners: &listeners, for_nodes, first_users, stop: &stop };
+        let node = Node {
+            config: &config,
+            clock: &clock,
+            disk,
+            listeners: &listeners,
+            for_nodes,
+            first_users,
+            supervisor: &supervisor,
+        };
         let Roles { cluster_id, partitions, controller, own_controller } = node.start().await?;
         let authority = controller.authority().clone();
         open_partitions(&partitions, authority.image()).await?;
@@ -141,7 +149,6 @@ impl Broker {
             (None, Some(_)) => NodeRole::Controller,
             _ => NodeRole::Broker,
         };
-        let failure = watch::Sender::new(None);
         let broker_config = partitions.subscribe_config();
         let services = Arc::new(Services::new(config.clone(), clock, partitions.clone(), controller, role));
         let (quotas, groups) = (services.quotas.clone(), services.groups.clone());
@@ -168,43 +175,41 @@ impl Broker {
             server,
             listener_security,
             admin,
-            stop,
-            failure,
+            supervisor,
             temporary: None,
             authority: None,
             threads: None,
         };
-        broker.supervise(housekeeping::follow_metadata(broker.metadata.subscribe(), quotas, broker.partitions.clone()));
+        broker.supervisor.run(housekeeping::follow_metadata(
+            broker.metadata.subscribe(),
+            quotas,
+            broker.partitions.clone(),
+        ));
         let storage = &broker.config.storage;
         let checkpoints = storage.recovery_point_checkpoint_interval.min(storage.log_start_checkpoint_interval);
         let maintenance = &broker.maintenance;
         let repeat = |interval: Duration, work: fn(&Maintenance)| {
             let maintenance = maintenance.clone();
-            broker.supervise(housekeeping::repeat(interval, move || work(&maintenance)));
+            broker.supervisor.run(housekeeping::repeat(interval, move || work(&maintenance)));
         };
         repeat(storage.retention_check_interval, Maintenance::delete_old_segments);
         repeat(storage.producer_expiry_check_interval, Maintenance::expire_producers);
         repeat(checkpoints, Maintenance::move_recovery_points);
         let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
         repeat(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk());
-        broker.supervise(groups.clone().follow(broker.metadata.subscribe()));
-        broker.supervise(groups.clone().expire_groups());
-        broker.supervise(groups.expire_offsets());
-        broker.supervise(transactions.clone().follow(broker.metadata.subscribe()));
-        broker.supervise(transactions.clone().expire());
-        broker.supervise(transactions.expire_unused_ids());
-        broker.supervise(housekeeping::delete_due(maintenance.clone()));
-        broker.supervise(housekeeping::clean_logs(maintenance.clone()));
-        broker.supervise(housekeeping::flush_due(maintenance.clone()));
-        broker.supervise(housekeeping::sync_old(maintenance.clone()));
-        broker.supervise(housekeeping::checkpoint_recovery_points(maintenance.clone()));
-        let services = broker.own_controller.as_ref().map_or(&broker.services, |own| &own.services);
-        if broker.config.controller.is_some() {
-            broker.supervise(services.controller.clone().run_cluster_duties());
-        }
-        broker.watch_metadata(broker.metadata.clone().failed());
-        if let Some(own) = &broker.own_controller {
-            broker.watch_metadata(own.failed());
+        broker.supervisor.run(groups.clone().follow(broker.metadata.subscribe()));
+        broker.supervisor.run(groups.clone().expire_groups());
+        broker.supervisor.run(groups.expire_offsets());
+        broker.supervisor.run(transactions.clone().follow(broker.metadata.subscribe()));
+        broker.supervisor.run(transactions.clone().expire());
+        broker.supervisor.run(transactions.expire_unused_ids());
+        broker.supervisor.run(housekeeping::delete_due(maintenance.clone()));
+        broker.supervisor.run(housekeeping::clean_logs(maintenance.clone()));
+        broker.supervisor.run(housekeeping::flush_due(maintenance.clone()));
+        broker.supervisor.run(housekeeping::sync_old(maintenance.clone()));
+        broker.supervisor.run(housekeeping::checkpoint_recovery_points(maintenance.clone()));
+        if role == NodeRole::Broker {
+            broker.supervisor.fail_with(broker.metadata.clone().failed());
         }
         if broker.config.authorizer.is_none() && !broker.metadata.image().acls.is_empty() {
             warn!("ACLs have no effect, so every client may do everything; set authorizer.class.name");
@@ -215,7 +220,7 @@ impl Broker {
             let prepared =
                 broker.listener_security.iter().filter_map(|security| security.sasl.as_ref()).map(Sasl::prepare);
             futures_util::future::join_all(prepared).await;
-            broker.supervise(certificates::watch(broker.listener_security.clone()));
+            broker.supervisor.run(certificates::watch(broker.listener_security.clone()));
         }
         for opened in listeners {
             broker.server.serve(opened.socket, opened.security);
@@ -223,7 +228,7 @@ impl Broker {
         if let Some(admin) = &broker.admin {
             admin.open(Parts {
                 services: broker.services.clone(),
-                controller: services.controller.clone(),
+                controller: broker.controller().clone(),
                 maintenance: broker.maintenance.clone(),
                 server: broker.server.clone(),
                 listener_security: broker.listener_security.clone(),
@@ -232,7 +237,7 @@ impl Broker {
         if let (Some(member), Some(cluster)) = (broker.metadata.member(), &broker.config.cluster) {
             broker.replicate(member, cluster).await;
             // The broker must accept requests before it can lead partitions.
-            member.serve().await.map_err(Error::Cluster)?;
+            broker.supervisor.unless_failed(member.serve()).await.map_err(Error::Cluster)?;
         }
         unless_started.disarm();
         Ok(broker)
@@ -246,53 +251,27 @@ impl Broker {
             cluster.clone(),
             self.services.replication.clone(),
         );
-        self.supervise(replication.clone().follow_leaders());
-        self.supervise(replication.clone().keep_in_sync());
+        self.supervisor.run(replication.clone().follow_leaders());
+        self.supervisor.run(replication.clone().keep_in_sync());
         if member.state() != BrokerState::Alone {
             // Do this before the controllers elect leaders for partitions that had none while this broker was down.
             tokio::select! {
                 () = replication.assign_replicas() => {}
-                _ = member.failed() => return,
+                _ = self.failed() => return,
             }
         }
-        self.supervise(replication.clone().follow_logs());
-        self.supervise(replication.watch_directory());
+        self.supervisor.run(replication.clone().follow_logs());
+        self.supervisor.run(replication.watch_directory());
     }
 
-    /// Runs a background task. If it ends before the broker stops, the broker fails.
-    fn supervise(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let (stop, failure) = (self.stop.clone(), self.failure.clone());
-        let task = tokio::spawn(async move {
-            tokio::select! {
-                () = stop.cancelled() => false,
-                () = task => true,
-            }
-        });
-        tokio::spawn(async move {
-            match task.await {
-                Ok(false) => {}
-                Ok(true) => fail(&failure, "a background task ended".into()),
-                Err(e) => fail(&failure, format!("a background task panicked: {e}")),
-            }
-        });
-    }
-
-    fn watch_metadata(&self, failed: impl Future<Output = String> + Send + 'static) {
-        let (stop, failure) = (self.stop.clone(), self.failure.clone());
-        tokio::spawn(async move {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                reason = failed => fail(&failure, reason),
-            }
-        });
+    /// The controller of this process, or the broker's way to those of its cluster.
+    fn controller(&self) -> &Arc<Controller> {
+        &self.own_controller.as_ref().map_or(&self.services, |own| &own.services).controller
     }
 
     #[cfg(test)]
     fn quorum(&self) -> &Quorum {
-        match &self.metadata {
-            Authority::Local(quorum) => quorum,
-            Authority::Cluster(_) => panic!("the broker belongs to a cluster"),
-        }
+        self.controller().quorum().expect("the broker has the metadata log")
     }
 
     /// The ID of the cluster to which the broker belongs.
@@ -375,9 +354,7 @@ impl Broker {
 
     /// Waits until the broker fails and returns the reason. It must then be shut down.
     pub async fn failed(&self) -> String {
-        let mut failure = self.failure.subscribe();
-        let reason = failure.wait_for(Option::is_some).await.expect("the sender is a field of self");
-        reason.clone().expect("`wait_for` returned because there is a reason")
+        self.supervisor.failed().await
     }
 
     /// Stops the broker: closes all connections, then flushes all data and marks it as clean, so that the next start needs no recovery.
@@ -388,7 +365,10 @@ impl Broker {
         if let Some(member) = self.metadata.member() {
             member.leave().await;
         }
-        self.stop.cancel();
+        if let Some(quorum) = self.controller().quorum() {
+            quorum.hand_over().await;
+        }
+        self.supervisor.stop.cancel();
         self.server.stopped().await;
         let partitions = self.partitions.clone();
         let broker_epoch = self.metadata.member().map(ClusterMembership::epoch);
@@ -407,17 +387,20 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        self.stop.cancel();
+        self.supervisor.stop.cancel();
     }
 }
 
-fn fail(failure: &watch::Sender<Option<String>>, reason: String) {
-    error!(error = reason, "broker failed");
-    failure.send_if_modified(|known| known.is_none() && known.replace(reason).is_none());
+/// The ID of the cluster that this node founds.
+fn new_cluster_id(config: &BrokerConfig) -> ClusterId {
+    let cluster_id = config.cluster_id.clone().unwrap_or_else(ClusterId::random);
+    info!(%cluster_id, path = %config.data_dir.display(), "formatting a new data directory");
+    cluster_id
 }
 
-/// Opens the data directory and determines its cluster, from `meta.properties` or else from the metadata log. Changes nothing.
-fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, ClusterId), Error> {
+/// Opens the data directory and determines its cluster, from `meta.properties` or else from the metadata log. A new directory has
+/// none. Changes nothing.
+fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, Option<ClusterId>), Error> {
     let tuning = storage::Tuning { reserve_bytes: config.storage.reserve_bytes, ..storage::Tuning::default() };
     let path = || config.data_dir.clone();
     let directory = DataDirectory::inspect(disk.clone(), &config.data_dir, config.node_id, tuning)?;
@@ -445,11 +428,7 @@ fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, 
         quorum::Found::Nothing if directory.partitions()?.is_empty() => match known {
             Some(cluster_id) => cluster_id,
             None if directory.meta_damage().is_some() => return Err(unknown_owner()),
-            None => {
-                let cluster_id = config.cluster_id.clone().unwrap_or_else(ClusterId::random);
-                info!(%cluster_id, path = %config.data_dir.display(), "formatting a new data directory");
-                cluster_id
-            }
+            None => return Ok((directory, None)),
         },
         quorum::Found::OfCluster => return Err(Error::OfCluster { path: path() }),
         quorum::Found::Nothing | quorum::Found::Remains => return Err(Error::MetadataMissing { path: path() }),
@@ -457,7 +436,7 @@ fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, 
     if let Some(wanted) = config.cluster_id.as_ref().filter(|wanted| **wanted != cluster_id) {
         warn!(%cluster_id, ignored = %wanted, "ignoring CLUSTER_ID: the data directory belongs to another cluster");
     }
-    Ok((directory, cluster_id))
+    Ok((directory, Some(cluster_id)))
 }
 
 fn controller(config: &Arc<BrokerConfig>, authority: impl Into<Authority>, clock: &Clock) -> Controller {

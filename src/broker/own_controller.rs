@@ -1,15 +1,17 @@
 //! The controller in the process of a broker. Other brokers can join it, and the broker itself sends it the same requests as they do.
 
+use super::supervisor::Supervisor;
 use crate::config::BrokerConfig;
-use crate::controller::{Authority, Controller};
+use crate::controller::Controller;
 use crate::handlers::Services;
-use crate::kraft::{self, ClusterMembership, MembershipConfig, MetadataSource};
+use crate::kraft::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
 use crate::partition::PartitionManager;
 use crate::quorum::Quorum;
 use crate::runtime::Clock;
 use crate::server::Server;
 use crate::wire::api::NodeRole;
 use std::sync::Arc;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub(super) struct OwnController {
@@ -23,12 +25,10 @@ impl OwnController {
         config: &Arc<BrokerConfig>,
         clock: &Clock,
         partitions: Arc<PartitionManager>,
-        controller: Controller,
+        controller: Arc<Controller>,
         stop: &CancellationToken,
     ) -> OwnController {
-        let Authority::Local(quorum) = controller.authority().clone() else {
-            unreachable!("a controller has the metadata log")
-        };
+        let quorum = controller.quorum().expect("a controller has the metadata log").clone();
         let followed = partitions.subscribe_config();
         let services =
             Arc::new(Services::new(config.clone(), clock.clone(), partitions, controller, NodeRole::Controller));
@@ -37,20 +37,32 @@ impl OwnController {
     }
 
     /// Registers the broker of this process.
-    pub(super) async fn join(&self, identity: MembershipConfig) -> Result<ClusterMembership, String> {
-        let server = self.server.clone();
-        let own = kraft::OwnController {
-            published: self.quorum.published(),
-            id: identity.node_id,
-            epoch: self.quorum.state().epoch,
-            connect: Arc::new(move || server.connect()),
-        };
+    pub(super) async fn join(
+        &self,
+        identity: MembershipConfig,
+        supervisor: &Supervisor,
+    ) -> Result<ClusterMembership, String> {
+        self.quorum.wait_until_joined().await;
+        let (server, active) = (self.server.clone(), watch::Sender::new(None));
+        let connect = Arc::new(move || server.connect());
+        let own = kraft::OwnController { published: self.quorum.published(), active: active.clone(), connect };
+        let (mut leaders, node_id) = (self.quorum.subscribe_leader(), identity.node_id);
+        leaders.mark_changed();
+        supervisor.run(async move {
+            while leaders.changed().await.is_ok() {
+                let leader = leaders.borrow_and_update().clone();
+                active.send_replace(leader.map(|leader| ActiveController {
+                    id: leader.id,
+                    epoch: leader.epoch.0,
+                    address: if leader.id == node_id {
+                        kraft::OwnController::ADDRESS.into()
+                    } else {
+                        leader.voter.address()
+                    },
+                }));
+            }
+        });
         ClusterMembership::join(identity, MetadataSource::OwnController(own)).await
-    }
-
-    /// Waits until the metadata log fails, and returns the reason.
-    pub(super) fn failed(&self) -> impl Future<Output = String> + Send + 'static {
-        self.services.controller.authority().clone().failed()
     }
 
     pub(super) async fn shutdown(&self) {

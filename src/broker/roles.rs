@@ -7,7 +7,10 @@
 
 use super::listeners::{Opened, registration};
 use super::own_controller::OwnController;
-use super::{Error, METADATA_FOLDER, cluster_controller, controller, membership, open_directory, users};
+use super::supervisor::Supervisor;
+use super::{
+    Error, METADATA_FOLDER, cluster_controller, controller, membership, new_cluster_id, open_directory, users,
+};
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, Controller};
 use crate::partition::PartitionManager;
@@ -16,15 +19,14 @@ use crate::runtime::{Clock, Disk};
 use crate::storage::DataDirectory;
 use crate::types::{ClusterId, TopicId};
 use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 /// The parts of a node that its roles determine.
 pub(super) struct Roles {
     pub(super) cluster_id: ClusterId,
     pub(super) partitions: Arc<PartitionManager>,
-    pub(super) controller: Controller,
-    /// The controller of a broker that is the first one of its cluster.
+    pub(super) controller: Arc<Controller>,
+    /// The controller of a broker with both roles.
     pub(super) own_controller: Option<OwnController>,
 }
 
@@ -39,7 +41,7 @@ pub(super) struct Node<'a> {
     pub(super) for_nodes: Vec<Opened>,
     /// Users to create in a new cluster.
     pub(super) first_users: Vec<(String, Password)>,
-    pub(super) stop: &'a CancellationToken,
+    pub(super) supervisor: &'a Supervisor,
 }
 
 impl Node<'_> {
@@ -50,7 +52,6 @@ impl Node<'_> {
             (None, None) => self.start_standalone().await,
             (None, Some(_)) => {
                 let (directory, cluster_id, controller) = self.open_controller(self.listeners).await?;
-                users::create(&controller, self.first_users.clone()).await?;
                 Ok(self.with(directory, cluster_id, controller))
             }
             (Some(cluster), None) => {
@@ -66,7 +67,6 @@ impl Node<'_> {
             }
             (Some(cluster), Some(_)) => {
                 let (directory, cluster_id, of_cluster) = self.open_controller(&self.for_nodes).await?;
-                users::create(&of_cluster, self.first_users.clone()).await?;
                 let identity = membership::identity(
                     &config,
                     cluster,
@@ -75,29 +75,38 @@ impl Node<'_> {
                     registration(&config, self.listeners),
                 )?;
                 let partitions = Arc::new(PartitionManager::new(config.clone(), directory, self.clock.clone()));
-                let own = OwnController::new(&config, self.clock, partitions.clone(), of_cluster, self.stop);
+                let own =
+                    OwnController::new(&config, self.clock, partitions.clone(), of_cluster, &self.supervisor.stop);
                 self.for_nodes.into_iter().for_each(|opened| own.server.serve(opened.socket, opened.security));
-                let member = own.join(identity).await.map_err(Error::Cluster)?;
-                let controller = controller(&config, member, self.clock);
+                let member =
+                    self.supervisor.unless_failed(own.join(identity, self.supervisor)).await.map_err(Error::Cluster)?;
+                let controller = Arc::new(controller(&config, member, self.clock));
                 Ok(Roles { cluster_id, partitions, controller, own_controller: Some(own) })
             }
         }
     }
 
-    fn with(&self, directory: DataDirectory, cluster_id: ClusterId, controller: Controller) -> Roles {
+    fn with(&self, directory: DataDirectory, cluster_id: ClusterId, controller: impl Into<Arc<Controller>>) -> Roles {
         let partitions = Arc::new(PartitionManager::new(self.config.clone(), directory, self.clock.clone()));
-        Roles { cluster_id, partitions, controller, own_controller: None }
+        Roles { cluster_id, partitions, controller: controller.into(), own_controller: None }
     }
 
-    async fn open_controller(&self, listeners: &[Opened]) -> Result<(DataDirectory, ClusterId, Controller), Error> {
-        let registration = registration(self.config, listeners);
-        cluster_controller::open(self.config, self.disk.clone(), self.clock, registration).await
+    async fn open_controller(
+        &self,
+        listeners: &[Opened],
+    ) -> Result<(DataDirectory, ClusterId, Arc<Controller>), Error> {
+        let (directory, cluster_id, opened) =
+            cluster_controller::open(self.config, self.disk.clone(), self.clock, listeners).await?;
+        let controller = opened.controller.clone();
+        opened.start(self.first_users.clone(), self.supervisor).await?;
+        Ok((directory, cluster_id, controller))
     }
 
     /// Starts a broker that is its own controller, and that no other node can join.
     async fn start_standalone(self) -> Result<Roles, Error> {
         let Node { config, clock, disk, .. } = &self;
         let (mut directory, cluster_id) = open_directory(config, disk)?;
+        let cluster_id = cluster_id.unwrap_or_else(|| new_cluster_id(config));
         directory.release_startup_reserve()?;
         let directory_id = directory.directory_id().unwrap_or_else(TopicId::random).0;
         let (node_id, disk) = (config.node_id, disk.clone());

@@ -8,8 +8,8 @@
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-/// At level info, openraft logs details that only its developers need.
-const DEFAULT: &str = "info,openraft=warn";
+/// openraft logs each failed attempt to reach another controller as an error. `quorum` reports its problems once instead.
+const DEFAULT: &str = "info,openraft=off";
 
 /// Crates whose modules can be named without a level.
 const PACKAGES: &[&str] = &["klamm", "openraft"];

@@ -55,6 +55,9 @@ pub(super) struct Arguments {
     /// Use this node ID in the cluster [env: KAFKA_NODE_ID] [default: 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<String>,
+    /// Form a cluster with these controllers, each as ID@HOST:PORT [env: KAFKA_CONTROLLER_QUORUM_VOTERS]
+    #[arg(long, value_name = "LIST")]
+    controllers: Option<String>,
     /// Serve console, metrics and health here [env: KLAMM_ADMIN_LISTEN] [default: 127.0.0.1:9644]
     #[arg(long, value_name = "ADDRESS")]
     admin_listen: Option<String>,
@@ -65,13 +68,14 @@ pub(super) struct Arguments {
 
 impl Arguments {
     fn flags(&self) -> Flags {
+        let voters = self.controllers.iter().map(|list| format!("controller.quorum.voters={list}"));
         Flags {
             listen: self.listen.clone(),
             advertise: self.advertise.clone(),
             data_dir: self.data_dir.clone(),
             node_id: self.node_id.clone(),
             admin_listen: self.admin_listen.clone(),
-            overrides: self.overrides.clone(),
+            overrides: self.overrides.iter().cloned().chain(voters).collect(),
         }
     }
 }
@@ -115,7 +119,7 @@ pub(super) enum Failure {
 async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) -> Result<(), Failure> {
     let (mut stop_signal, mut reload_signal) = (catch_signals()?, signal(SignalKind::hangup())?);
     let (node_id, data_dir) = (config.node_id, config.data_dir.clone());
-    let is_member = config.cluster.is_some();
+    let is_member = config.cluster.is_some() || config.controller.is_some();
     let broker = tokio::select! {
         started = Broker::start(config) => started?,
         // The start of a cluster member waits for its controllers, which may never appear.

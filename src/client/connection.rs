@@ -88,12 +88,14 @@ impl Connection {
         Connection::begin(stream, address, settings).await
     }
 
-    /// Uses a connected socket to a broker in the same process. `address` names it in messages.
+    /// Uses a connected socket to a broker in the same process, without TLS or a login. `address` names it in messages.
     ///
     /// # Errors
     /// The broker does not respond.
     pub async fn over(stream: TcpStream, address: &str, settings: &Settings) -> Result<Connection, Error> {
-        Connection::begin(Box::new(stream), address, settings).await
+        let mut settings = settings.clone();
+        settings.protocol.has_login = false;
+        Connection::begin(Box::new(stream), address, &settings).await
     }
 
     /// Fetches the API versions and logs in.

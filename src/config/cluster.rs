@@ -1,7 +1,7 @@
 //! Whether a broker joins a cluster, and how it connects to controllers and other brokers.
 //!
 //! Invariants:
-//! * `process.roles=broker,controller`, as in the file that comes with Kafka, means a standalone broker;
+//! * `process.roles=broker,controller` means a broker with its own controller (`own_controller.rs`);
 //! * brokers reach each other on one listener, which has the same name on all of them.
 
 use super::error::Error;
@@ -72,7 +72,8 @@ pub(super) fn of_broker(settings: &Settings, listeners: &[Listener]) -> Result<O
     if !is_member {
         return super::roles::check(settings).map(|()| None);
     }
-    let controllers = if bootstrap.is_empty() { addresses(settings, &voters)? } else { bootstrap };
+    let controllers =
+        if bootstrap.is_empty() { super::voters::voters(settings)?.into_values().collect() } else { bootstrap };
     let is_explicit = settings.assigned("process.roles").is_some();
     if controllers.is_empty() {
         let reason = "a node with only the role broker needs the addresses of its controllers: set \
@@ -123,18 +124,6 @@ pub(super) fn with_others(
 
 fn is_this_node(settings: &Settings, voter: &str) -> bool {
     voter.split_once('@').is_some_and(|(id, _)| id.parse() == Ok(settings.number("node.id")))
-}
-
-/// The addresses in a list of voters (`ID@HOST:PORT`).
-fn addresses(settings: &Settings, voters: &[String]) -> Result<Vec<String>, Error> {
-    let address = |voter: &String| match voter.split_once('@') {
-        Some((id, address)) if id.parse::<i32>().is_ok() && address.contains(':') => Ok(address.to_owned()),
-        _ => {
-            let reason = format!("'{voter}' in controller.quorum.voters is not of the form ID@HOST:PORT");
-            Err(settings.invalid("controller.quorum.voters", reason))
-        }
-    };
-    voters.iter().map(address).collect()
 }
 
 /// Whether `replica.selector.class` is Kafka's selector by rack. Klamm implements Kafka's own selectors.

@@ -63,6 +63,7 @@ mod topic;
 mod topic_table;
 mod units;
 mod value;
+mod voters;
 mod warnings;
 mod without_effect;
 
@@ -109,3 +110,4 @@ pub use tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
 pub use topic::{check_topic_configs, topic_list_default};
 pub use topic_table::SETTINGS as TOPIC_SETTINGS;
 pub use value::Kind;
+pub use voters::parse_voters;

@@ -1,18 +1,20 @@
-//! The controller of a standalone broker, if other nodes can reach it: they can join the broker, and it becomes a cluster.
+//! The controller in the process of a broker, if other nodes can reach it.
 //!
 //! Invariants:
-//! * its listener is open only on loopback addresses or with authentication, because its clients control the whole cluster;
+//! * unless other controllers are configured, its listener is open only on loopback addresses or with authentication, because its clients
+//!   control the whole cluster;
 //! * a configuration that starts a standalone broker never fails because of this listener. The broker runs without it, and warns.
 //!
 //! Source: `KafkaConfig.validateValues`, for `process.roles=broker,controller`.
 
 use super::cluster::{self, ClusterConfig};
-use super::listener::{Listener, Protocol};
+use super::error::Error;
+use super::listener::Listener;
 use super::node_listeners::{ListenersFor, listeners};
-use super::outgoing::OutgoingConfig;
 use super::roles::{self, ControllerConfig};
 use super::settings::Settings;
 use super::tls_config::ClientAuth;
+use super::voters;
 
 /// The settings of such a broker, besides those of a standalone one.
 #[derive(Debug)]
@@ -25,37 +27,41 @@ pub(super) struct OwnController {
     pub(super) controller: ControllerConfig,
 }
 
-/// The settings for other nodes. `None`: there is no listener for them.
+/// The settings for other nodes, if there is a listener for them, and a warning about that listener.
 ///
 /// # Errors
-/// Why its listener stays closed.
-pub(super) fn read(settings: &Settings, for_clients: &[Listener]) -> Result<Option<OwnController>, String> {
+/// This node is one of several controllers, and they cannot reach each other.
+pub(super) fn read(
+    settings: &Settings,
+    for_clients: &[Listener],
+) -> Result<(Option<OwnController>, Option<String>), Error> {
+    let read = read_listeners(settings, for_clients);
+    let open = read.iter().flatten().flat_map(|own| &own.listeners).find(|listener| !is_protected(listener));
+    let risk = open.map(|open| format!("everyone who reaches {} could control the cluster", open.bind));
+    let advice = open.map_or_else(String::new, |open| format!("set the protocol of {} to SASL_SSL", open.name));
+    if voters::has_others(settings) {
+        let reason = "several controllers are set, so this one needs a listener: set controller.listener.names and listeners, or set \
+                      process.roles=broker to join the cluster as a broker only";
+        let own = read?.ok_or_else(|| settings.invalid("controller.quorum.bootstrap.servers", reason))?;
+        return Ok((Some(own), risk.map(|risk| format!("{risk}. Keep the port private, or {advice}"))));
+    }
+    let reason = match (read, risk) {
+        (Ok(own), None) => return Ok((own, None)),
+        (Ok(_), Some(risk)) => format!("{risk}. Listen on localhost, or {advice}"),
+        (Err(error), _) => error.to_string(),
+    };
+    Ok((None, Some(format!("started without the controller's listener, so that no broker can join: {reason}"))))
+}
+
+fn read_listeners(settings: &Settings, for_clients: &[Listener]) -> Result<Option<OwnController>, Error> {
     let names = settings.list("controller.listener.names");
-    let bound = settings.text("listeners").unwrap_or_default();
-    if super::listener::split(bound, &names).0.is_empty() {
+    if super::listener::split(settings.text("listeners").unwrap_or_default(), &names).0.is_empty() {
         return Ok(None);
     }
-    let closed =
-        |reason: String| format!("started without the controller's listener, so that no broker can join: {reason}");
-    let for_nodes = listeners(settings, ListenersFor::Controllers).map_err(|error| closed(error.to_string()))?;
-    if let Some(open) = for_nodes.iter().find(|listener| !is_protected(listener)) {
-        return Err(closed(format!(
-            "everyone who reaches {} could control the cluster. Listen on localhost, or set the protocol of {} to SASL_SSL",
-            open.bind, open.name
-        )));
-    }
-    // The broker does not use the network to reach its own controller.
-    let to_controllers = OutgoingConfig {
-        listener: for_nodes[0].name.clone(),
-        protocol: Protocol::Plaintext,
-        identity: None,
-        trusted: None,
-        checks_names: true,
-        login: None,
-    };
-    let cluster =
-        cluster::with_others(settings, for_clients, to_controllers).map_err(|error| closed(error.to_string()))?;
-    Ok(Some(OwnController { listeners: for_nodes, cluster, controller: roles::of_cluster(settings) }))
+    let listeners = listeners(settings, ListenersFor::Controllers)?;
+    let controller = roles::of_cluster(settings, &listeners)?;
+    let cluster = cluster::with_others(settings, for_clients, controller.to_controllers.clone())?;
+    Ok(Some(OwnController { listeners, cluster, controller }))
 }
 
 /// Whether strangers cannot use the listener.

@@ -14,8 +14,7 @@ use super::native_table::Native;
 use super::node_listeners::{ListenersFor, listeners};
 use super::own_controller::{self, OwnController};
 use super::settings::Settings;
-use super::{Warning, broker_table, cluster, roles, security, warnings};
-use crate::types::BrokerId;
+use super::{Warning, broker_table, cluster, roles, security, voters, warnings};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -41,26 +40,21 @@ impl BrokerConfig {
     /// # Errors
     /// The first value that is invalid or contradicts another one.
     pub(super) fn resolve(settings: Settings, native: Native) -> Result<BrokerConfig, Error> {
-        let settings = settings.with_both_node_ids()?.with_advertised_ports();
+        let settings = voters::with_defaults(settings.with_both_node_ids()?).with_advertised_ports();
         let role = if roles::is_controller(&settings) { ListenersFor::OnlyControllers } else { ListenersFor::Clients };
         let mut listeners = listeners(&settings, role)?;
         let mut cluster = cluster::of_broker(&settings, &listeners)?;
         let mut controller = roles::controller(&settings, &listeners)?;
-        let mut closed = None;
-        if cluster.is_none() && controller.is_none() {
-            match own_controller::read(&settings, &listeners) {
-                Ok(Some(own)) => {
-                    let OwnController { listeners: for_nodes, cluster: with_others, controller: of_cluster } = own;
-                    listeners.extend(for_nodes);
-                    (cluster, controller) = (Some(with_others), Some(of_cluster));
-                }
-                Ok(None) => {}
-                Err(reason) => closed = Some(reason),
-            }
+        let has_both_roles = cluster.is_none() && controller.is_none();
+        let (own, about_listener) =
+            if has_both_roles { own_controller::read(&settings, &listeners)? } else { (None, None) };
+        if let Some(OwnController { listeners: for_nodes, cluster: with_others, controller: of_cluster }) = own {
+            listeners.extend(for_nodes);
+            (cluster, controller) = (Some(with_others), Some(of_cluster));
         }
         let log = LogConfig::of_broker(&settings).map_err(|error| Error::Together(error.to_string()))?;
         let mut config = BrokerConfig {
-            node_id: BrokerId(i32::try_from(settings.number("node.id")).expect("an INT")),
+            node_id: voters::node_id(&settings),
             data_dir: data_dir(&settings)?,
             rack: settings.text("broker.rack").map(str::trim).filter(|rack| !rack.is_empty()).map(str::to_owned),
             listeners,
@@ -127,7 +121,7 @@ impl BrokerConfig {
             settings,
         };
         config.warnings.extend(warnings::about(&config));
-        if let (Some(message), Some(given)) = (closed, config.settings.assigned("controller.listener.names")) {
+        if let (Some(message), Some(given)) = (about_listener, config.settings.assigned("controller.listener.names")) {
             config.warnings.push(Warning { place: given.place.clone(), message });
         }
         Ok(config)

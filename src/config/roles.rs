@@ -1,15 +1,22 @@
 //! The roles of a node (`process.roles`): a standalone broker, which is broker and controller in one, or the controller of a cluster.
 //!
-//! Invariant: a controller listens only on controller listeners, and is the only voter of its quorum.
+//! Invariant: a controller listens only on controller listeners.
 //!
 //! Source: `KafkaConfig.validateValues`, `QuorumConfig`.
 
 use super::error::Error;
-use super::listener::Listener;
+use super::listener::{Listener, Protocol};
+use super::outgoing::{self, OutgoingConfig};
 use super::settings::Settings;
+use super::voters;
+use crate::types::BrokerId;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How the controller of a cluster treats its brokers.
+/// A shorter timeout would not let a leader finish a sync.
+const QUORUM_TIMEOUT_MIN: Duration = Duration::from_millis(100);
+
+/// How a controller treats the brokers, and reaches the other controllers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerConfig {
     /// `broker.session.timeout.ms`: how long a broker may be silent before it is fenced.
@@ -18,6 +25,23 @@ pub struct ControllerConfig {
     pub leader_balance_interval: Option<Duration>,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election: bool,
+    /// `controller.quorum.voters`: the controllers that found a new cluster, with their addresses.
+    pub voters: BTreeMap<BrokerId, String>,
+    /// `controller.quorum.bootstrap.servers`, if it has several addresses.
+    pub bootstrap: Vec<String>,
+    /// `controller.quorum.auto.join.enable`.
+    pub joins_as_voter: bool,
+    /// `controller.quorum.fetch.timeout.ms`.
+    pub quorum_timeout: Duration,
+    /// How to connect to other controllers.
+    pub to_controllers: OutgoingConfig,
+}
+
+impl ControllerConfig {
+    /// Whether the settings name other controllers.
+    pub fn has_others(&self) -> bool {
+        self.voters.len() > 1 || !self.bootstrap.is_empty()
+    }
 }
 
 /// Whether the node is only a controller.
@@ -28,7 +52,7 @@ pub(super) fn is_controller(settings: &Settings) -> bool {
 /// The configuration of a controller; `None` for brokers.
 ///
 /// # Errors
-/// A listener is not for controllers, or the quorum has other voters.
+/// A listener is not for controllers, or the voters are invalid.
 pub(super) fn controller(settings: &Settings, listeners: &[Listener]) -> Result<Option<ControllerConfig>, Error> {
     if !is_controller(settings) {
         return Ok(None);
@@ -48,27 +72,44 @@ pub(super) fn controller(settings: &Settings, listeners: &[Listener]) -> Result<
         );
         return Err(settings.invalid("listeners", reason));
     }
-    check_voters(settings)?;
-    Ok(Some(of_cluster(settings)))
+    voters::check(settings)?;
+    of_cluster(settings, listeners).map(Some)
 }
 
-/// How a controller treats the brokers of its cluster.
-pub(super) fn of_cluster(settings: &Settings) -> ControllerConfig {
+/// The configuration of a controller with these listeners.
+///
+/// # Errors
+/// It cannot log in to the other controllers.
+pub(super) fn of_cluster(settings: &Settings, listeners: &[Listener]) -> Result<ControllerConfig, Error> {
+    let names = settings.list("controller.listener.names");
+    let first = names.iter().find_map(|name| listeners.iter().find(|one| one.name.eq_ignore_ascii_case(name)));
+    let first = first.expect("a controller has a listener with one of these names");
+    let to_controllers = match outgoing::to(settings, &first.name, first.protocol, "sasl.mechanism.controller.protocol")
+    {
+        // The only controller needs no credentials.
+        Err(_) if !voters::has_others(settings) => outgoing::to(settings, &first.name, Protocol::Plaintext, "")?,
+        other => other?,
+    };
     let is_balanced = settings.boolean("auto.leader.rebalance.enable");
-    ControllerConfig {
+    Ok(ControllerConfig {
         session_timeout: settings.duration_or_zero("broker.session.timeout.ms"),
         leader_balance_interval: is_balanced.then(|| {
             let seconds = settings.number("leader.imbalance.check.interval.seconds");
             Duration::from_secs(u64::try_from(seconds).expect("bounded by the table"))
         }),
         unclean_leader_election: settings.boolean("unclean.leader.election.enable"),
-    }
+        voters: voters::voters(settings)?,
+        bootstrap: voters::bootstrap(settings),
+        joins_as_voter: settings.boolean("controller.quorum.auto.join.enable"),
+        quorum_timeout: settings.duration_or_zero("controller.quorum.fetch.timeout.ms").max(QUORUM_TIMEOUT_MIN),
+        to_controllers,
+    })
 }
 
-/// Checks the roles of a standalone broker, and the addresses of its quorum.
+/// Checks the roles of a broker that is also a controller, and the addresses of its quorum.
 ///
 /// # Errors
-/// The settings describe another role or further controllers.
+/// The settings describe another role, or invalid voters.
 pub(super) fn check(settings: &Settings) -> Result<(), Error> {
     let mut roles = settings.list("process.roles");
     roles.sort();
@@ -77,30 +118,5 @@ pub(super) fn check(settings: &Settings) -> Result<(), Error> {
                       controller of a cluster";
         return Err(settings.invalid("process.roles", reason));
     }
-    check_voters(settings)
-}
-
-/// Checks that no other node votes.
-fn check_voters(settings: &Settings) -> Result<(), Error> {
-    let node_id = settings.number("node.id");
-    let advice = match is_controller(settings) {
-        true => "Klamm supports one controller for each cluster: name only this node",
-        false => "leave it out for a standalone broker, or set process.roles=broker to join a cluster",
-    };
-    for voter in settings.list("controller.quorum.voters") {
-        let id = voter.split_once('@').filter(|(_, address)| address.contains(':')).and_then(|(id, _)| id.parse().ok());
-        let reason = match id {
-            None => format!("'{voter}' in controller.quorum.voters is not of the form ID@HOST:PORT"),
-            Some(id) if id != node_id => {
-                format!("controller.quorum.voters names node {id}, but this is node {node_id}: {advice}")
-            }
-            Some::<i64>(_) => continue,
-        };
-        return Err(settings.invalid("controller.quorum.voters", reason));
-    }
-    let name = "controller.quorum.bootstrap.servers";
-    if settings.list(name).len() > 1 {
-        return Err(settings.invalid(name, format!("several controllers are set: {advice}")));
-    }
-    Ok(())
+    voters::check(settings)
 }

@@ -27,7 +27,7 @@ mod topic;
 #[cfg(test)]
 mod tests;
 
-pub use crate::quorum::{Fetched, ProposeError, QuorumState};
+pub use crate::quorum::{Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, VoterEndpoint, VoterError};
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use authority::Authority;
 pub use broker::{BrokerRegistration, PRODUCER_ID_BLOCK};
@@ -151,6 +151,14 @@ impl Controller {
     /// The authority over the metadata.
     pub fn authority(&self) -> &Authority {
         &self.authority
+    }
+
+    /// The metadata quorum, if this is a controller or a single broker.
+    pub fn quorum(&self) -> Option<&Quorum> {
+        match &self.authority {
+            Authority::Local(quorum) => Some(quorum),
+            Authority::Cluster(_) => None,
+        }
     }
 
     /// The membership in a cluster; `None` for a single broker.
@@ -422,13 +430,18 @@ impl Controller {
         now: TimestampMs,
         mut decide: impl FnMut(&ClusterImage) -> Result<Decision<T>, Error>,
     ) -> Result<Decided<T>, Error> {
-        let Authority::Local(quorum) = &self.authority else { return Err(Error::OnlyControllers) };
-        let _one_at_a_time = self.deciding.lock().await;
+        let quorum = self.quorum().ok_or(Error::OnlyControllers)?;
+        let one_at_a_time = self.deciding.lock().await;
         loop {
+            if !quorum.is_active() {
+                return Err(ProposeError::NotLeader.into());
+            }
             let image = quorum.image();
             let (records, reply) = decide(&image)?;
             let decided_on = image.position.offset;
             if records.is_empty() {
+                drop(one_at_a_time);
+                quorum.confirm(&image).await?;
                 return Ok(Decided { reply, end: decided_on });
             }
             let unclean = records.iter().filter(|record| is_unclean_election(record)).count() as u64;

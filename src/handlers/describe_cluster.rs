@@ -59,11 +59,12 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: DescribeClus
         }
     }
     if services.role == NodeRole::Controller {
-        let nodes = image.controllers.values().filter_map(|controller| {
-            let endpoint = controller.endpoints.iter().find(|endpoint| endpoint.name == call.client.listener)?;
+        let members = services.controller.quorum().map(|quorum| quorum.members()).unwrap_or_default();
+        let nodes = members.iter().filter_map(|controller| {
+            let endpoint = controller.voter.endpoints.iter().find(|endpoint| endpoint.name == call.client.listener)?;
             Some(
                 DescribeClusterBroker::default()
-                    .with_broker_id(BrokerId(controller.controller_id.0))
+                    .with_broker_id(BrokerId(controller.id.0))
                     .with_host(StrBytes::from_string(endpoint.host.clone()))
                     .with_port(i32::from(endpoint.port)),
             )

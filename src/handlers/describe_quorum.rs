@@ -1,6 +1,6 @@
 //! DescribeQuorum (key 55), versions 0–2.
 //!
-//! Describes the metadata quorum of a single broker or of a cluster's controller, which is the only voter. The request must name partition 0
+//! Describes the metadata quorum of a single broker or of a cluster. The request must name partition 0
 //! of `__cluster_metadata` and nothing else.
 //!
 //! Versions:
@@ -11,9 +11,8 @@
 //! Source: `KafkaRaftClient.handleDescribeQuorumRequest`, `LeaderState.describeReplicaState` (KIP-595, KIP-836, KIP-853).
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
-use super::metadata_log::active_controller;
 use super::{Call, Services};
-use crate::controller::{Authority, QuorumState};
+use crate::controller::{QuorumMember, QuorumState};
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use crate::wire::ErrorCode;
@@ -22,6 +21,7 @@ use kafka_protocol::messages::describe_quorum_request;
 use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use kafka_protocol::protocol::StrBytes;
+use std::time::Duration;
 use uuid::Uuid;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -42,11 +42,13 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: DescribeQuor
                     of the topic partition.";
         return error_response(ErrorCode::NotLeaderOrFollower, text);
     }
+    let members = services.controller.quorum().map(|quorum| quorum.members()).unwrap_or_default();
     let topic = request.topics.into_iter().map(|topic| {
-        let partition = described(services, call, &quorum_state);
+        let partition = described(services, call, &quorum_state, &members);
         TopicData::default().with_topic_name(topic.topic_name).with_partitions(vec![partition])
     });
-    let nodes = if call.version >= 2 { vec![node(services, call)] } else { Vec::new() };
+    let voters = members.iter().filter(|member| member.is_voter && call.version >= 2);
+    let nodes = voters.map(|voter| node(services, call, voter)).collect();
     DescribeQuorumResponse::default().with_topics(topic.collect()).with_nodes(nodes)
 }
 
@@ -72,20 +74,25 @@ fn unknown(topic: describe_quorum_request::TopicData) -> TopicData {
     TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions.collect())
 }
 
-fn described(services: &Services, call: &Call<'_>, quorum_state: &QuorumState) -> PartitionData {
+fn described(
+    services: &Services,
+    call: &Call<'_>,
+    quorum_state: &QuorumState,
+    members: &[QuorumMember],
+) -> PartitionData {
     let (leader, now) = (BrokerId(services.config.node_id.0), services.clock.now().0);
-    let voter = ReplicaState::default()
-        .with_replica_id(leader)
-        .with_log_end_offset(quorum_state.log_end.0)
-        .with_last_fetch_timestamp(now)
-        .with_last_caught_up_timestamp(now);
-    let has_directories = call.version >= 2;
-    let voter = match services.controller.authority() {
-        Authority::Local(quorum) if services.role == NodeRole::Controller && has_directories => {
-            voter.with_replica_directory_id(quorum.directory_id())
-        }
-        Authority::Local(_) | Authority::Cluster(_) => voter,
+    let has_directories = call.version >= 2 && services.role == NodeRole::Controller;
+    let ago =
+        |time: Option<Duration>| time.and_then(|time| i64::try_from(time.as_millis()).ok()).map_or(-1, |ms| now - ms);
+    let replica = |member: &QuorumMember| {
+        ReplicaState::default()
+            .with_replica_id(BrokerId(member.id.0))
+            .with_replica_directory_id(if has_directories { member.voter.directory_id } else { Uuid::nil() })
+            .with_log_end_offset(member.log_end.map_or(-1, |end| end.min(quorum_state.log_end).0))
+            .with_last_fetch_timestamp(ago(member.silent_for))
+            .with_last_caught_up_timestamp(ago(member.behind_for))
     };
+    let (voters, followers): (Vec<_>, Vec<_>) = members.iter().partition(|member| member.is_voter);
     let observers = services.observers.list(TimestampMs(now)).into_iter().map(|((id, directory_id), observer)| {
         ReplicaState::default()
             .with_replica_id(BrokerId(id.0))
@@ -99,23 +106,22 @@ fn described(services: &Services, call: &Call<'_>, quorum_state: &QuorumState) -
         .with_leader_id(leader)
         .with_leader_epoch(quorum_state.epoch.0)
         .with_high_watermark(quorum_state.high_watermark.0)
-        .with_current_voters(vec![voter])
-        .with_observers(observers.collect())
+        .with_current_voters(voters.into_iter().map(replica).collect())
+        .with_observers(followers.into_iter().map(replica).chain(observers).collect())
 }
 
-fn node(services: &Services, call: &Call<'_>) -> Node {
-    let image = services.image();
-    let here = match services.role {
-        NodeRole::Broker => {
-            image.brokers.get(&services.config.node_id).and_then(|broker| call.endpoint(broker)).cloned()
-        }
-        NodeRole::Controller => active_controller(services, call).map(|(_, endpoint)| endpoint),
+fn node(services: &Services, call: &Call<'_>, member: &QuorumMember) -> Node {
+    let listener = |name: &str, host: &str, port| {
+        let (name, host) = (StrBytes::from_string(name.into()), StrBytes::from_string(host.into()));
+        Listener::default().with_name(name).with_host(host).with_port(port)
     };
-    let listeners = here.map(|endpoint| {
-        Listener::default()
-            .with_name(StrBytes::from_string(endpoint.name))
-            .with_host(StrBytes::from_string(endpoint.host))
-            .with_port(endpoint.port)
-    });
-    Node::default().with_node_id(BrokerId(services.config.node_id.0)).with_listeners(listeners.into_iter().collect())
+    let listeners = match services.role {
+        NodeRole::Broker => {
+            let image = services.image();
+            let used = image.brokers.get(&member.id).and_then(|broker| call.endpoint(broker));
+            used.into_iter().map(|at| listener(&at.name, &at.host, at.port)).collect()
+        }
+        NodeRole::Controller => member.voter.endpoints.iter().map(|at| listener(&at.name, &at.host, at.port)).collect(),
+    };
+    Node::default().with_node_id(BrokerId(member.id.0)).with_listeners(listeners)
 }

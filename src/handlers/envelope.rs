@@ -1,14 +1,14 @@
 //! Envelope (key 58), version 0: a request that a broker forwards to the controller for a client (KIP-590).
 //!
 //! The controller handles the request as if the client had sent it: with its permissions, its quotas and its address. The sender needs
-//! ClusterAction on the cluster.
+//! ClusterAction on the cluster. Klamm's controllers also use envelopes for the messages of their quorum.
 //!
 //! Source: `EnvelopeUtils.handleEnvelopeRequest`.
 
 use super::{Call, Client, RequestError, Services, respond};
 use crate::runtime::Outgoing;
 use crate::security::{Operation, Principal, Resource};
-use crate::wire::api::{HandledBy, NodeRole};
+use crate::wire::api::{HandledBy, NodeRole, QUORUM_MESSAGE};
 use crate::wire::{self, ApiKey, ErrorCode, parse_header};
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
@@ -33,6 +33,9 @@ pub async fn open(services: &Services, call: &Call<'_>, body: &[u8], out: &mut O
 
 async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest) -> Result<Bytes, ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
+    if let Some(quorum) = services.controller.quorum().filter(|_| request.request_data.starts_with(QUORUM_MESSAGE)) {
+        return Ok(quorum.receive(request.request_data.slice(QUORUM_MESSAGE.len()..)).await);
+    }
     let principal = principal(request.request_principal.clone().unwrap_or_default());
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let host = address(&request.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
@@ -44,6 +47,9 @@ async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest)
     if !api.is_served_by(NodeRole::Controller) {
         return Err(ErrorCode::UnsupportedVersion);
     }
+    if !services.controller.is_active() {
+        return Err(ErrorCode::NotController);
+    }
     let Call { client: broker, received_at, .. } = *call;
     let client = Client::new(&broker.listener, SocketAddr::new(host, 0), services.authorizer.clone());
     let client = Client { principal, ..client };
@@ -54,6 +60,10 @@ async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest)
         tracing::debug!(api = %forwarded.api, %error, "could not handle a forwarded request");
         ErrorCode::UnsupportedVersion
     })?;
+    // The broker repeats the request at the next controller. Only one request ends the leadership on purpose.
+    if !services.controller.is_active() && forwarded.api != ApiKey::RemoveRaftVoter {
+        return Err(ErrorCode::NotController);
+    }
     let mut response = Bytes::from(out.bytes);
     // The response is in the envelope without its length.
     response.advance(size_of::<i32>());

@@ -160,6 +160,10 @@ async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Res
     ];
     let of_cluster = insync_replicas_min.filter(|_| has_others);
     let settings = settings.into_iter().chain(of_cluster.map(|count| ("min.insync.replicas", count.to_string())));
+    // A broker with its own controller may be meant to stay alone, whatever its file says about replicas.
+    let own_controller = services.config.controller.as_ref().filter(|own| own.bootstrap.is_empty());
+    let nodes = own_controller.map(|own| own.voters.len().max(services.image().brokers.len()));
+    let replicas = nodes.and_then(|nodes| i16::try_from(nodes).ok()).map_or(replicas, |nodes| replicas.min(nodes));
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: Some(i32::try_from(partitions).expect("the setting is an INT")),

@@ -13,8 +13,7 @@
 //! Source: `KafkaRaftClient.handleFetchRequest`, `KafkaRaftClient.handleFetchSnapshotRequest` (KIP-595, KIP-630).
 
 use super::{Call, Services};
-use crate::controller::{Authority, Fetched};
-use crate::metadata::Endpoint;
+use crate::controller::{Fetched, Quorum, QuorumState, VoterEndpoint};
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
 use crate::wire::ErrorCode;
@@ -54,7 +53,7 @@ pub(super) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRe
     let bytes_max = wanted.partition_max_bytes.min(request.max_bytes).clamp(0, PART_BYTES_MAX);
     let replica = if call.version < 15 { request.replica_id } else { request.replica_state.replica_id };
     let node = (BrokerId(replica.0), wanted.replica_directory_id);
-    let mut images = services.controller.authority().subscribe();
+    let (mut images, mut leaders) = (quorum(services).subscribe(), quorum(services).subscribe_leader());
     let partition = loop {
         images.mark_unchanged();
         let partition = read(services, wanted, bytes_max);
@@ -67,7 +66,13 @@ pub(super) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRe
             || partition.diverging_epoch.end_offset >= 0
             || partition.snapshot_id.end_offset >= 0
             || partition.high_watermark > wanted.high_watermark;
-        if is_complete || !matches!(timeout_at(deadline, images.changed()).await, Ok(Ok(()))) {
+        let changed = async {
+            tokio::select! {
+                changed = images.changed() => changed,
+                changed = leaders.changed() => changed,
+            }
+        };
+        if is_complete || !matches!(timeout_at(deadline, changed).await, Ok(Ok(()))) {
             break partition;
         }
     };
@@ -84,6 +89,10 @@ pub(super) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRe
     FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints.into_iter().collect())
 }
 
+fn quorum(services: &Services) -> &Quorum {
+    services.controller.quorum().expect("only a controller serves the metadata log")
+}
+
 /// Checks the permissions and the cluster of another node.
 fn check_sender(services: &Services, call: &Call<'_>, cluster_id: Option<&str>) -> Result<(), ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
@@ -95,9 +104,7 @@ fn check_sender(services: &Services, call: &Call<'_>, cluster_id: Option<&str>) 
 
 /// The part of the log after the sender's, or why there is none.
 fn read(services: &Services, wanted: &FetchPartition, bytes_max: i32) -> PartitionData {
-    let Authority::Local(quorum) = services.controller.authority() else {
-        unreachable!("only a controller serves the metadata log")
-    };
+    let quorum = quorum(services);
     let state = quorum.state();
     let leader = LeaderIdAndEpoch::default()
         .with_leader_id(messages::BrokerId(state.leader.map_or(-1, |leader| leader.0)))
@@ -110,7 +117,7 @@ fn read(services: &Services, wanted: &FetchPartition, bytes_max: i32) -> Partiti
     let FetchPartition { current_leader_epoch, fetch_offset, last_fetched_epoch, .. } = *wanted;
     let checked = match current_leader_epoch < 0 || fetch_offset < 0 || last_fetched_epoch < 0 {
         true => Err(ErrorCode::InvalidRequest),
-        false => check_epoch(current_leader_epoch, state.epoch),
+        false => check_leader(services, current_leader_epoch, &state),
     };
     if let Err(code) = checked {
         return partition.with_error_code(code.code());
@@ -130,22 +137,20 @@ fn read(services: &Services, wanted: &FetchPartition, bytes_max: i32) -> Partiti
     }
 }
 
-/// Compares the leader epoch that the sender knows with the current one.
-fn check_epoch(known: i32, current: LeaderEpoch) -> Result<(), ErrorCode> {
-    match known.cmp(&current.0) {
+/// Checks that this node leads, in the sender's epoch.
+fn check_leader(services: &Services, epoch: i32, state: &QuorumState) -> Result<(), ErrorCode> {
+    match epoch.cmp(&state.epoch.0) {
         std::cmp::Ordering::Less => Err(ErrorCode::FencedLeaderEpoch),
-        std::cmp::Ordering::Equal => Ok(()),
+        std::cmp::Ordering::Equal if state.leader == Some(services.config.node_id) => Ok(()),
+        std::cmp::Ordering::Equal => Err(ErrorCode::NotLeaderOrFollower),
         std::cmp::Ordering::Greater => Err(ErrorCode::UnknownLeaderEpoch),
     }
 }
 
 /// The active controller, and its endpoint on the listener that the sender uses.
-pub(super) fn active_controller(services: &Services, call: &Call<'_>) -> Option<(BrokerId, Endpoint)> {
-    let id = services.controller.quorum_state().leader?;
-    let image = services.image();
-    let endpoints = &image.controllers.get(&id)?.endpoints;
-    let used = endpoints.iter().find(|endpoint| endpoint.name == call.client.listener);
-    Some((id, used.or(endpoints.first())?.clone()))
+fn active_controller(services: &Services, call: &Call<'_>) -> Option<(BrokerId, VoterEndpoint)> {
+    let leader = quorum(services).leader()?;
+    Some((leader.id, leader.voter.endpoint(&call.client.listener)?.clone()))
 }
 
 pub(super) async fn fetch_snapshot(
@@ -168,7 +173,7 @@ pub(super) async fn fetch_snapshot(
         .with_epoch(wanted.snapshot_id.epoch);
     let answer =
         PartitionSnapshot::default().with_index(wanted.partition).with_snapshot_id(id).with_current_leader(leader);
-    let answer = match read_snapshot(services, topic.name.as_str(), wanted, state.epoch, request.max_bytes).await {
+    let answer = match read_snapshot(services, topic.name.as_str(), wanted, &state, request.max_bytes).await {
         Ok((part, size)) => answer
             .with_size(i64::try_from(size).unwrap_or(i64::MAX))
             .with_position(wanted.position)
@@ -190,18 +195,16 @@ async fn read_snapshot(
     services: &Services,
     topic: &str,
     wanted: &messages::fetch_snapshot_request::PartitionSnapshot,
-    epoch: LeaderEpoch,
+    state: &QuorumState,
     bytes_max: i32,
 ) -> Result<(Vec<u8>, u64), ErrorCode> {
     if topic != METADATA_TOPIC || wanted.partition != 0 {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }
-    check_epoch(wanted.current_leader_epoch, epoch)?;
+    check_leader(services, wanted.current_leader_epoch, state)?;
     let position = u64::try_from(wanted.position).map_err(|_| ErrorCode::PositionOutOfRange)?;
     let bytes_max = usize::try_from(bytes_max.clamp(1, PART_BYTES_MAX)).expect("it is positive");
-    let Authority::Local(quorum) = services.controller.authority() else {
-        unreachable!("only a controller serves the metadata log")
-    };
+    let quorum = quorum(services);
     let (offset, epoch) = (Offset(wanted.snapshot_id.end_offset), LeaderEpoch(wanted.snapshot_id.epoch));
     let permit = services.cold_reads.take().await;
     let read = permit.run_blocking(|| quorum.read_snapshot(OffsetAndEpoch { offset, epoch }, position, bytes_max));

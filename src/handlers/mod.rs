@@ -68,6 +68,7 @@ mod partition_view;
 pub mod produce;
 mod produce_one;
 mod producer_ids;
+mod raft_voters;
 mod response;
 mod scram_credentials;
 mod services;

@@ -68,7 +68,7 @@ impl Services {
         config: Arc<BrokerConfig>,
         clock: Clock,
         partitions: Arc<PartitionManager>,
-        controller: Controller,
+        controller: Arc<Controller>,
         role: NodeRole,
     ) -> Services {
         let sessions = FetchSessions::new(config.answers.fetch_sessions_max as usize);
@@ -86,7 +86,7 @@ impl Services {
         Services {
             clock,
             partitions,
-            controller: Arc::new(controller),
+            controller,
             groups,
             transactions: Arc::new(transactions),
             recompression: recompression_permits(),

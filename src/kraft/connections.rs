@@ -15,18 +15,19 @@ const IDLE_MAX: usize = 16;
 
 /// The settings for connections to a group of nodes, and the idle connections to them.
 #[derive(Debug)]
-pub(super) struct Connections {
+pub struct Connections {
     settings: Settings,
     own: Option<OwnController>,
     idle: Mutex<Vec<Connection>>,
 }
 
 impl Connections {
-    pub(super) fn new(settings: Settings) -> Connections {
+    /// An empty pool.
+    pub fn new(settings: Settings) -> Connections {
         Connections { settings, own: None, idle: Mutex::default() }
     }
 
-    /// Connections to the controller in this process, which do not use the network.
+    /// Connections to controllers. Those to the one in this process do not use the network.
     pub(super) fn to_own_controller(settings: Settings, own: OwnController) -> Connections {
         Connections { own: Some(own), ..Connections::new(settings) }
     }
@@ -37,7 +38,7 @@ impl Connections {
     /// The node is unreachable, or authentication failed.
     pub(super) async fn open(&self, address: &str, timeout: Duration) -> Result<Connection, Error> {
         let settings = Settings { timeout, ..self.settings.clone() };
-        let mut connection = match &self.own {
+        let mut connection = match self.own.as_ref().filter(|_| address == OwnController::ADDRESS) {
             None => Connection::open(address, &settings).await?,
             Some(own) => Connection::over(own.connect(address)?, address, &settings).await?,
         };
@@ -49,7 +50,7 @@ impl Connections {
     ///
     /// # Errors
     /// There is no valid response within `timeout`.
-    pub(super) async fn send<R: Request>(
+    pub async fn send<R: Request>(
         &self,
         address: &str,
         timeout: Duration,

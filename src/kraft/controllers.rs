@@ -1,15 +1,15 @@
 //! Sends requests to the active controller.
 //!
 //! Invariants:
-//! * only the observer of the metadata log finds out which controller is active; requests wait for that;
+//! * only the observer of the metadata log, or the controller in this process, finds out which controller is active; requests wait for that;
 //! * a request that reaches a former controller is sent again to the new one, until its deadline.
 //!
 //! Source: `NodeToControllerChannelManager`.
 
 use super::OwnController;
+use super::active_controller::ActiveController;
 use super::connections::Connections;
 use crate::client::{Connection, Error, Settings};
-use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::Request;
@@ -22,17 +22,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long to wait for the response of one controller before a retry.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The active controller.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ActiveController {
-    /// Its node id.
-    pub id: BrokerId,
-    /// The epoch of its election.
-    pub epoch: i32,
-    /// Its address, as HOST:PORT.
-    pub address: String,
-}
 
 /// No controller has handled a request before its deadline.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,16 +77,20 @@ impl ControllerChannel {
         Arc::new(ControllerChannel { connections: Connections::new(settings), active: watch::Sender::new(None) })
     }
 
-    /// A channel to the controller in this process.
+    /// A channel for a broker that shares its process with one of the controllers.
     pub(super) fn to_own_controller(settings: Settings, own: OwnController) -> Arc<ControllerChannel> {
-        let address = "the controller in this process".into();
-        let active = watch::Sender::new(Some(ActiveController { id: own.id, epoch: own.epoch.0, address }));
+        let active = own.active.clone();
         Arc::new(ControllerChannel { connections: Connections::to_own_controller(settings, own), active })
     }
 
     /// The active controller, if it is known.
     pub(super) fn active(&self) -> Option<ActiveController> {
         self.active.borrow().clone()
+    }
+
+    /// Subscribes to the active controller.
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<ActiveController>> {
+        self.active.subscribe()
     }
 
     /// Sets the active controller. `None` starts the search for a new one.

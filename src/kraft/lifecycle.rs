@@ -10,7 +10,7 @@
 use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::{MembershipConfig, RepeatedErrors, refusal};
 use crate::client::text;
-use crate::metadata::Published;
+use crate::metadata::{Broker, Published};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -91,7 +91,10 @@ impl Lifecycle {
         self.epoch.send_replace(Some(epoch));
         self.state.send_replace(BrokerState::CatchingUp);
         let mut repeated_errors = RepeatedErrors::default();
+        let (mut controllers, mut applied) = (self.controllers.subscribe(), self.applied.clone());
         loop {
+            controllers.mark_unchanged();
+            let reported = *applied.borrow_and_update();
             let desired = *self.desired_state.borrow_and_update();
             match self.heartbeat(epoch, desired).await {
                 Ok(Ok(state)) => {
@@ -122,8 +125,14 @@ impl Lifecycle {
                 (BrokerState::Serving, DesiredState::Unfenced) | (BrokerState::Fenced, DesiredState::Fenced)
             );
             let pause = if is_settled { self.membership.heartbeat_interval } else { TRANSITION_INTERVAL };
+            // A broker in controlled shutdown waits until all others have reported the new leaders.
+            let is_stopping = |broker: &Broker| broker.in_controlled_shutdown && !broker.fenced;
+            let is_awaited = || !is_settled || self.published.image().brokers.values().any(is_stopping);
+            let progress = async { applied.wait_for(|applied| *applied > reported && is_awaited()).await.is_ok() };
             tokio::select! {
                 () = sleep(pause) => {}
+                true = progress => {}
+                _ = controllers.changed() => {}
                 // The sender is dropped with the broker.
                 changed = self.desired_state.changed() => if changed.is_err() { return None },
             }

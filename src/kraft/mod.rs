@@ -11,6 +11,7 @@
 //!
 //! Source: KIP-500, KIP-595, KIP-631; `BrokerServer`, `NodeToControllerChannelManager`.
 
+mod active_controller;
 mod connections;
 mod controllers;
 mod decisions;
@@ -23,7 +24,9 @@ mod repeated_errors;
 mod stored_log;
 mod tail;
 
-pub use controllers::{ActiveController, ControllerUnavailable, describe_controllers};
+pub use active_controller::ActiveController;
+pub use connections::Connections;
+pub use controllers::{ControllerUnavailable, describe_controllers};
 pub use decisions::Requester;
 pub use lifecycle::BrokerState;
 pub use own_controller::OwnController;
@@ -35,7 +38,6 @@ use crate::client::Settings;
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use arc_swap::ArcSwap;
-use connections::Connections;
 use controllers::ControllerChannel;
 use lifecycle::{DesiredState, Lifecycle};
 use observer::{Identity, Observer};

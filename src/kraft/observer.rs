@@ -11,7 +11,8 @@
 mod error;
 mod snapshot;
 
-use super::controllers::{ActiveController, ControllerChannel, describe_controllers};
+use super::active_controller::ActiveController;
+use super::controllers::{ControllerChannel, describe_controllers};
 use super::tail::Tail;
 use super::{RepeatedErrors, StoredLog, refusal};
 use crate::client::{Connection, Error, Settings, address, check, text, topic_name};

@@ -1,9 +1,10 @@
 //! The controller in the process of a broker (`process.roles=broker,controller`). The broker shares its image of the cluster, and sends it
 //! the same requests as to any other controller, over connections that do not use the network.
 
+use super::active_controller::ActiveController;
 use crate::client::Error;
 use crate::metadata::Published;
-use crate::types::{BrokerId, LeaderEpoch, Offset};
+use crate::types::Offset;
 use std::sync::Arc;
 use std::{fmt, io};
 use tokio::net::TcpStream;
@@ -15,21 +16,22 @@ use tokio::task::AbortHandle;
 pub struct OwnController {
     /// Its image of the cluster.
     pub published: Arc<Published>,
-    /// The node.
-    pub id: BrokerId,
-    /// The epoch of its election.
-    pub epoch: LeaderEpoch,
+    /// The active controller, which may be another one.
+    pub active: watch::Sender<Option<ActiveController>>,
     /// Opens a connection to it.
     pub connect: Arc<dyn Fn() -> io::Result<TcpStream> + Send + Sync>,
 }
 
 impl fmt::Debug for OwnController {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OwnController").field("id", &self.id).field("epoch", &self.epoch).finish_non_exhaustive()
+        f.debug_struct("OwnController").field("active", &self.active).finish_non_exhaustive()
     }
 }
 
 impl OwnController {
+    /// Stands for this controller in place of an address.
+    pub const ADDRESS: &str = "the controller in this process";
+
     /// Reports the offset of the last applied record.
     pub(super) fn follow(&self) -> (watch::Receiver<Offset>, AbortHandle) {
         let mut images = self.published.subscribe();

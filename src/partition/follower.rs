@@ -1,7 +1,10 @@
 //! The follower's side of a partition: where it fetches from, and how it appends the leader's records.
 //!
+//! Invariant: a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` demands.
+//!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
+use super::durability::SyncNeed;
 use super::hosted::Partition;
 use crate::storage::FollowError;
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
@@ -36,11 +39,24 @@ pub struct FetchedRecords<'a> {
 }
 
 impl Partition {
-    /// The state for the next fetch; `None` if this broker is the leader, or there is none.
+    /// Waits until the next fetch may acknowledge the whole log, or this replica no longer follows.
+    pub async fn wait_until_durable(&self) {
+        loop {
+            let synced = self.may_be_acknowledged.notified();
+            let leadership = self.leadership();
+            let is_following = !leadership.is_local && !leadership.replicas.is_empty() && !self.log().is_offline();
+            if !is_following || self.durability.end() >= self.positions().log_end.offset {
+                return;
+            }
+            synced.await;
+        }
+    }
+
+    /// The state for the next fetch; `None` if this broker is the leader, there is none, or the log must be synced first.
     pub fn fetch_state(&self) -> Option<FetchState> {
         let leadership = self.leadership();
         let leader = leadership.leader.filter(|_| !leadership.is_local)?;
-        let positions = self.positions();
+        let positions = Some(self.positions()).filter(|positions| self.durability.end() >= positions.log_end.offset)?;
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
         Some(FetchState {
             leader,
@@ -70,7 +86,9 @@ impl Partition {
             }
             let before = log.positions();
             let appended = log.append_as_follower(fetched.records, now);
-            self.move_durable_end(&log);
+            if self.move_durable_end(&log) == SyncNeed::Due {
+                self.request_sync();
+            }
             if log.positions().log_end.offset > before.log_end.offset {
                 self.mark_unsynced(now);
             }

@@ -65,8 +65,8 @@ pub struct Partition {
     waits: Waits,
     /// Batches from producers. One counter for all threads, because an append changes the partition in any case.
     produced: Counter,
-    /// Notifies producers that wait for an acknowledgement.
-    may_be_acknowledged: Notify,
+    /// Notifies producers that wait for an acknowledgement, and a follower that waits for a sync.
+    pub(super) may_be_acknowledged: Notify,
     pub(super) durability: Durability,
     /// When the oldest record that is not on disk was appended, or [`ALL_SYNCED`](super::durability::ALL_SYNCED). Changed under the append
     /// lock.

@@ -11,7 +11,9 @@
 //! | change of the voters | KRaftVersion, KRaftVoters |
 //! | change of the metadata | its records; a NoOp if another change came first |
 
-use super::engine::{Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint};
+use super::engine::{
+    Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint, node_id,
+};
 use crate::metadata::records::{MetadataRecord, NoOpRecord};
 use crate::metadata::{ControlRecord, KRAFT_VERSION, METADATA_VERSION_MIN, control_batch};
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, stamp};
@@ -28,10 +30,14 @@ use std::collections::{BTreeMap, BTreeSet};
 const JOINT_VOTERS_TAG: i32 = 10_000;
 const POSITION_TAG: i32 = 10_000;
 
-/// The voters during a change, which Kafka's record cannot express: openraft needs a majority of each set.
+/// The members that Kafka's record cannot express.
 #[derive(Serialize, Deserialize)]
 struct JointVoters {
+    /// Two sets during a change of the voters: openraft needs a majority of each.
     sets: Vec<BTreeSet<u64>>,
+    /// Controllers that receive the log but do not vote.
+    #[serde(default)]
+    observers: BTreeMap<BrokerId, Voter>,
 }
 
 /// openraft's position in a snapshot.
@@ -66,13 +72,22 @@ pub(super) fn to_batch(entry: &Entry, at: Offset, leader: BrokerId) -> Bytes {
             stamped.extend_from_slice(&batch[HEADER_BYTES..]);
             stamped.into()
         }
-        EntryPayload::Normal(_) => {
-            let mut batch = BatchBuilder::new(at).leader_epoch(epoch);
-            let no_op = MetadataRecord::NoOp(NoOpRecord {}).encode(METADATA_VERSION_MIN);
-            batch.append(TimestampMs(0), None, Some(&no_op), &[]);
-            batch.build()
-        }
+        EntryPayload::Normal(_) => no_op(at, epoch),
     }
+}
+
+fn no_op(at: Offset, epoch: LeaderEpoch) -> Bytes {
+    let mut batch = BatchBuilder::new(at).leader_epoch(epoch);
+    let no_op = MetadataRecord::NoOp(NoOpRecord {}).encode(METADATA_VERSION_MIN);
+    batch.append(TimestampMs(0), None, Some(&no_op), &[]);
+    batch.build()
+}
+
+/// Whether an entry that was read from the log is a decision. Decisions are made on committed metadata, so all earlier entries are
+/// committed.
+pub(super) fn is_decision(entry: &Entry) -> bool {
+    let is_void = |proposal: &Proposal| proposal.batch == no_op(proposal.decided_on, epoch_of(&entry.log_id));
+    matches!(&entry.payload, EntryPayload::Normal(proposal) if !is_void(proposal))
 }
 
 /// The entry that was stored as this batch. `None` if the batch is not one of [`to_batch`].
@@ -90,6 +105,17 @@ pub(super) fn to_entry(batch: &BatchView<'_>, index: u64) -> Option<Entry> {
         },
     };
     Some(Entry { log_id: log_id(index, term), payload })
+}
+
+/// The leader that a batch announces, if it does.
+pub(super) fn leader_in(batch: &BatchView<'_>) -> Option<BrokerId> {
+    if !batch.info().attributes.is_control() {
+        return None;
+    }
+    control_records(batch)?.into_iter().find_map(|record| match record {
+        ControlRecord::LeaderChange(change) => Some(BrokerId(change.leader_id.0)),
+        _ => None,
+    })
 }
 
 /// The id of an entry.
@@ -126,15 +152,18 @@ fn voters_records(membership: &Membership) -> [ControlRecord; 2] {
                 .with_port(endpoint.port)
         });
         voters_record::Voter::default()
-            .with_voter_id(messages::BrokerId(i32::try_from(*id).expect("node ids are 32 bits wide")))
+            .with_voter_id(messages::BrokerId(node_id(*id).0))
             .with_voter_directory_id(voter.directory_id)
             .with_endpoints(endpoints.collect())
             .with_k_raft_version_feature(versions)
     };
-    let mut record = VotersRecord::default().with_voters(membership.nodes().map(voter).collect());
-    let (sets, all) = (membership.get_joint_config(), membership.nodes().map(|(id, _)| *id).collect::<BTreeSet<_>>());
-    if sets[..] != [all] {
-        let joint = serde_json::to_vec(&JointVoters { sets: sets.clone() }).expect("it has only numbers");
+    let voter_ids: BTreeSet<u64> = membership.voter_ids().collect();
+    let (voters, observers): (Vec<_>, Vec<_>) = membership.nodes().partition(|(id, _)| voter_ids.contains(id));
+    let mut record = VotersRecord::default().with_voters(voters.into_iter().map(voter).collect());
+    let sets = membership.get_joint_config().clone();
+    if sets.len() != 1 || !observers.is_empty() {
+        let observers = observers.into_iter().map(|(id, observer)| (node_id(*id), observer.clone())).collect();
+        let joint = serde_json::to_vec(&JointVoters { sets, observers }).expect("it has only numbers and texts");
         record = record.with_unknown_tagged_field(JOINT_VOTERS_TAG, joint.into());
     }
     let version = KRaftVersionRecord::default().with_k_raft_version(KRAFT_VERSION.1);
@@ -151,9 +180,15 @@ fn to_membership(record: &VotersRecord) -> Option<Membership> {
         });
         Some((id, Voter { directory_id: voter.voter_directory_id, endpoints: endpoints.collect() }))
     });
-    let nodes: BTreeMap<u64, Voter> = nodes.collect::<Option<_>>()?;
+    let mut nodes: BTreeMap<u64, Voter> = nodes.collect::<Option<_>>()?;
     let sets = match record.unknown_tagged_fields.get(&JOINT_VOTERS_TAG) {
-        Some(joint) => serde_json::from_slice::<JointVoters>(joint).ok()?.sets,
+        Some(joint) => {
+            let JointVoters { sets, observers } = serde_json::from_slice(joint).ok()?;
+            for (id, observer) in observers {
+                nodes.insert(u64::try_from(id.0).ok()?, observer);
+            }
+            sets.iter().flatten().all(|id| nodes.contains_key(id)).then_some(sets)?
+        }
         None => vec![nodes.keys().copied().collect()],
     };
     Some(Membership::new(sets, nodes))

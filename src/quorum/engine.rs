@@ -1,8 +1,10 @@
 //! The types and settings that openraft is used with.
 
-use crate::types::Offset;
+use super::engine_runtime::EngineRuntime;
+use crate::types::{BrokerId, Offset};
 use bytes::Bytes;
 use openraft::{Config, SnapshotPolicy};
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 openraft::declare_raft_types!(
@@ -13,6 +15,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = Voter,
         SnapshotData = Vec<u8>,
+        AsyncRuntime = EngineRuntime,
 );
 
 pub(super) type Entry = openraft::Entry<Engine>;
@@ -35,17 +38,49 @@ pub(super) struct Proposal {
     pub batch: Bytes,
 }
 
-/// A voter of the quorum.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Voter {
+/// A member of the quorum.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Voter {
     /// The id of its log directory (KIP-853).
+    #[serde(with = "kafka_uuid")]
     pub directory_id: Uuid,
     /// The endpoints at which other nodes reach it; none for a single broker.
     pub endpoints: Vec<VoterEndpoint>,
 }
 
+/// A UUID in Kafka's notation.
+mod kafka_uuid {
+    use crate::types::TopicId;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use uuid::Uuid;
+
+    pub(super) fn serialize<S: Serializer>(id: &Uuid, serializer: S) -> Result<S::Ok, S::Error> {
+        TopicId(*id).serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Uuid, D::Error> {
+        TopicId::deserialize(deserializer).map(|id| id.0)
+    }
+}
+
+impl Voter {
+    /// The address for other controllers, as HOST:PORT; empty for a single broker.
+    pub fn address(&self) -> String {
+        match self.endpoints.first() {
+            Some(VoterEndpoint { host, port, .. }) if host.contains(':') => format!("[{host}]:{port}"),
+            Some(VoterEndpoint { host, port, .. }) => format!("{host}:{port}"),
+            None => String::new(),
+        }
+    }
+
+    /// The endpoint on the listener with this name, or else the first one.
+    pub fn endpoint(&self, listener: &str) -> Option<&VoterEndpoint> {
+        self.endpoints.iter().find(|endpoint| endpoint.name == listener).or(self.endpoints.first())
+    }
+}
+
 /// The address of a controller's listener. Brokers find the active controller by it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoterEndpoint {
     /// The listener's name.
     pub name: String,
@@ -75,30 +110,44 @@ pub(super) struct Retention {
     pub snapshot_bytes: u64,
     /// The entries that a snapshot leaves in the log, for followers that are slightly behind.
     pub entries_kept: u64,
+    /// Whether another thread writes snapshots. A simulation has only one, so that it can be repeated.
+    pub is_in_background: bool,
 }
 
 impl Default for Retention {
     fn default() -> Self {
-        Retention { snapshot_every: 2000, snapshot_bytes: 16 << 20, entries_kept: 0 }
+        Retention { snapshot_every: 2000, snapshot_bytes: 16 << 20, entries_kept: 0, is_in_background: true }
     }
 }
 
-/// The settings for a quorum of one voter, which needs no ticks.
+/// Kafka's id of a member.
+pub(super) fn node_id(id: u64) -> BrokerId {
+    BrokerId(i32::try_from(id).expect("node ids are 32 bits wide"))
+}
+
+/// A vote in an election that is not decided yet.
+pub(super) fn vote_for(term: u64, candidate: Option<u64>) -> Vote {
+    Vote { leader_id: openraft::LeaderId { term, voted_for: candidate }, committed: false }
+}
+
+/// The settings of openraft, without its timers: `elections.rs` has them, because version 0.9 lacks pre-votes and hand-overs.
 ///
-/// `enable_tick: false` alone does not let the process sleep: the ticker of openraft 0.9.25 keeps its interval of one and a half heartbeats,
-/// and only discards the ticks. Therefore, the interval is several days.
-pub(super) fn single_voter(retention: Retention) -> Config {
-    const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+/// `Config::validate` would reject these values, which assume those timers.
+pub(super) fn settings(retention: Retention) -> Config {
+    const MONTH_MS: u64 = 30 * 24 * 60 * 60 * 1000;
     Config {
         cluster_name: "klamm".into(),
         enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
-        heartbeat_interval: 30 * DAY_MS,
-        election_timeout_min: 60 * DAY_MS,
-        election_timeout_max: 90 * DAY_MS,
-        install_snapshot_timeout: 30_000,
-        max_payload_entries: 300,
+        // A disabled ticker still wakes the process at this interval.
+        heartbeat_interval: MONTH_MS,
+        election_timeout_min: 0,
+        // Only the time after a message of the leader during which a follower refuses to vote.
+        election_timeout_max: 1,
+        install_snapshot_timeout: MONTH_MS,
+        // A follower syncs each entry, and must respond in time.
+        max_payload_entries: 32,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(retention.snapshot_every),
         max_in_snapshot_log_to_keep: retention.entries_kept,
         ..Config::default()

@@ -45,6 +45,21 @@ pub enum Error {
     /// A node id that openraft does not support.
     #[error("node id {0} is negative")]
     NodeId(BrokerId),
+    /// The log has several voters, but this node cannot take part in their quorum.
+    #[error(
+        "this node is one of the controllers {0}, but has no listener for them. Start it with its earlier settings: --controllers, or \
+         controller.listener.names and listeners"
+    )]
+    NoListener(String),
+    /// A voter among others has lost its vote, so it could vote twice in one election.
+    #[error(
+        "{}: quorum-state is missing or damaged. If the other nodes are healthy, start this one with an empty data directory",
+        path.display()
+    )]
+    VoteLost {
+        /// The folder of the log.
+        path: PathBuf,
+    },
     /// openraft failed before this node could lead.
     #[error("the metadata quorum failed to start: {0}")]
     Engine(String),
@@ -62,10 +77,45 @@ pub enum ProposeError {
     /// The metadata log cannot grow, usually because the disk is full. Nothing was changed.
     #[error("the metadata log cannot grow: {0}")]
     NoRoom(String),
-    /// Another node leads the quorum.
+    /// This node does not lead the quorum. If it has just ceased to, the change may have been made.
     #[error("this node does not lead the metadata quorum")]
     NotLeader,
     /// The quorum failed or stopped. The change may have been made.
     #[error("the metadata quorum failed: {0}")]
     Failed(String),
+}
+
+/// Why the voters were not changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum VoterError {
+    /// This node does not lead the quorum. If it has just ceased to, the change may have been made.
+    #[error("this node is not the active controller")]
+    NotLeader,
+    /// An earlier change is not committed yet.
+    #[error("another change of the voters is in progress; try again")]
+    Busy,
+    /// The node is a voter already.
+    #[error("node {0} is a voter already")]
+    Duplicate(BrokerId),
+    /// No voter has this node id and directory id.
+    #[error("node {0} is not a voter, or has another directory ID")]
+    NotFound(BrokerId),
+    /// The node does not follow the log.
+    #[error(
+        "no controller with node ID {0} and this directory ID has caught up with the metadata log; start it first, with the addresses of \
+         the other controllers"
+    )]
+    NotCaughtUp(BrokerId),
+    /// A quorum needs a voter.
+    #[error("cannot remove node {0}, because it is the only voter")]
+    OnlyVoter(BrokerId),
+    /// The change would leave the cluster without an active controller.
+    #[error("cannot remove node {0}: too few of the other voters respond; start or remove those first")]
+    NoMajority(BrokerId),
+    /// A running node has the id.
+    #[error("another node with node.id {0} is running, or has only just stopped")]
+    IdInUse(BrokerId),
+    /// The id belongs to a voter with another directory.
+    #[error("voter {0} has another data directory; if that is lost, run `klamm cluster remove-controller {0}`")]
+    OtherDirectory(BrokerId),
 }

@@ -2,21 +2,24 @@
 //!
 //! Invariants:
 //! * an append is synced before it is reported as complete;
-//! * a full disk is detected before an entry is written ([`LogSpace`]), and rejects only that proposal;
+//! * a full disk is detected before an entry is written. A single voter rejects that proposal ([`LogHandle::reserve`]). One of several waits
+//!   for space, and the others continue without it;
 //! * a vote is durable before it is answered. After a restart, this node must win a new election, so that no index is used twice in one
 //!   term after a crash has lost an entry.
 //!
 //! Entries are also kept in memory. Snapshots limit their number.
 
-use super::batches::{epoch_of, to_batch, to_entry};
-use super::engine::{Engine, Entry, LogId, StorageError, StorageIOError, Vote};
+use super::batches::{epoch_of, is_decision, to_batch, to_entry};
+use super::engine::{Engine, Entry, LogId, StorageError, StorageIOError, Vote, node_id};
 use super::error::Error;
-use super::supervision::Lifeline;
+use super::leaders::TermLeaders;
+use super::supervision::{Failure, Lifeline};
 use crate::record::BatchView;
-use crate::storage::{MetadataLog, MetadataSnapshots, QuorumStateFile};
-use crate::types::{BrokerId, Offset, OffsetAndEpoch};
+use crate::runtime::is_disk_full;
+use crate::storage::{self, MetadataLog, MetadataSnapshots, QuorumStateFile};
+use crate::types::{Offset, OffsetAndEpoch};
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{AnyError, OptionalSend, RaftLogReader};
+use openraft::{AnyError, EntryPayload, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -24,6 +27,13 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tracing::warn;
+
+/// The pause before a write is tried again on a full disk.
+const DISK_FULL_PAUSE: Duration = Duration::from_millis(500);
+/// A message to a follower ends with the entry that exceeds this size.
+const MESSAGE_BYTES: usize = 1 << 20;
 
 /// The log store for openraft. Clones share it.
 #[derive(Clone)]
@@ -32,9 +42,19 @@ pub(super) struct LogStore {
     _lifeline: Arc<Lifeline>,
 }
 
-/// A way to reserve disk space for the log, which does not keep it open.
+/// Access to the log beside openraft, which does not keep it open.
 #[derive(Clone)]
-pub(super) struct LogSpace(Weak<Mutex<Log>>);
+pub(super) struct LogHandle(Weak<Mutex<Log>>);
+
+/// The durable state of a log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DurableState {
+    pub(super) vote: Vote,
+    pub(super) last: Option<LogId>,
+    pub(super) end: Offset,
+    /// Whether a write is waiting for disk space.
+    pub(super) is_full: bool,
+}
 
 /// An entry with the offset of its batch.
 #[derive(Clone, Debug)]
@@ -48,26 +68,36 @@ pub(super) struct Log {
     pub(super) stored: MetadataLog,
     pub(super) snapshots: Arc<MetadataSnapshots>,
     pub(super) state: QuorumStateFile,
-    pub(super) node_id: BrokerId,
+    pub(super) leaders: TermLeaders,
     /// The entries after the newest snapshot, by index.
     pub(super) entries: BTreeMap<u64, StoredEntry>,
     /// The last entry that the log no longer has.
     pub(super) purged: Option<LogId>,
+    /// The index after the last entry in the files.
+    pub(super) next_index: u64,
     pub(super) vote: Option<Vote>,
+    pub(super) is_full: bool,
+    /// Present if writes wait on a full disk, until the quorum is stopped.
+    pub(super) waits_until: Option<Failure>,
     /// The size of the entries since the last snapshot.
     pub(super) grown_bytes: Arc<AtomicU64>,
 }
 
-/// Reads the entries from the batches after a snapshot, whose last entry is `purged`.
+/// Reads the entries from the batches after a snapshot, whose last entry is `purged`, and adds the leaders that they name.
 ///
 /// # Errors
 /// A batch does not belong to an entry.
-pub(super) fn read_entries(mut batches: &[u8], purged: Option<LogId>) -> Result<BTreeMap<u64, StoredEntry>, Error> {
+pub(super) fn read_entries(
+    mut batches: &[u8],
+    purged: Option<LogId>,
+    leaders: &TermLeaders,
+) -> Result<BTreeMap<u64, StoredEntry>, Error> {
     let mut index = purged.map_or(0, |purged| purged.index + 1);
     let mut entries = BTreeMap::new();
     while let Ok(batch) = BatchView::parse(batches) {
         let at = batch.info().base_offset;
         let entry = to_entry(&batch, index).ok_or(Error::NoEntry { offset: at })?;
+        leaders.insert_announced(&batch);
         entries.insert(index, StoredEntry { entry, at });
         index += 1;
         batches = &batches[batch.bytes().len()..];
@@ -80,26 +110,81 @@ impl LogStore {
         LogStore { log: Arc::new(Mutex::new(log)), _lifeline: Arc::new(lifeline) }
     }
 
-    /// The size of the entries since the last snapshot.
-    pub(super) fn grown_bytes(&self) -> Arc<AtomicU64> {
-        self.log.lock().grown_bytes.clone()
-    }
-
-    /// A way to reserve disk space.
-    pub(super) fn space(&self) -> LogSpace {
-        LogSpace(Arc::downgrade(&self.log))
+    pub(super) fn handle(&self) -> LogHandle {
+        LogHandle(Arc::downgrade(&self.log))
     }
 }
 
-impl LogSpace {
+impl LogHandle {
+    pub(super) fn state(&self) -> DurableState {
+        let Some(log) = self.0.upgrade() else {
+            return DurableState { vote: Vote::default(), last: None, end: Offset::ZERO, is_full: false };
+        };
+        let log = log.lock();
+        let (vote, last) = (log.vote.unwrap_or_default(), log.log_state().last_log_id);
+        DurableState { vote, last, end: log.stored.end().offset, is_full: log.is_full }
+    }
+
+    /// From now on, writes wait on a full disk instead of failing.
+    pub(super) fn wait_when_full(&self, failure: &Failure) {
+        if let Some(log) = self.0.upgrade() {
+            log.lock().waits_until = Some(failure.clone());
+        }
+    }
+
+    /// Stores a snapshot of the leader, whose last entry is `last`. The local log is committed up to `applied`.
+    pub(super) async fn install(
+        &self,
+        snapshot: &[u8],
+        (last, end): (LogId, OffsetAndEpoch),
+        applied: OffsetAndEpoch,
+    ) -> io::Result<()> {
+        let install = |log: &mut Log| {
+            // openraft has truncated the log if it has another entry at this index.
+            if log.next_index > last.index {
+                return log.snapshots.save(end, snapshot).map_err(to_io);
+            }
+            // Uncommitted batches could reach beyond the snapshot's offset, and would then pass for its continuation.
+            log.truncate_files(applied)?;
+            log.snapshots.save(end, snapshot).map_err(to_io)?;
+            log.stored.restart(end).map_err(to_io)?;
+            log.next_index = last.index + 1;
+            Ok(())
+        };
+        self.write(install).await
+    }
+
+    /// Changes the files. Repeats that while the disk is full.
+    async fn write(&self, mut change: impl FnMut(&mut Log) -> io::Result<()>) -> io::Result<()> {
+        loop {
+            {
+                let log = self.0.upgrade().ok_or(io::ErrorKind::BrokenPipe)?;
+                let mut log = log.lock();
+                let was_full = std::mem::take(&mut log.is_full);
+                let may_wait = log.waits_until.as_ref().is_some_and(|failure| !failure.is_ending());
+                match change(&mut log) {
+                    Err(error) if is_disk_full(&error) && may_wait => log.is_full = true,
+                    result => return result,
+                }
+                if !was_full {
+                    warn!("disk full; this controller takes no part in the quorum until you free some space");
+                }
+            }
+            tokio::time::sleep(DISK_FULL_PAUSE).await;
+        }
+    }
+
     /// Makes sure that this many bytes can be appended.
     pub(super) fn reserve(&self, bytes: u64) -> io::Result<()> {
         self.0.upgrade().map_or(Ok(()), |log| log.lock().stored.reserve(bytes))
     }
 
     /// Saves where the log ends, so that the next start detects a shorter one.
-    pub(super) fn save_log_end(&self) -> Result<(), crate::storage::Error> {
-        self.0.upgrade().map_or(Ok(()), |log| log.lock().save_state())
+    pub(super) fn save_log_end(&self) -> io::Result<()> {
+        let Some(log) = self.0.upgrade() else { return Ok(()) };
+        let mut log = log.lock();
+        let end = log.stored.end().offset;
+        log.save_state(end)
     }
 }
 
@@ -109,29 +194,37 @@ impl Log {
         LogState { last_purged_log_id: self.purged, last_log_id: last.or(self.purged) }
     }
 
-    fn append(&mut self, entries: impl IntoIterator<Item = Entry>) -> io::Result<()> {
-        let (mut batches, mut end, mut added) = (Vec::new(), self.stored.end(), Vec::new());
-        for entry in entries {
-            let batch = to_batch(&entry, end.offset, self.node_id);
-            batches.extend_from_slice(&batch);
-            added.push(StoredEntry { at: end.offset, entry });
-            end = end_of(&batch);
+    /// Appends one entry. If several shared a sync, a power failure could damage one that is not the last.
+    fn append(&mut self, entry: &Entry) -> io::Result<()> {
+        let at = self.stored.end().offset;
+        let batch = to_batch(entry, at, self.leaders.of(&entry.log_id));
+        if self.waits_until.is_some() {
+            self.stored.reserve(batch.len() as u64)?;
         }
-        if added.is_empty() {
-            return Ok(());
-        }
-        self.stored.append(&batches, end)?;
-        self.grown_bytes.fetch_add(batches.len() as u64, Ordering::Relaxed);
-        self.entries.extend(added.into_iter().map(|stored| (stored.entry.log_id.index, stored)));
+        self.stored.append(&batch, end_of(&batch))?;
+        self.grown_bytes.fetch_add(batch.len() as u64, Ordering::Relaxed);
+        self.entries.insert(entry.log_id.index, StoredEntry { at, entry: entry.clone() });
+        self.next_index = entry.log_id.index + 1;
         Ok(())
     }
 
     fn truncate(&mut self, since: u64) -> io::Result<()> {
-        let removed = self.entries.split_off(&since);
-        let Some((_, first)) = removed.first_key_value() else { return Ok(()) };
-        let last = self.log_state().last_log_id;
+        let Some((_, first)) = self.entries.range(since..).next() else { return Ok(()) };
+        let last = self.entries.range(..since).next_back().map(|(_, stored)| stored.entry.log_id).or(self.purged);
         let epoch = last.map_or(crate::types::LeaderEpoch(0), |last| epoch_of(&last));
-        self.stored.truncate(OffsetAndEpoch { offset: first.at, epoch })
+        self.truncate_files(OffsetAndEpoch { offset: first.at, epoch })?;
+        self.entries.split_off(&since);
+        self.next_index = since;
+        Ok(())
+    }
+
+    fn truncate_files(&mut self, to: OffsetAndEpoch) -> io::Result<()> {
+        if self.stored.end().offset <= to.offset {
+            return Ok(());
+        }
+        // Otherwise, the next start would take the shorter log for a damaged one.
+        self.save_state(to.offset)?;
+        self.stored.truncate(to)
     }
 
     fn purge(&mut self, upto: LogId) -> io::Result<()> {
@@ -144,22 +237,29 @@ impl Log {
         self.snapshots.end().map_or(Ok(()), |end| self.stored.delete_old_segments(end.offset))
     }
 
-    fn save_vote(&mut self, vote: Vote) -> Result<(), crate::storage::Error> {
+    fn save_vote(&mut self, vote: Vote) -> io::Result<()> {
+        let (term, voted) = (vote.leader_id.term, vote.leader_id.voted_for.map(node_id));
         // Whether the election was won does not matter after a restart, so it is not worth two syncs.
-        let is_new = self.vote.is_none_or(|saved| saved.leader_id != vote.leader_id);
+        if self.vote.is_none_or(|saved| saved.leader_id != vote.leader_id) {
+            self.state.vote(i32::try_from(term).expect("Kafka's epochs are 32 bits wide"), voted);
+            self.save_state(self.stored.end().offset)?;
+        }
         self.vote = Some(vote);
-        if is_new { self.save_state() } else { Ok(()) }
+        if let Some(leader) = voted.filter(|_| vote.committed) {
+            self.leaders.insert(term, leader);
+        }
+        Ok(())
     }
 
-    fn save_state(&mut self) -> Result<(), crate::storage::Error> {
-        if let Some(vote) = self.vote {
-            let epoch = i32::try_from(vote.leader_id.get_term()).expect("Kafka's epochs are 32 bits wide");
-            let voted = vote.leader_id.voted_for().and_then(|id| i32::try_from(id).ok());
-            self.state.vote(epoch, voted.map(BrokerId));
-        }
-        self.state.set_log_end(self.stored.end().offset);
-        self.state.write(self.stored.disk(), self.stored.folder())
+    fn save_state(&mut self, log_end: Offset) -> io::Result<()> {
+        self.state.set_log_end(log_end);
+        self.state.write(self.stored.disk(), self.stored.folder()).map_err(to_io)
     }
+}
+
+fn to_io(error: storage::Error) -> io::Error {
+    let kind = if error.is_disk_full() { io::ErrorKind::StorageFull } else { io::ErrorKind::Other };
+    io::Error::new(kind, error)
 }
 
 /// The position after a batch.
@@ -175,6 +275,18 @@ impl RaftLogReader<Engine> for LogStore {
     ) -> Result<Vec<Entry>, StorageError> {
         Ok(self.log.lock().entries.range(range).map(|(_, stored)| stored.entry.clone()).collect())
     }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+        let (log, mut bytes) = (self.log.lock(), 0);
+        let entries = log.entries.range(start..end).map(|(_, stored)| &stored.entry).take_while(|entry| {
+            let has_room = bytes < MESSAGE_BYTES;
+            if let EntryPayload::Normal(proposal) = &entry.payload {
+                bytes += proposal.batch.len();
+            }
+            has_room
+        });
+        Ok(entries.cloned().collect())
+    }
 }
 
 impl RaftLogStorage<Engine> for LogStore {
@@ -189,11 +301,19 @@ impl RaftLogStorage<Engine> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        self.log.lock().save_vote(*vote).map_err(|error| StorageIOError::write_vote(AnyError::new(&error)).into())
+        let saved = self.handle().write(|log| log.save_vote(*vote)).await;
+        saved.map_err(|error| StorageIOError::write_vote(AnyError::new(&error)).into())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         Ok(self.log.lock().vote)
+    }
+
+    /// Lets a start apply ACLs and users before there is a leader.
+    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+        let log = self.log.lock();
+        let mut from_last_decision = log.entries.values().rev().skip_while(|stored| !is_decision(&stored.entry));
+        Ok(from_last_decision.nth(1).map(|stored| stored.entry.log_id))
     }
 
     /// Writes and syncs in place: the thread is the quorum's own, and a hand-off would cost more than it hides.
@@ -202,14 +322,21 @@ impl RaftLogStorage<Engine> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let appended = self.log.lock().append(entries);
+        let mut appended = Ok(());
+        for entry in entries {
+            appended = self.handle().write(|log| log.append(&entry)).await;
+            if appended.is_err() {
+                break;
+            }
+        }
         let answer = appended.as_ref().map(|_| ()).map_err(|e| StorageIOError::write_logs(AnyError::new(e)).into());
         flushed.log_io_completed(appended);
         answer
     }
 
     async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
-        self.log.lock().truncate(since.index).map_err(|e| StorageIOError::write_logs(AnyError::new(&e)).into())
+        let truncated = self.handle().write(|log| log.truncate(since.index)).await;
+        truncated.map_err(|e| StorageIOError::write_logs(AnyError::new(&e)).into())
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {

@@ -1,9 +1,10 @@
-//! The metadata log of a single broker, on which a quorum of one voter agrees. Only this module uses openraft.
+//! The metadata log, on which the controllers agree. A single broker is a quorum of one. Only this module uses openraft.
 //!
 //! Invariants:
-//! * after [`Quorum::propose`] has returned, the change is durable and in [`Quorum::image`], and survives any crash;
+//! * after [`Quorum::propose`] has returned, the change is durable on a majority of the voters, and in [`Quorum::image`];
 //! * a change takes effect only on the image that it was decided on;
-//! * [`Quorum::open`] returns after this node was elected and has applied everything that was committed;
+//! * images and brokers get only committed records, so a broker never has to truncate its metadata;
+//! * the only voter of a quorum is active when [`Quorum::open`] returns. One of several finds the others in the background;
 //! * openraft has a thread and a tokio runtime of its own. A quorum of one voter has no timers and sleeps when idle;
 //! * if openraft ends unexpectedly, [`Quorum::fatal`] returns the reason.
 //!
@@ -13,42 +14,57 @@
 mod batches;
 mod committed_log;
 mod creation;
+mod elections;
 mod engine;
+mod engine_runtime;
 mod error;
+mod files;
+mod joining;
 mod json_log;
+mod leaders;
 mod log_store;
+mod messages;
 mod network;
+mod node;
+mod requests;
+mod settings;
 mod start;
 mod state_machine;
 mod supervision;
+mod voters;
 
 #[cfg(test)]
 mod tests;
 
 pub use committed_log::Fetched;
-pub use engine::VoterEndpoint;
-pub use error::{Error, ProposeError};
+pub use engine::{Voter, VoterEndpoint};
+pub use error::{Error, ProposeError, VoterError};
+pub use joining::find_cluster_id;
+pub use node::{Leader, QuorumMember};
+pub use settings::{PeerSettings, Transport};
 
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, Published};
 use crate::metrics::{Distribution, Histogram};
 use crate::record::BatchBuilder;
 use crate::runtime::Disk;
-use crate::storage::{self, MetadataSnapshots, QuorumStateFile, StoredMetadata};
+use crate::storage::{self, QuorumStateFile, StoredMetadata};
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs};
 use arc_swap::ArcSwap;
-use committed_log::CommittedLog;
-use engine::{Proposal, Raft, Retention, Verdict};
-use log_store::LogSpace;
+use bytes::Bytes;
+use engine::{Proposal, Retention, Verdict, node_id};
+use files::{read_files, read_state};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use node::Node;
 use openraft::error::{ClientWriteError, RaftError};
 use parking_lot::Mutex;
-use start::{Started, read_files, read_state, run};
-use std::future::Future;
-use std::path::{Path, PathBuf};
+use start::{Start, Started};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread::JoinHandle;
-use supervision::Failure;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -108,25 +124,15 @@ pub struct QuorumState {
 pub struct Quorum(Arc<Running>);
 
 struct Running {
-    raft: Raft,
-    published: Arc<Published>,
-    failure: Failure,
-    grown_bytes: Arc<AtomicU64>,
-    space: LogSpace,
-    snapshot_bytes: u64,
-    shared: SharedLog,
+    node: Arc<Node>,
+    /// The runtime of the node's tasks.
+    runtime: Handle,
     commits: Histogram,
-    stop: Mutex<Option<(oneshot::Sender<()>, JoinHandle<()>)>>,
+    stop: Mutex<Option<Stop>>,
 }
 
-/// The parts of the log that other nodes read.
-#[derive(Clone)]
-struct SharedLog {
-    directory_id: Uuid,
-    /// `None` for a single broker.
-    committed: Option<Arc<CommittedLog>>,
-    snapshots: Arc<MetadataSnapshots>,
-}
+/// A signal that stops the node, and a future that returns whether it has ended without a panic.
+type Stop = (oneshot::Sender<()>, BoxFuture<'static, bool>);
 
 impl QuorumConfig {
     /// The node id for openraft.
@@ -175,19 +181,15 @@ impl Quorum {
     /// # Errors
     /// The log belongs to another cluster or node, has a newer format or is damaged, or the quorum failed.
     pub async fn open(path: &Path, config: QuorumConfig) -> Result<Quorum, Error> {
-        Self::open_retaining(path, config, Retention::default(), Vec::new()).await
+        Self::open_retaining(path, config, Retention::default(), PeerSettings::default()).await
     }
 
-    /// As [`open`](Quorum::open), for the controller of a cluster, whose other nodes fetch the log at these endpoints.
+    /// As [`open`](Quorum::open), for a controller of a cluster.
     ///
     /// # Errors
     /// As [`open`](Quorum::open).
-    pub async fn open_for_cluster(
-        path: &Path,
-        config: QuorumConfig,
-        endpoints: Vec<VoterEndpoint>,
-    ) -> Result<Quorum, Error> {
-        Self::open_retaining(path, config, Retention::default(), endpoints).await
+    pub async fn open_for_cluster(path: &Path, config: QuorumConfig, peers: PeerSettings) -> Result<Quorum, Error> {
+        Self::open_retaining(path, config, Retention::default(), peers).await
     }
 
     /// Creates a metadata log in an empty folder. It begins with this image, whose position and epoch it continues.
@@ -207,7 +209,9 @@ impl Quorum {
             return Ok(image);
         }
         let mut files = read_files(path, config)?;
-        files.entries.values().try_for_each(|stored| files.snapshot.apply(&stored.entry, config.node_id).map(drop))?;
+        for stored in files.entries.values() {
+            files.snapshot.apply(&stored.entry, files.leaders.of(&stored.entry.log_id))?;
+        }
         Ok(files.snapshot.replay.image().clone())
     }
 
@@ -215,55 +219,101 @@ impl Quorum {
         path: &Path,
         config: QuorumConfig,
         retention: Retention,
-        endpoints: Vec<VoterEndpoint>,
+        peers: PeerSettings,
     ) -> Result<Quorum, Error> {
-        let failure = Failure::new();
-        let (started, start) = oneshot::channel();
-        let (stop, stopped) = oneshot::channel();
-        let thread = std::thread::Builder::new().name("quorum".into()).spawn({
-            let (path, failure) = (PathBuf::from(path), failure.clone());
-            move || run(&path, &config, (retention, endpoints), &failure, started, stopped)
-        });
+        let ((started, start), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
+        let node = Start { path: path.into(), config, retention, peers };
+        let thread = std::thread::Builder::new().name("quorum".into()).spawn(|| node.run_thread(started, stopped));
         let thread = thread.map_err(|error| Error::Engine(error.to_string()))?;
-        let ended = |_| Error::Engine("its thread ended".into());
-        let Started { raft, shared, published, grown_bytes, space } = start.await.map_err(ended)??;
-        let (snapshot_bytes, stop) = (retention.snapshot_bytes, Mutex::new(Some((stop, thread))));
-        let commits = Histogram::default();
-        let running = Running { raft, published, failure, grown_bytes, space, snapshot_bytes, shared, commits, stop };
-        Ok(Quorum(Arc::new(running)))
+        let ended = async { matches!(tokio::task::spawn_blocking(|| thread.join()).await, Ok(Ok(()))) };
+        Quorum::when_started(start, (stop, ended.boxed())).await
+    }
+
+    /// As [`open_for_cluster`](Quorum::open_for_cluster), on the caller's thread and clock, with a snapshot after so many entries.
+    #[cfg(test)]
+    pub(crate) async fn open_simulated(
+        path: &Path,
+        config: QuorumConfig,
+        peers: PeerSettings,
+        snapshot_every: u64,
+    ) -> Result<Quorum, Error> {
+        let ((started, start), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
+        let retention = Retention { snapshot_every, is_in_background: false, ..Retention::default() };
+        let task = tokio::spawn(Start { path: path.into(), config, retention, peers }.run(started, stopped));
+        Quorum::when_started(start, (stop, task.map(|ended| ended.is_ok()).boxed())).await
+    }
+
+    async fn when_started(start: oneshot::Receiver<Started>, stop: Stop) -> Result<Quorum, Error> {
+        let (node, runtime) = start.await.map_err(|_| Error::Engine("its thread ended".into()))??;
+        Ok(Quorum(Arc::new(Running { node, runtime, commits: Histogram::default(), stop: Mutex::new(Some(stop)) })))
     }
 
     /// The newest image. Takes no lock.
     pub fn image(&self) -> Arc<ClusterImage> {
-        self.0.published.image()
+        self.0.node.published.image()
     }
 
     /// The newest image, and notifications of new ones.
     pub fn published(&self) -> Arc<Published> {
-        self.0.published.clone()
+        self.0.node.published.clone()
     }
 
     /// A shared pointer to the newest image, for code that reads it very often.
     pub fn images(&self) -> Arc<ArcSwap<ClusterImage>> {
-        self.0.published.images()
+        self.0.node.published.images()
     }
 
     /// The state of the quorum, including all changes for which [`Quorum::propose`] has returned.
     pub fn state(&self) -> QuorumState {
-        let end = self.image().position;
-        let leader = self.0.raft.metrics().borrow().current_leader;
+        let (leader, end) = (self.leader(), self.image().position);
         QuorumState {
-            leader: leader.and_then(|leader| i32::try_from(leader).ok()).map(BrokerId),
-            epoch: end.epoch,
-            // A quorum of one voter has applied everything that is in its log.
+            epoch: leader.as_ref().map_or(end.epoch, |leader| leader.epoch),
+            leader: leader.map(|leader| leader.id),
+            // Other nodes see only the committed part of the log.
             high_watermark: end.offset,
             log_end: end.offset,
         }
     }
 
+    /// The active controller, if this node is in contact with one.
+    pub fn leader(&self) -> Option<Leader> {
+        self.0.node.leader()
+    }
+
+    /// Subscribes to the active controller.
+    pub fn subscribe_leader(&self) -> watch::Receiver<Option<Leader>> {
+        self.0.node.role.leader.subscribe()
+    }
+
+    /// Whether this node is the active controller.
+    pub fn is_active(&self) -> bool {
+        self.0.node.is_active()
+    }
+
+    /// Waits until this node is the active controller.
+    pub async fn wait_until_active(&self) {
+        self.0.node.wait_until(|| self.is_active()).await;
+    }
+
+    /// Waits until this node is a voter, or an observer if it does not ask for a vote.
+    pub async fn wait_until_joined(&self) {
+        let _ = self.0.node.role.has_joined.subscribe().wait_for(|has_joined| *has_joined).await;
+    }
+
+    /// The last leader that this node has followed, and the time since its last message.
+    pub fn previous_leader(&self) -> Option<(BrokerId, Duration)> {
+        let (vote, time) = (*self.0.node.role.followed.lock())?;
+        Some((node_id(vote.leader_id.voted_for?), time.elapsed()))
+    }
+
+    /// The voters, and the controllers that follow the log without a vote.
+    pub fn members(&self) -> Vec<QuorumMember> {
+        self.0.node.describe_members()
+    }
+
     /// Subscribes to the images, starting with the current one.
     pub fn subscribe(&self) -> watch::Receiver<Arc<ClusterImage>> {
-        self.0.published.subscribe()
+        self.0.node.published.subscribe()
     }
 
     /// Makes a change. Returns the end of the log with it, after the change is durable and published. Dropping the future does not withdraw
@@ -273,7 +323,10 @@ impl Quorum {
     /// [`ProposeError::Stale`] if another change came first; [`ProposeError::NoRoom`] if the disk is full, after which the quorum continues.
     pub async fn propose(&self, change: Change) -> Result<Offset, ProposeError> {
         let Change { decided_on, time, records } = change;
-        let image = self.image();
+        let (node, image) = (&self.0.node, self.image());
+        if !node.is_active() {
+            return Err(ProposeError::NotLeader);
+        }
         if image.position.offset != decided_on {
             return Err(ProposeError::Stale);
         }
@@ -287,15 +340,14 @@ impl Quorum {
         }
         drop((image, changed, records));
         let batch = batch.build();
-        // A full disk would stop openraft after it has the entry.
-        self.0.space.reserve(batch.len() as u64).map_err(|error| ProposeError::NoRoom(error.to_string()))?;
+        // Without other voters, nobody could continue while this node waits for space.
+        if node.is_only_voter() {
+            node.peers.log.reserve(batch.len() as u64).map_err(|error| ProposeError::NoRoom(error.to_string()))?;
+        }
         let since = Instant::now();
-        let written = tokio::select! {
-            written = self.0.raft.client_write(Proposal { decided_on, batch }) => written,
-            reason = self.0.failure.wait() => return Err(ProposeError::Failed(reason.to_string())),
-        };
+        let written = self.with_majority(node.raft.client_write(Proposal { decided_on, batch })).await?;
         self.0.commits.record(since.elapsed(), 1);
-        self.limit_log().await;
+        node.limit_log().await;
         match written {
             Ok(response) => match response.data {
                 Verdict::Applied(end) => Ok(end),
@@ -304,6 +356,70 @@ impl Quorum {
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ProposeError::NotLeader),
             Err(error) => Err(ProposeError::Failed(error.to_string())),
         }
+    }
+
+    /// Confirms that no other leader has committed anything since `image`. A decision without records is valid only after that.
+    ///
+    /// # Errors
+    /// This node does not lead in the epoch of the image.
+    pub async fn confirm(&self, image: &ClusterImage) -> Result<(), ProposeError> {
+        let node = &self.0.node;
+        if !node.is_only_voter() {
+            self.with_majority(node.raft.get_read_log_id()).await?.map_err(|_| ProposeError::NotLeader)?;
+        }
+        let is_current = |leader: &Leader| leader.id == node_id(node.id) && leader.epoch == image.position.epoch;
+        node.leader().filter(is_current).map(drop).ok_or(ProposeError::NotLeader)
+    }
+
+    async fn with_majority<T>(&self, work: impl Future<Output = T>) -> Result<T, ProposeError> {
+        let node = &self.0.node;
+        // Boxed to keep the tasks of all connections small.
+        let done = Box::pin(async {
+            tokio::select! {
+                biased;
+                done = node.while_active(work) => done.ok_or(ProposeError::NotLeader),
+                reason = node.failure.wait() => Err(ProposeError::Failed(reason.to_string())),
+            }
+        });
+        done.await
+    }
+
+    /// Handles a message that another controller has sent with its [`Transport`], and returns the response.
+    pub async fn receive(&self, message: Bytes) -> Bytes {
+        let response = self.on_own_thread(|node| async move { node.receive(&message).await }).await;
+        response.unwrap_or_else(|| requests::response::<()>(Err("the controller is stopping")))
+    }
+
+    /// Makes a controller a voter. It must follow the log already.
+    ///
+    /// # Errors
+    /// [`VoterError`].
+    pub async fn add_voter(&self, id: BrokerId, directory: Uuid) -> Result<(), VoterError> {
+        let added = self.on_own_thread(|node| async move { node.add_voter(id, directory).await });
+        added.await.ok_or(VoterError::NotLeader)?
+    }
+
+    /// Removes a voter, which may be this node.
+    ///
+    /// # Errors
+    /// [`VoterError`].
+    pub async fn remove_voter(&self, id: BrokerId, directory: Uuid) -> Result<(), VoterError> {
+        let removed = self.on_own_thread(|node| async move { node.remove_voter(id, directory).await });
+        removed.await.ok_or(VoterError::NotLeader)?
+    }
+
+    /// Prepares a stop: if this node leads, another voter takes over without waiting for a timeout.
+    pub async fn hand_over(&self) {
+        self.0.node.role.is_stopping.store(true, Ordering::Relaxed);
+        self.on_own_thread(|node| async move { node.hand_over().await }).await;
+    }
+
+    /// Runs work to its end, on the thread that may block on the log. `None` if the quorum has stopped.
+    async fn on_own_thread<W>(&self, work: impl FnOnce(Arc<Node>) -> W) -> Option<W::Output>
+    where
+        W: Future<Output: Send> + Send + 'static,
+    {
+        self.0.runtime.spawn(work(self.0.node.clone())).await.ok()
     }
 
     /// Reads committed batches for another node, which has the log up to `from`.
@@ -316,18 +432,13 @@ impl Quorum {
         if from.offset == Offset::ZERO && snapshot.is_some() {
             return Fetched::Snapshot;
         }
-        let committed = self.0.shared.committed.as_ref().expect("only a controller's listener serves the log");
+        let committed = self.0.node.committed.as_ref().expect("only a controller's listener serves the log");
         committed.fetch(from, bytes_max)
-    }
-
-    /// The id of this voter's log directory (KIP-853).
-    pub fn directory_id(&self) -> Uuid {
-        self.0.shared.directory_id
     }
 
     /// The end of the newest snapshot, if there is one.
     pub fn snapshot_end(&self) -> Option<OffsetAndEpoch> {
-        self.0.shared.snapshots.end()
+        self.0.node.snapshots.end()
     }
 
     /// Reads a part of the newest snapshot, and its size. `None` if the newest snapshot ends elsewhere. Blocks.
@@ -340,7 +451,7 @@ impl Quorum {
         position: u64,
         bytes_max: usize,
     ) -> Result<Option<(Vec<u8>, u64)>, storage::Error> {
-        self.0.shared.snapshots.read_part(end, position, bytes_max)
+        self.0.node.snapshots.read_part(end, position, bytes_max)
     }
 
     /// How long it took to commit changes, since the start.
@@ -350,28 +461,19 @@ impl Quorum {
         times
     }
 
-    /// Starts a snapshot if the log has grown by too many bytes. openraft itself only counts entries.
-    async fn limit_log(&self) {
-        if self.0.grown_bytes.load(Ordering::Relaxed) >= self.0.snapshot_bytes {
-            // This has no effect while a snapshot is being written. A failure of openraft is reported elsewhere.
-            let _ = self.0.raft.trigger().snapshot().await;
-        }
-    }
-
     /// Waits until the quorum fails, and returns the reason. The broker must then stop.
     pub fn fatal(&self) -> impl Future<Output = Arc<str>> + Send + 'static {
-        let failure = self.0.failure.clone();
+        let failure = self.0.node.failure.clone();
         async move { failure.wait().await }
     }
 
     /// Stops openraft and waits for its thread. The second call does nothing.
     pub async fn shutdown(&self) {
-        let Some((stop, thread)) = self.0.stop.lock().take() else { return };
-        self.0.failure.expect_end();
+        let Some((stop, ended)) = self.0.stop.lock().take() else { return };
+        self.0.node.failure.expect_end();
         // If the thread has already ended, there is nothing to stop.
         let _ = stop.send(());
-        let joined = tokio::task::spawn_blocking(move || thread.join()).await;
-        if !matches!(joined, Ok(Ok(()))) {
+        if !ended.await {
             tracing::error!("the thread of the metadata quorum panicked during shutdown");
         }
     }
@@ -380,6 +482,6 @@ impl Quorum {
 impl Drop for Running {
     fn drop(&mut self) {
         // Dropping `stop` stops the thread, without waiting for it.
-        self.failure.expect_end();
+        self.node.failure.expect_end();
     }
 }

@@ -1,56 +1,201 @@
-//! The way to other voters: there is none yet, and it says so.
+//! Sends openraft's messages to other controllers, and records their responses.
 //!
-//! A group of one voter never asks. When peers come, each message will name the cluster, the sender and its target, and be
-//! refused by anyone else.
+//! Invariants:
+//! * each message names the log directory of its recipient, so only that copy of the log can vote or acknowledge;
+//! * a node sends entries only while it has the vote that they are sent with.
 
-use super::engine::{Engine, Snapshot, Vote, Voter};
-use openraft::OptionalSend;
+use super::engine::{Engine, Snapshot, Vote, Voter, node_id};
+use super::leaders::TermLeaders;
+use super::log_store::LogHandle;
+use super::messages::{self, Appended, Ballot, Header, Request, Voted};
+use super::settings::PeerSettings;
+use crate::types::{ClusterId, Offset, TopicId};
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use std::future::Future;
-use std::io;
+use openraft::{AnyError, OptionalSend};
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::time::Instant;
+use tracing::{info, warn};
+use uuid::Uuid;
 
-/// Refuses every message.
-#[derive(Clone, Debug)]
-pub(super) struct NoPeers;
+/// Snapshots are sent in parts, because requests have a size limit.
+const SNAPSHOT_PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
 
-fn unreachable() -> Unreachable {
-    Unreachable::new(&io::Error::new(io::ErrorKind::Unsupported, "this metadata quorum has no peers"))
+/// The other controllers.
+pub(super) struct Peers {
+    pub(super) settings: PeerSettings,
+    pub(super) cluster_id: ClusterId,
+    pub(super) leaders: TermLeaders,
+    pub(super) log: LogHandle,
+    /// By log directory.
+    pub(super) contacts: Mutex<BTreeMap<Uuid, Contact>>,
 }
 
-impl RaftNetworkFactory<Engine> for NoPeers {
-    type Network = NoPeers;
+/// The responses of a follower to this node as its leader.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Contact {
+    term: u64,
+    pub(super) responded_at: Option<Instant>,
+    /// When it last had all committed entries.
+    pub(super) caught_up_at: Option<Instant>,
+    /// The index of the last entry that it has acknowledged.
+    pub(super) matched: Option<u64>,
+    pub(super) log_end: Option<Offset>,
+    /// Why the last request has failed.
+    error: Option<String>,
+}
 
-    async fn new_client(&mut self, _: u64, _: &Voter) -> NoPeers {
-        NoPeers
+/// Another controller.
+pub(super) struct Peer {
+    id: u64,
+    voter: Voter,
+    peers: Arc<Peers>,
+}
+
+impl Peers {
+    /// The responses of a follower in this term.
+    pub(super) fn contact(&self, voter: &Voter, term: u64) -> Contact {
+        let contacts = self.contacts.lock();
+        contacts.get(&voter.directory_id).filter(|contact| contact.term == term).cloned().unwrap_or_default()
+    }
+
+    /// Sends a request to a member of the quorum.
+    pub(super) async fn send<T: DeserializeOwned>(
+        &self,
+        to: &Voter,
+        request: Request,
+        body: &[u8],
+    ) -> Result<T, String> {
+        let (cluster, directory) = (Some(self.cluster_id.clone()), Some(TopicId(to.directory_id)));
+        self.settings.send(&to.address(), &Header { cluster, directory, request }, body).await
     }
 }
 
-impl RaftNetwork<Engine> for NoPeers {
+impl Peer {
+    fn update_contact(&self, vote: &Vote, update: impl FnOnce(&mut Contact)) {
+        let (term, mut contacts) = (vote.leader_id.term, self.peers.contacts.lock());
+        let contact = contacts.entry(self.voter.directory_id).or_default();
+        if contact.term < term {
+            *contact = Contact { term, ..Contact::default() };
+        }
+        if contact.term == term {
+            update(contact);
+        }
+    }
+
+    /// Records the result of a request, and logs each new problem once.
+    fn record<T>(&self, vote: &Vote, result: Result<T, String>) -> Result<T, Unreachable> {
+        let controller = node_id(self.id);
+        self.update_contact(vote, |contact| {
+            match (&result, contact.error.take()) {
+                (Ok(_), Some(_)) => info!(%controller, "a controller follows the metadata log again"),
+                (Err(error), before) if before.as_ref() != Some(error) => {
+                    warn!(%controller, error, "could not replicate metadata to a controller; retrying");
+                }
+                _ => {}
+            }
+            match &result {
+                Ok(_) => contact.responded_at = Some(Instant::now()),
+                Err(error) => contact.error = Some(error.clone()),
+            }
+        });
+        result.map_err(unreachable)
+    }
+
+    async fn append(&self, request: &AppendEntriesRequest<Engine>) -> Result<AppendEntriesResponse<u64>, String> {
+        let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
+        let acknowledged = self.peers.contact(&self.voter, vote.leader_id.term).matched;
+        let (previous, committed) = (prev_log_id.map(Into::into), leader_commit.map(Into::into));
+        let append = Request::Append { vote: (*vote).into(), previous, committed };
+        match self.peers.send(&self.voter, append, &messages::encode_entries(entries, &self.peers.leaders)).await? {
+            Appended::Success(log_end) => {
+                let last = entries.last().map(|entry| entry.log_id).or(*prev_log_id);
+                self.update_contact(vote, |contact| {
+                    contact.matched = contact.matched.max(last.map(|last| last.index));
+                    contact.log_end = Some(log_end);
+                    if last >= *leader_commit {
+                        contact.caught_up_at = Some(Instant::now());
+                    }
+                });
+                Ok(AppendEntriesResponse::Success)
+            }
+            // openraft cannot continue with a follower whose log has become shorter.
+            Appended::Conflict if prev_log_id.map(|previous| previous.index) <= acknowledged => {
+                Err("it has lost metadata that it had acknowledged: start it with an empty data directory".into())
+            }
+            Appended::Conflict => Ok(AppendEntriesResponse::Conflict),
+            Appended::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(vote.into())),
+        }
+    }
+
+    async fn send_snapshot(&self, vote: Vote, snapshot: &Snapshot) -> Result<SnapshotResponse<u64>, Unreachable> {
+        let (size, mut response) = (snapshot.snapshot.len(), vote);
+        for (number, part) in snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES).enumerate() {
+            let (id, position) = (snapshot.meta.snapshot_id.clone(), number * SNAPSHOT_PART_BYTES);
+            let request = Request::Snapshot { vote: vote.into(), id, position, size };
+            response = self.record(&vote, self.peers.send::<Ballot>(&self.voter, request, part).await)?.into();
+            if response != vote {
+                break;
+            }
+        }
+        Ok(SnapshotResponse { vote: response })
+    }
+}
+
+fn unreachable(reason: impl ToString) -> Unreachable {
+    Unreachable::new(&AnyError::error(reason))
+}
+
+impl RaftNetworkFactory<Engine> for Arc<Peers> {
+    type Network = Peer;
+
+    async fn new_client(&mut self, id: u64, voter: &Voter) -> Peer {
+        Peer { id, voter: voter.clone(), peers: self.clone() }
+    }
+}
+
+impl RaftNetwork<Engine> for Peer {
     async fn append_entries(
         &mut self,
-        _: AppendEntriesRequest<Engine>,
+        request: AppendEntriesRequest<Engine>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, Voter, RaftError<u64>>> {
-        Err(unreachable().into())
+        // The tasks of a former leader continue, and may have read entries of its successor.
+        if self.peers.log.state().vote != request.vote {
+            return Err(unreachable("this node no longer leads").into());
+        }
+        Ok(self.record(&request.vote, self.append(&request).await)?)
     }
 
     async fn vote(
         &mut self,
-        _: VoteRequest<u64>,
+        request: VoteRequest<u64>,
         _: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, Voter, RaftError<u64>>> {
-        Err(unreachable().into())
+        let request = Request::Vote { vote: request.vote.into(), last: request.last_log_id.map(Into::into) };
+        let Voted { vote, is_granted, last } = self.peers.send(&self.voter, request, &[]).await.map_err(unreachable)?;
+        Ok(VoteResponse { vote: vote.into(), vote_granted: is_granted, last_log_id: last.map(Into::into) })
     }
 
     async fn full_snapshot(
         &mut self,
-        _: Vote,
-        _: Snapshot,
-        _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancelled: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<Engine, Fatal<u64>>> {
-        Err(unreachable().into())
+        tokio::select! {
+            biased;
+            closed = cancelled => Err(closed.into()),
+            response = self.send_snapshot(vote, &snapshot) => Ok(response?),
+        }
+    }
+
+    fn backoff(&self) -> Backoff {
+        Backoff::new(std::iter::repeat(self.peers.settings.retry_pause()))
     }
 }

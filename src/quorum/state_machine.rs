@@ -11,6 +11,8 @@ use super::committed_log::CommittedLog;
 use super::engine::{Engine, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership};
 use super::engine::{Proposal, Verdict};
 use super::error::Error;
+use super::leaders::TermLeaders;
+use super::log_store::LogHandle;
 use super::supervision::{Failure, Lifeline};
 use crate::metadata::{Published, Replay, SnapshotWriter};
 use crate::storage::{self, MetadataSnapshots};
@@ -27,14 +29,17 @@ const DISK_FULL_PAUSE: Duration = Duration::from_secs(30);
 
 /// The state machine for openraft.
 pub(super) struct StateMachine {
-    node_id: BrokerId,
-    state: State,
-    published: Arc<Published>,
-    snapshots: Arc<MetadataSnapshots>,
+    pub(super) leaders: TermLeaders,
+    pub(super) state: State,
+    pub(super) published: Arc<Published>,
+    pub(super) log: LogHandle,
+    pub(super) snapshots: Arc<MetadataSnapshots>,
+    /// Whether another thread writes snapshots.
+    pub(super) is_in_background: bool,
     /// The log that other nodes fetch; `None` for a single broker.
-    committed: Option<Arc<CommittedLog>>,
-    failure: Failure,
-    _lifeline: Lifeline,
+    pub(super) committed: Option<Arc<CommittedLog>>,
+    pub(super) failure: Failure,
+    pub(super) _lifeline: Lifeline,
 }
 
 /// The state after an entry.
@@ -90,23 +95,6 @@ impl State {
 }
 
 impl StateMachine {
-    pub(super) fn new(
-        node_id: BrokerId,
-        state: State,
-        snapshots: Arc<MetadataSnapshots>,
-        committed: Option<Arc<CommittedLog>>,
-        failure: &Failure,
-    ) -> Self {
-        let published = Arc::new(Published::new(Arc::new(state.replay.image().clone())));
-        let (failure, _lifeline) = (failure.clone(), failure.lifeline("metadata state machine"));
-        StateMachine { node_id, state, published, snapshots, committed, failure, _lifeline }
-    }
-
-    /// The images of this state machine.
-    pub(super) fn published(&self) -> Arc<Published> {
-        self.published.clone()
-    }
-
     fn publish(&self) {
         self.published.publish(Arc::new(self.state.replay.image().clone()));
     }
@@ -126,7 +114,7 @@ impl RaftStateMachine<Engine> for StateMachine {
     {
         let mut verdicts = Vec::new();
         for entry in entries {
-            let applied = self.state.apply(&entry, self.node_id);
+            let applied = self.state.apply(&entry, self.leaders.of(&entry.log_id));
             let (verdict, batch) =
                 applied.map_err(|error| StorageIOError::apply(entry.log_id, AnyError::new(&error)))?;
             verdicts.push(verdict);
@@ -143,7 +131,13 @@ impl RaftStateMachine<Engine> for StateMachine {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         let _lifeline = BuildLifeline(self.failure.clone());
         let (state, snapshots) = (Arc::new(self.state.clone()), self.snapshots.clone());
-        SnapshotBuilder { state, snapshots, committed: self.committed.clone(), _lifeline }
+        SnapshotBuilder {
+            state,
+            snapshots,
+            committed: self.committed.clone(),
+            is_in_background: self.is_in_background,
+            _lifeline,
+        }
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<Vec<u8>>, StorageError> {
@@ -158,9 +152,9 @@ impl RaftStateMachine<Engine> for StateMachine {
         let new = Replay::new(self.state.replay.image().cluster_id.clone());
         let state = State::restore(new, end, &snapshot)
             .map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), AnyError::new(&error)))?;
-        self.snapshots
-            .save(end, &snapshot)
-            .map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error)))?;
+        let last = state.applied.expect("a restored state has an entry");
+        let installed = self.log.install(&snapshot, (last, end), self.state.replay.image().position).await;
+        installed.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error)))?;
         self.state = state;
         if let Some(committed) = &self.committed {
             committed.restart(end);
@@ -172,13 +166,15 @@ impl RaftStateMachine<Engine> for StateMachine {
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
         let newest = self.snapshots.newest();
         let newest = newest.map_err(|error| StorageIOError::read_snapshot(None, AnyError::new(&error)))?;
-        Ok(newest.and_then(|(end, snapshot)| {
-            let (last_log_id, last_membership) = snapshot_position(&snapshot)?;
-            let snapshot_id = format!("{}-{}", end.offset, end.epoch);
-            let meta = SnapshotMeta { last_log_id: Some(last_log_id), last_membership, snapshot_id };
-            Some(Snapshot { meta, snapshot: Box::new(snapshot) })
-        }))
+        Ok(newest.and_then(|(end, snapshot)| snapshot_of(format!("{}-{}", end.offset, end.epoch), snapshot)))
     }
+}
+
+/// A snapshot with its id. `None` if it has no position of openraft.
+pub(super) fn snapshot_of(snapshot_id: String, snapshot: Vec<u8>) -> Option<Snapshot> {
+    let (last_log_id, last_membership) = snapshot_position(&snapshot)?;
+    let meta = SnapshotMeta { last_log_id: Some(last_log_id), last_membership, snapshot_id };
+    Some(Snapshot { meta, snapshot: Box::new(snapshot) })
 }
 
 /// The position at which a snapshot with this id ends.
@@ -195,6 +191,7 @@ pub(super) struct SnapshotBuilder {
     state: Arc<State>,
     snapshots: Arc<MetadataSnapshots>,
     committed: Option<Arc<CommittedLog>>,
+    is_in_background: bool,
     _lifeline: BuildLifeline,
 }
 
@@ -214,13 +211,16 @@ impl RaftSnapshotBuilder<Engine> for SnapshotBuilder {
         let previous = self.snapshots.end();
         loop {
             let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
-            // Proposals continue while the image is written.
-            let built = tokio::task::spawn_blocking(move || -> Result<Snapshot, storage::Error> {
+            let build = move || -> Result<Snapshot, storage::Error> {
                 let (meta, snapshot) = state.to_snapshot();
                 snapshots.save(state.replay.image().position, &snapshot)?;
                 Ok(Snapshot { meta, snapshot: Box::new(snapshot) })
-            });
-            match built.await.expect("the build neither panicked nor was cancelled") {
+            };
+            let built = match self.is_in_background {
+                true => tokio::task::spawn_blocking(build).await.expect("the build neither panicked nor was cancelled"),
+                false => build(),
+            };
+            match built {
                 Ok(snapshot) => {
                     if let (Some(committed), Some(previous)) = (&self.committed, previous) {
                         committed.delete_before(previous.offset);

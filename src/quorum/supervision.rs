@@ -1,14 +1,14 @@
-//! How a failure inside the engine reaches the broker.
+//! Reports a failure inside openraft to the broker.
 //!
-//! Invariants: the first failure is kept; after [`Failure::expect_end`] an end is not a failure. The engine survives a
-//! panic in its state machine as a node that answers and applies nothing: so every part that must live as long as the
-//! engine carries a [`Lifeline`], whose end is reported whatever the cause.
+//! Invariants:
+//! * only the first failure is kept, and none after [`Failure::expect_end`];
+//! * each part that must live as long as openraft has a [`Lifeline`], because openraft continues after a panic in its state machine.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
-/// Where failures are reported and awaited. Clones are the same place.
+/// The first failure of the quorum. Clones share it.
 #[derive(Clone)]
 pub(super) struct Failure {
     reason: watch::Sender<Option<Arc<str>>>,
@@ -16,25 +16,29 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    /// Nothing has failed.
     pub(super) fn new() -> Failure {
         Failure { reason: watch::Sender::new(None), ending: Arc::default() }
     }
 
     /// Reports a failure, unless the end is expected or another failure came first.
     pub(super) fn report(&self, reason: impl Into<Arc<str>>) {
-        if !self.ending.load(Ordering::Acquire) {
+        if !self.is_ending() {
             let reason = reason.into();
             self.reason.send_if_modified(|first| first.is_none() && first.replace(reason).is_none());
         }
     }
 
-    /// From now on the engine is being stopped on purpose.
+    /// Marks the beginning of an intended stop.
     pub(super) fn expect_end(&self) {
         self.ending.store(true, Ordering::Release);
     }
 
-    /// Waits for the first failure; for ever, if there is none.
+    /// Whether an intended stop has begun.
+    pub(super) fn is_ending(&self) -> bool {
+        self.ending.load(Ordering::Acquire)
+    }
+
+    /// Waits for the first failure.
     pub(super) async fn wait(&self) -> Arc<str> {
         let mut reasons = self.reason.subscribe();
         let reason = reasons.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());

@@ -3,9 +3,10 @@ mod conversion;
 mod folder;
 
 use super::engine::{Engine, StorageIOError};
+use super::files::open_files;
 use super::log_store::LogStore;
-use super::start::open_files;
 use super::state_machine::StateMachine;
+use super::supervision::Failure;
 use super::*;
 use crate::metadata::records::{ConfigRecord, RemoveTopicRecord, TopicRecord, resource_type};
 use crate::runtime::{self, DiskWatcher};
@@ -18,7 +19,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 const LOG: &str = "00000000000000000000.log";
-const SMALL: Retention = Retention { snapshot_every: 20, snapshot_bytes: u64::MAX, entries_kept: 5 };
+const SMALL: Retention =
+    Retention { snapshot_every: 20, snapshot_bytes: u64::MAX, entries_kept: 5, is_in_background: true };
 
 fn config() -> QuorumConfig {
     let (node_id, cluster_id) = (BrokerId(1), ClusterId("cluster".into()));
@@ -73,7 +75,7 @@ struct Stores;
 impl StoreBuilder<Engine, LogStore, StateMachine, (TempDir, Failure)> for Stores {
     async fn build(&self) -> Result<((TempDir, Failure), LogStore, StateMachine), openraft::StorageError<u64>> {
         let (folder, failure) = (tempfile::tempdir().unwrap(), Failure::new());
-        let (state_machine, log, _) = open_files(folder.path(), &config(), false, &failure)
+        let (state_machine, log, _) = open_files(folder.path(), &config(), (SMALL, &PeerSettings::default()), &failure)
             .map_err(|error| StorageIOError::read(AnyError::new(&error)))?;
         Ok(((folder, failure), log, state_machine))
     }
@@ -185,7 +187,7 @@ async fn an_entry_that_cannot_be_applied_is_fatal_and_proposals_say_so() {
     let decided_on = quorum.image().position.offset;
     let mut batch = BatchBuilder::new(decided_on);
     batch.append(TimestampMs(0), None, Some(&missing.encode(29)), &[]);
-    let (raft, proposal) = (quorum.0.raft.clone(), Proposal { decided_on, batch: batch.build() });
+    let (raft, proposal) = (quorum.0.node.raft.clone(), Proposal { decided_on, batch: batch.build() });
     let written = tokio::spawn(async move { raft.client_write(proposal).await.is_err() });
     let reason = tokio::time::timeout(Duration::from_secs(10), quorum.fatal()).await.unwrap();
     assert!(!reason.is_empty());
@@ -232,13 +234,13 @@ async fn an_idle_quorum_sleeps() {
     let folder = tempfile::tempdir().unwrap();
     let quorum = open(folder.path()).await;
     create(&quorum, 1..=3).await;
-    let thread = quorum.0.raft.with_raft_state(|_| fs::read_link("/proc/thread-self").unwrap()).await.unwrap();
+    let thread = quorum.0.node.raft.with_raft_state(|_| fs::read_link("/proc/thread-self").unwrap()).await.unwrap();
     let wakes = || {
         let status = fs::read_to_string(Path::new("/proc").join(&thread).join("status")).unwrap();
         let line = status.lines().find(|line| line.starts_with("voluntary_ctxt_switches")).unwrap();
         line.rsplit('\t').next().unwrap().parse::<u64>().unwrap()
     };
-    // Not a wait for a condition: the absence of wakes is what is looked at.
+    // The test measures this time; it does not wait for a condition.
     std::thread::sleep(Duration::from_millis(100));
     let before = wakes();
     std::thread::sleep(Duration::from_secs(2));
@@ -258,7 +260,7 @@ impl DiskWatcher for Full {
 }
 
 #[tokio::test]
-async fn where_there_is_no_room_for_more_a_change_takes_what_it_needs_and_without_that_it_alone_is_refused() {
+async fn a_full_disk_rejects_only_the_change_that_does_not_fit() {
     let folder = tempfile::tempdir().unwrap();
     let full = Arc::new(Full::default());
     let config = QuorumConfig { disk: Disk::watched(full.clone()), ..config() };

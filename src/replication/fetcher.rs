@@ -119,6 +119,9 @@ impl Fetcher {
         connection: &mut Option<Connection>,
         applied: &mut watch::Receiver<Offset>,
     ) -> Result<(), Error> {
+        for partition in self.changed.iter().filter_map(|key| self.partitions.get(key)) {
+            partition.wait_until_durable().await;
+        }
         self.throttle();
         self.update_session();
         if self.session.is_empty() {

@@ -24,22 +24,14 @@ impl Replication {
     /// Maintains the ISRs of the partitions led here until the broker stops.
     pub async fn keep_in_sync(self: Arc<Self>) {
         let mut images = self.member.subscribe();
-        self.partitions.set_isr_criteria(self.isr_criteria(&images.borrow_and_update()));
+        self.partitions.set_isr_criteria(criteria(&images.borrow_and_update(), self.cluster.replicas.lag_max));
         tokio::join!(self.follow_brokers(images), self.propose_changes());
     }
 
     async fn follow_brokers(&self, mut images: watch::Receiver<Arc<ClusterImage>>) {
         while images.changed().await.is_ok() {
             let image = images.borrow_and_update().clone();
-            self.partitions.set_isr_criteria(self.isr_criteria(&image));
-        }
-    }
-
-    fn isr_criteria(&self, image: &ClusterImage) -> IsrCriteria {
-        let eligible = image.brokers.values().filter(|broker| !broker.fenced && !broker.in_controlled_shutdown);
-        IsrCriteria {
-            lag_max: self.cluster.replicas.lag_max,
-            eligible: eligible.map(|broker| (broker.id, broker.epoch)).collect(),
+            self.partitions.set_isr_criteria(criteria(&image, self.cluster.replicas.lag_max));
         }
     }
 
@@ -112,9 +104,15 @@ impl Replication {
     }
 }
 
+/// Which followers may be in an ISR.
+pub(crate) fn criteria(image: &ClusterImage, lag_max: Duration) -> IsrCriteria {
+    let eligible = image.brokers.values().filter(|broker| broker.is_active());
+    IsrCriteria { lag_max, eligible: eligible.map(|broker| (broker.id, broker.epoch)).collect() }
+}
+
 /// The result of one change (`Partition.handleAlterPartitionError`). The request may be a repetition after a lost response, so that only
 /// two errors prove that the change was never applied.
-fn result_of(change: &IsrChange, found: Option<&PartitionResult>) -> IsrChangeResult {
+pub(crate) fn result_of(change: &IsrChange, found: Option<&PartitionResult>) -> IsrChangeResult {
     let Some(found) = found else { return IsrChangeResult::Unknown };
     match found.error_code.err() {
         None if found.partition_epoch > change.partition_epoch.0 => IsrChangeResult::Changed,
@@ -132,7 +130,7 @@ fn result_of(change: &IsrChange, found: Option<&PartitionResult>) -> IsrChangeRe
     }
 }
 
-fn request(changes: &[(Arc<Partition>, IsrChange)]) -> AlterPartitionRequest {
+pub(crate) fn request(changes: &[(Arc<Partition>, IsrChange)]) -> AlterPartitionRequest {
     let mut topics: BTreeMap<TopicId, Vec<PartitionData>> = BTreeMap::new();
     for (_, change) in changes {
         let isr = change.isr.iter().map(|(id, epoch)| {

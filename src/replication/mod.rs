@@ -12,7 +12,7 @@
 
 mod directories;
 mod fetcher;
-mod isr;
+pub(crate) mod isr;
 mod session;
 
 use crate::config::ClusterConfig;

@@ -32,7 +32,12 @@ struct Inner {
 #[derive(Debug)]
 enum Source {
     System,
-    Manual { steady: AtomicI64, ahead: AtomicI64 },
+    /// With `since`, it also advances with tokio's clock.
+    Manual {
+        steady: AtomicI64,
+        ahead: AtomicI64,
+        since: Option<tokio::time::Instant>,
+    },
 }
 
 /// The offset of the wall clock from the steady clock that [`Clock::settled`] applies.
@@ -51,7 +56,14 @@ impl Clock {
 
     /// A clock that shows `start` until it is [advanced](Clock::advance).
     pub fn manual(start: TimestampMs) -> Clock {
-        Clock::new(Source::Manual { steady: AtomicI64::new(start.0), ahead: AtomicI64::new(0) })
+        Clock::new(Source::Manual { steady: AtomicI64::new(start.0), ahead: AtomicI64::new(0), since: None })
+    }
+
+    /// A manual clock that advances with tokio's paused clock.
+    #[cfg(test)]
+    pub(crate) fn simulated() -> Clock {
+        let since = Some(tokio::time::Instant::now());
+        Clock::new(Source::Manual { steady: AtomicI64::new(0), ahead: AtomicI64::new(0), since })
     }
 
     fn new(source: Source) -> Clock {
@@ -105,8 +117,8 @@ impl Clock {
     /// # Panics
     /// If this is the system's clock.
     pub fn set(&self, now: TimestampMs) {
-        let (steady, ahead) = self.0.source.manual();
-        ahead.store(now.0 - steady.load(Ordering::SeqCst), Ordering::SeqCst);
+        let (_, ahead) = self.0.source.manual();
+        ahead.store(now.0 - self.0.source.steady(), Ordering::SeqCst);
     }
 }
 
@@ -117,7 +129,7 @@ impl Source {
                 let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
             }
-            Source::Manual { steady, ahead } => steady.load(Ordering::SeqCst) + ahead.load(Ordering::SeqCst),
+            Source::Manual { ahead, .. } => self.steady() + ahead.load(Ordering::SeqCst),
         }
     }
 
@@ -125,14 +137,16 @@ impl Source {
         match self {
             Source::System => i64::try_from(time_since_boot().as_millis())
                 .expect("the machine started less than 292 million years ago"),
-            Source::Manual { steady, .. } => steady.load(Ordering::SeqCst),
+            Source::Manual { steady, since, .. } => {
+                steady.load(Ordering::SeqCst) + since.map_or(0, |since| since.elapsed().as_millis() as i64)
+            }
         }
     }
 
     fn manual(&self) -> (&AtomicI64, &AtomicI64) {
         match self {
             Source::System => panic!("the system's clock cannot be set"),
-            Source::Manual { steady, ahead } => (steady, ahead),
+            Source::Manual { steady, ahead, .. } => (steady, ahead),
         }
     }
 }

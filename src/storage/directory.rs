@@ -240,10 +240,18 @@ impl DataDirectory {
             let path = self.path.clone();
             return if found == expected { Ok(()) } else { Err(Error::WrongCluster { path, found, expected }) };
         }
+        self.format_as(cluster_id, self.new_id)
+    }
+
+    /// Gives the directory this identity, whichever it had before. It must have no data.
+    ///
+    /// # Errors
+    /// `meta.properties` cannot be written.
+    pub fn format_as(&mut self, cluster_id: &ClusterId, directory_id: TopicId) -> Result<(), Error> {
         let meta = MetaProperties {
             cluster_id: cluster_id.clone(),
             node_id: self.node_id,
-            directory_id: Some(self.new_id),
+            directory_id: Some(directory_id),
             formatted_by: FormattedBy::Us,
         };
         meta.write(&self.shared.disk, &self.path.join(properties::FILE_NAME))?;

@@ -7,7 +7,7 @@
 //! * after a failed write or sync, nothing more is written. A full disk is detected before an append ([`MetadataLog::reserve`]);
 //! * a segment is deleted only if the newest snapshot contains its records. Segments below the snapshot may be missing.
 //!
-//! `quorum` writes the log of a single broker, `kraft` the part of a cluster's log that the controllers have committed. Kafka rebuilds the
+//! `quorum` writes the log of a controller, `kraft` the part of a cluster's log that the controllers have committed. Kafka rebuilds the
 //! index files that this log lacks. Source: `KafkaRaftLog`, `Snapshots`.
 
 use crate::record::BatchView;
@@ -276,6 +276,8 @@ impl MetadataLog {
             while log.segments.len() > 1 && log.segments.last().is_some_and(|base| *base > to.offset) {
                 let base = log.segments.pop().expect("there are several");
                 log.disk.remove_file(&segment::file_path(&log.folder, base, segment::LOG))?;
+                // After a power failure, the segment must not follow one that was shortened.
+                log.disk.sync_folder(&log.folder)?;
             }
             let base = *log.segments.last().expect("a log has a segment");
             let path = segment::file_path(&log.folder, base, segment::LOG);
@@ -289,7 +291,7 @@ impl MetadataLog {
             log.disk.set_length(&log.active, at as u64)?;
             log.disk.sync_data(&log.active)?;
             (log.active_bytes, log.reserved_to, log.end) = (at as u64, 0, to);
-            log.disk.sync_folder(&log.folder)
+            Ok(())
         })
     }
 

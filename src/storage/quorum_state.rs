@@ -8,6 +8,7 @@ use crate::runtime::Disk;
 use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerId, ClusterId, Offset, TopicId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 const FILE_NAME: &str = "quorum-state";
@@ -64,6 +65,9 @@ pub struct MetadataOwner {
     pub is_voter: bool,
     /// The end of the log when the file was written: the log is damaged if it ends before.
     pub log_end: Offset,
+    /// The voters that found the cluster, with their addresses, if `klamm format` has named them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub initial_voters: BTreeMap<BrokerId, String>,
 }
 
 impl QuorumStateFile {
@@ -120,7 +124,14 @@ impl QuorumStateFile {
 impl MetadataOwner {
     /// The owner of a new log.
     pub fn new(cluster_id: ClusterId, node_id: BrokerId, is_voter: bool) -> MetadataOwner {
-        MetadataOwner { format: FORMAT, cluster_id, node_id, is_voter, log_end: Offset::ZERO }
+        MetadataOwner {
+            format: FORMAT,
+            cluster_id,
+            node_id,
+            is_voter,
+            log_end: Offset::ZERO,
+            initial_voters: BTreeMap::new(),
+        }
     }
 }
 

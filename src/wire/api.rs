@@ -17,6 +17,9 @@ use kafka_protocol::protocol::{Decodable, Message};
 use std::fmt::{self, Write};
 use std::ops::RangeInclusive;
 
+/// The contents of an Envelope begin with these bytes if they are a message between Klamm's controllers. No API has this key.
+pub const QUORUM_MESSAGE: &[u8] = b"KLQ1";
+
 /// A request that [`decode`](super::decode) can read. It is bound to its API, so that the guard and the decoder always use the same
 /// definition.
 pub trait ServedRequest: Decodable + Message {
@@ -210,6 +213,8 @@ macro_rules! each_api {
             AssignReplicasToDirs = 73, AssignReplicasToDirsRequest: 0..=0, only_controller, async cluster_members::assign_replicas_to_dirs;
             ListConfigResources = 74, ListConfigResourcesRequest: 0..=1, broker, sync list_config_resources::handle;
             DescribeTopicPartitions = 75, DescribeTopicPartitionsRequest: 0..=0, broker, sync describe_topic_partitions::handle;
+            AddRaftVoter = 80, AddRaftVoterRequest: 0..=1, controller, async raft_voters::add;
+            RemoveRaftVoter = 81, RemoveRaftVoterRequest: 0..=0, controller, async raft_voters::remove;
         }
     };
 }

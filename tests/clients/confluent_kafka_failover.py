@@ -1,15 +1,11 @@
-"""confluent-kafka (librdkafka) writes to a cluster whose nodes fail, and then reads what is there.
+"""Producers of confluent-kafka (librdkafka) for a cluster whose nodes fail, and the ledger of what was acknowledged.
 
-* `python confluent_kafka_failover.py HOST:PORT,… TOPIC PARTITIONS` writes until its standard input ends. An idempotent producer of its own
-  writes numbers to each partition, others write the same number to two partitions in a transaction. Each line says how much was acknowledged.
-* No producer writes numbers to several partitions: where one of them refuses a sequence, librdkafka begins a new epoch for all, and what
-  another had stored without telling is there twice (its issue 4953), in Apache Kafka as well.
-* In the end each acknowledged record must be there once, in its place and at the offset that was told; what was aborted must not.
-  `problem: …` is printed for whatever is otherwise, and the exit status is 1.
-* `python confluent_kafka_failover.py plant` shows that each kind of fault is found.
+* One idempotent producer for each partition writes numbers. Transactional producers write each number to two partitions.
+* No idempotent producer writes to several partitions: if one of them rejects a sequence number, librdkafka starts a new epoch for all, and
+  can write a batch twice (its issue 4953), with Apache Kafka too.
+* At the end, each acknowledged record must exist once, in order and at its offset. Aborted records must not.
 """
 
-import os
 import random
 import sys
 import threading
@@ -39,7 +35,7 @@ class History:
 
 
 def problems(history: History, found: Found) -> List[str]:
-    """What is otherwise than it was acknowledged."""
+    """The differences between the ledger and the log."""
     said: List[str] = []
     plain: Dict[int, List[Tuple[int, int]]] = {}
     transactional: Dict[Tuple[str, int], List[int]] = {}
@@ -73,9 +69,11 @@ def problems(history: History, found: Found) -> List[str]:
 
 
 class Work:
-    """All who write."""
+    """The producers."""
 
-    """What the producer that writes numbers is told besides."""
+    # Seconds between two numbers.
+    PAUSE = 0.002
+    # Further settings of the idempotent producers.
     WRITING: Dict[str, int] = {"message.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 1000}
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
@@ -117,7 +115,7 @@ class Work:
                     client.produce(self.topic, b"plain %d" % sent[partition], partition=partition, on_delivery=acknowledged)
                     sent[partition] += 1
                 client.poll(0)
-            time.sleep(0.002)
+            time.sleep(self.PAUSE)
         if sum(client.flush(SECONDS) for client in clients) > 0:
             self.failures.append("not everything was acknowledged in the end")
 
@@ -138,6 +136,7 @@ class Work:
                 client.begin_transaction()
                 for partition in both:
                     client.produce(self.topic, b"%s %d" % (name.encode(), key[1]), partition=partition)
+                self.before_end(name, key[1], is_to_be)
                 if is_to_be:
                     self.end(client.commit_transaction)
                 else:
@@ -153,8 +152,13 @@ class Work:
                         continue
                     except KafkaException:
                         pass
-                # Another one of this name ends what it left.
+                # The next producer with this name aborts the transaction.
                 client = None
+        if client is None:
+            self.transactor(name)
+
+    def before_end(self, name: str, number: int, is_commit: bool) -> None:
+        """Runs in each transaction after its writes."""
 
     def transactor(self, name: str) -> Optional[Producer]:
         client = Producer({**self.common, "transactional.id": name, "transaction.timeout.ms": 20000, "message.timeout.ms": 15000})
@@ -208,26 +212,8 @@ class Work:
         return found
 
 
-def main(servers: str, topic: str, partitions: int) -> int:
-    work = Work(servers, topic, partitions)
-    threads = [threading.Thread(target=work.write)]
-    threads += [threading.Thread(target=work.transact, args=("transactor-%d" % number,)) for number in range(TRANSACTORS)]
-    work.until_told(threads)
-    found = work.read()
-    said = work.failures + problems(work.history, found)
-    for problem in said:
-        print("problem: %s" % problem)
-    ended = [is_committed for _, is_committed in work.history.transactions.values()]
-    print(
-        "%d records, %d transactions committed, %d aborted, %d unknown; longest pause %.1f s"
-        % (len(found), ended.count(True), ended.count(False), ended.count(None), work.pause),
-        flush=True,
-    )
-    return 1 if said or not found else 0
-
-
 def plant() -> int:
-    """Plants a fault of each kind."""
+    """Plants a fault of each kind, and returns their number."""
     history = History(written={0: [0, 1, 3], 1: [1, 2]}, transactions={("t", 0): ((0, 1), True), ("t", 1): ((0, 1), False), ("t", 2): ((0, 1), None)})
     right: Found = [(0, 0, "plain 0"), (0, 1, "plain 1"), (0, 2, "t 0"), (0, 3, "plain 2"), (1, 0, "t 0"), (1, 1, "plain 0"), (1, 2, "plain 1")]
     assert problems(history, right) == []
@@ -252,12 +238,4 @@ def plant() -> int:
     }
     missed = [name for name, found in faults.items() if not problems(history, found)]
     assert not missed, missed
-    print("%d faults found" % len(faults))
-    return 0
-
-
-if __name__ == "__main__":
-    status = plant() if sys.argv[1] == "plant" else main(sys.argv[1], sys.argv[2], int(sys.argv[3]))
-    sys.stdout.flush()
-    # Not sys.exit: a client thread that does not end must not keep a finished program alive.
-    os._exit(status)
+    return len(faults)

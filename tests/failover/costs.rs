@@ -11,8 +11,11 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest};
 use rustix::process::Signal;
 
+use crate::ONE_AT_A_TIME;
+use crate::cluster::{Cluster, Layout, TIMEOUT, WANTED_FOR, partitions};
 use crate::network::address;
-use crate::nodes::{BROKERS, Cluster};
+use crate::nodes::Program::{self, Kafka, Klamm};
+use crate::pauses::{Pause, pause};
 use crate::support::batch::Batch;
 use crate::support::java::Tools;
 use crate::support::process::run;
@@ -20,15 +23,27 @@ use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, new_name, produce_request};
 use crate::support::vitals::{memory, processor_time};
 use crate::support::wait_until_within;
-use crate::{ONE_AT_A_TIME, TIMEOUT, WANTED_FOR, build, pause_of, pauses::partitions, wait_until_in_sync};
 
-const BOTH: [(&str, &[u8]); 2] = [("Klamm", &[]), ("Apache Kafka", &BROKERS)];
+const BOTH: [(&str, Program); 2] = [("Klamm", Klamm), ("Apache Kafka", Kafka)];
+const BROKERS: [u8; 3] = [1, 2, 3];
+/// How often each failure is measured.
+const RUNS: usize = 5;
 const RECORDS: u64 = 1_000_000;
 const RECORD_BYTES: u64 = 1_000;
 const PARTITIONS: i32 = 10_000;
 
+/// Starts a cluster, after the downloads that its simulated hosts cannot make.
+fn start(layout: &Layout) -> Option<Cluster> {
+    Tools::gather(WANTED_FOR).and(Tools::gather_version(WANTED_FOR, crate::cluster::RELEASE))?;
+    Cluster::start(layout)
+}
+
+fn megabytes(cluster: &Cluster) -> i64 {
+    cluster.nodes.iter().map(|node| memory(node.process_id()).anonymous).sum::<i64>() >> 20
+}
+
 fn cpu_time(cluster: &Cluster) -> Duration {
-    cluster.brokers.iter().map(|node| processor_time(node.process_id())).sum()
+    cluster.nodes.iter().map(|node| processor_time(node.process_id())).sum()
 }
 
 /// `kafka-producer-perf-test`, `acks=all`.
@@ -46,13 +61,15 @@ fn write(topic: &Topic, records: u64) -> String {
 #[ignore = "prints figures; needs a release build"]
 fn costs_of_three_replicas() {
     let _alone = ONE_AT_A_TIME.lock();
-    for (brokers, of_kafka) in BOTH {
-        let Some((_network, cluster, topic)) = build(of_kafka) else { return };
-        write(&topic, RECORDS / 2);
+    for (brokers, program) in BOTH {
+        let Some(cluster) = start(&Layout::combined(program)) else { return };
+        println!("{brokers}: started in {:.2} s, with {} MB", cluster.start_time.as_secs_f64(), megabytes(&cluster));
+        write(&cluster.topic, RECORDS / 2);
         let before = cpu_time(&cluster);
-        let output = write(&topic, RECORDS);
+        let output = write(&cluster.topic, RECORDS);
         let gigabytes = (RECORDS * RECORD_BYTES) as f64 / 1e9;
         println!("{brokers}: {:.2} CPU-s for each GB", (cpu_time(&cluster) - before).as_secs_f64() / gigabytes);
+        println!("{brokers}: {} MB afterwards", megabytes(&cluster));
         println!("{}", output.lines().last().unwrap_or_default());
     }
 }
@@ -62,14 +79,14 @@ fn costs_of_three_replicas() {
 #[ignore = "prints figures; needs a release build"]
 fn costs_of_a_follower_that_catches_up() {
     let _alone = ONE_AT_A_TIME.lock();
-    for (brokers, of_kafka) in BOTH {
-        let Some((_network, mut cluster, topic)) = build(of_kafka) else { return };
-        cluster.brokers[1].stop();
-        write(&topic, RECORDS);
+    for (brokers, program) in BOTH {
+        let Some(mut cluster) = start(&Layout::separate([program; 3])) else { return };
+        cluster.nodes[1].stop();
+        write(&cluster.topic, RECORDS);
         let since = Instant::now();
-        cluster.brokers[1].start();
-        wait_until_in_sync(&mut cluster, &topic);
-        let (took, used) = (since.elapsed(), processor_time(cluster.brokers[1].process_id()));
+        cluster.nodes[1].start();
+        cluster.wait_until_in_sync();
+        let (took, used) = (since.elapsed(), processor_time(cluster.nodes[1].process_id()));
         println!("{brokers}: a GB in {:.1} s, with {:.2} CPU-s", took.as_secs_f64(), used.as_secs_f64());
     }
 }
@@ -78,11 +95,22 @@ fn costs_of_a_follower_that_catches_up() {
 #[ignore = "prints figures"]
 fn costs_of_a_lost_leader() {
     let _alone = ONE_AT_A_TIME.lock();
-    for (brokers, of_kafka) in BOTH {
-        let Some((_network, mut cluster, topic)) = build(of_kafka) else { return };
-        println!("{brokers}:");
-        pause_of(Signal::KILL, BROKERS[1], &mut cluster, &topic);
-        pause_of(Signal::TERM, BROKERS[2], &mut cluster, &topic);
+    for (brokers, program) in BOTH {
+        let Some(mut cluster) = start(&Layout::combined(program)) else { return };
+        for (signal, is_active) in [(Signal::KILL, false), (Signal::KILL, true), (Signal::TERM, true)] {
+            let pauses = [(); RUNS].map(|()| {
+                let active = cluster.active_controller();
+                pause(&mut cluster, if is_active { active } else { active % 3 + 1 }, signal)
+            });
+            let sorted = |time: fn(&Pause) -> Duration| {
+                let mut times = pauses.each_ref().map(|pause| time(pause).as_millis());
+                times.sort_unstable();
+                times
+            };
+            let (writes, exits) = (sorted(|pause| pause.without_writes), sorted(|pause| pause.until_exit));
+            let node = if is_active { "the active controller" } else { "another node" };
+            println!("{brokers}: {signal:?} to {node}: no writes for {writes:?} ms, exit after {exits:?} ms");
+        }
     }
 }
 
@@ -91,8 +119,8 @@ fn costs_of_a_lost_leader() {
 #[ignore = "prints figures; needs a release build"]
 fn costs_of_many_followers() {
     let _alone = ONE_AT_A_TIME.lock();
-    for (brokers, of_kafka) in BOTH {
-        let Some((_network, mut cluster, _)) = build(of_kafka) else { return };
+    for (brokers, program) in BOTH {
+        let Some(mut cluster) = start(&Layout::separate([program; 3])) else { return };
         let (leader, follower) = (BROKERS[0], BROKERS[1]);
         let mut client = Client::connect(&format!("{}:9092", address(leader)));
         let mut request = create_request(&new_name(), PARTITIONS, &[]);
@@ -128,19 +156,19 @@ fn costs_of_many_followers() {
         // Work that continues after the creation.
         std::thread::sleep(Duration::from_secs(10));
         let idle = |cluster: &Cluster| {
-            let times = |cluster: &Cluster| [0, 1].map(|at| processor_time(cluster.brokers[at].process_id()));
+            let times = |cluster: &Cluster| [0, 1].map(|at| processor_time(cluster.nodes[at].process_id()));
             let (before, since) = (times(cluster), Instant::now());
             std::thread::sleep(Duration::from_secs(20));
             let share = |at: usize| (times(cluster)[at] - before[at]).as_secs_f64() / since.elapsed().as_secs_f64();
             [share(0), share(1)].map(|share| 100.0 * share)
         };
         let [leading, following] = idle(&cluster);
-        let bytes = memory(cluster.brokers[1].process_id()).anonymous >> 20;
+        let bytes = memory(cluster.nodes[1].process_id()).anonymous >> 20;
         println!(
             "{brokers}: {following:.2} % of a core idle as a follower with {bytes} MB, {leading:.2} % as the leader"
         );
 
-        cluster.brokers[1].stop();
+        cluster.nodes[1].stop();
         wait_for_replicas(1);
         for first in (0..PARTITIONS).step_by(1_000) {
             let batches: Vec<_> = (first..first + 1_000).map(|index| (index, Batch::of(&["x"]).build())).collect();
@@ -150,7 +178,7 @@ fn costs_of_many_followers() {
             assert!(answer.responses[0].partition_responses.iter().all(|partition| partition.error_code == 0));
         }
         let since = Instant::now();
-        cluster.brokers[1].start();
+        cluster.nodes[1].start();
         wait_for_replicas(2);
         println!("{brokers}: in sync again {:.1} s after the start", since.elapsed().as_secs_f64());
     }

@@ -56,8 +56,12 @@ impl Network {
 
     /// The same command, run on a host.
     pub fn on(&self, host: u8, command: &Command) -> Command {
-        let mut there = Command::new("ip");
-        there.args(["netns", "exec", &self.namespace(host)]).arg(command.get_program()).args(command.get_args());
+        let mut there = Command::new("nsenter");
+        // `ip netns exec` would copy all mounts, so that no disk could be mounted again.
+        there
+            .arg(format!("--net=/run/netns/{}", self.namespace(host)))
+            .arg(command.get_program())
+            .args(command.get_args());
         there
     }
 

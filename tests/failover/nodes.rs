@@ -1,4 +1,4 @@
-//! The nodes of a cluster, each on its own simulated host: controllers and brokers of Apache Kafka, and Klamm brokers.
+//! A node of Klamm or Apache Kafka on a simulated host.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -6,43 +6,138 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
 
+use crate::disk::Disk;
 use crate::network::{Network, address};
 use crate::support::apache_kafka::FEATURES;
 use crate::support::directory;
 use crate::support::java::Tools;
-use crate::support::process::run;
+use crate::support::process::{Finished, print_skipped, run};
 use crate::support::wait_until;
 
-/// The release of Apache Kafka.
-const RELEASE: &str = "4.4.0";
-pub const CONTROLLERS: [u8; 3] = [11, 12, 13];
-pub const BROKERS: [u8; 3] = [1, 2, 3];
-/// The session timeout of brokers.
-pub const SESSION_TIMEOUT: Duration = Duration::from_secs(3);
+const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
-const CONTROLLER_SETTINGS: &str = "process.roles=controller\nbroker.session.timeout.ms=3000\n\
-     default.replication.factor=3\nmin.insync.replicas=2\n";
-const BROKER_SETTINGS: &[&str] = &[
-    "process.roles=broker",
-    "broker.heartbeat.interval.ms=500",
-    "replica.lag.time.max.ms=3000",
-    "offsets.topic.num.partitions=3",
-    "transaction.state.log.num.partitions=3",
-    "transaction.state.log.min.isr=2",
-    "group.initial.rebalance.delay.ms=0",
-];
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Program {
+    Klamm,
+    Kafka,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Broker,
+    Controller,
+    Both,
+}
 
 pub struct Node {
     pub host: u8,
-    pub is_apache_kafka: bool,
+    pub role: Role,
+    pub program: Program,
     directory: PathBuf,
     command: Command,
     process: Option<Child>,
+    disk: Option<Disk>,
+}
+
+/// Klamm's program, or another build of it.
+pub fn klamm_command() -> Command {
+    Command::new(std::env::var("KLAMM_TEST_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_klamm").into()))
+}
+
+/// Runs a command of `klamm` at a broker.
+pub fn klamm(broker: u8, arguments: &[&str]) -> Finished {
+    let server = format!("{}:9092", address(broker));
+    run(klamm_command().args(arguments).args(["-b", &server]), b"", Duration::from_secs(180))
 }
 
 impl Node {
+    /// Prepares a node with these lines of `server.properties`, in a new folder below `parent`.
+    pub fn new(host: u8, role: Role, parent: &Path, settings: &str) -> Node {
+        let directory = parent.join(host.to_string());
+        fs::create_dir_all(directory.join("disk")).expect("a folder can be made");
+        let node = Node {
+            host,
+            role,
+            program: Program::Klamm,
+            directory,
+            command: klamm_command(),
+            process: None,
+            disk: None,
+        };
+        node.configure(settings);
+        node
+    }
+
+    /// Writes the settings for the next start. They take precedence over those that follow from the role.
+    pub fn configure(&self, settings: &str) {
+        let (id, at, data) = (self.host, address(self.host), self.data());
+        let (roles, listeners) = match self.role {
+            Role::Broker => ("broker", format!("PLAINTEXT://{at}:9092")),
+            Role::Controller => ("controller", format!("CONTROLLER://{at}:9093")),
+            Role::Both => ("broker,controller", format!("PLAINTEXT://{at}:9092,CONTROLLER://{at}:9093")),
+        };
+        let own = format!("node.id={id}\nprocess.roles={roles}\nlisteners={listeners}\nlog.dirs={}\n", data.display());
+        fs::write(self.settings_file(), own + settings).expect("settings can be written");
+    }
+
+    pub fn settings_file(&self) -> PathBuf {
+        self.directory.join("server.properties")
+    }
+
+    /// Selects this release of Apache Kafka for the next start, or else Klamm.
+    pub fn set_program(&mut self, network: &Network, kafka: Option<&Tools>) {
+        self.program = kafka.map_or(Program::Klamm, |_| Program::Kafka);
+        let mut command = kafka.map_or_else(klamm_command, |tools| tools.command("kafka.Kafka"));
+        if kafka.is_none() {
+            command.args(["serve", "--config"]);
+        }
+        self.command = network.on(self.host, command.arg(self.settings_file()));
+    }
+
+    /// Gives the node a disk of its own, and Klamm a clock. Returns `None` and prints a notice if that is not possible.
+    pub fn add_machine(&mut self) -> Option<()> {
+        let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+        self.disk = Disk::create(&self.directory.join("disk"));
+        if self.disk.is_none() || !Path::new(&library).exists() {
+            print_skipped("faults of disks and clocks: they need loop devices, mkfs.ext4 and libfaketime");
+            return None;
+        }
+        if self.program == Program::Klamm {
+            self.set_clock(0);
+            self.command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", self.directory.join("clock"));
+            let options =
+                ["FAKETIME_CACHE_DURATION", "FAKETIME_DONT_FAKE_MONOTONIC", "FAKETIME_DISABLE_SHM", "NO_FAKE_STAT"];
+            self.command.envs(options.map(|name| (name, "1")));
+        }
+        Some(())
+    }
+
+    /// Lets Klamm found the cluster for which Apache Kafka's nodes are formatted.
+    pub fn set_cluster_id(&mut self) {
+        if self.role != Role::Broker {
+            self.command.env("CLUSTER_ID", CLUSTER_ID);
+        }
+    }
+
+    pub fn format(&self, tools: &Tools, options: &[&str]) {
+        let mut command = tools.command("kafka.tools.StorageTool");
+        command.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(self.settings_file()).args(options);
+        command.args(FEATURES.iter().flat_map(|feature| ["--feature", feature]));
+        run(&mut command, b"", Duration::from_secs(60)).expect_success("kafka-storage format");
+    }
+
+    /// Copies a formatted directory, which is faster than running `kafka-storage format` for each node.
+    pub fn copy_format(&self, from: &Node) {
+        directory::copy(&from.data(), &self.data());
+        let file = self.data().join("meta.properties");
+        let properties = fs::read_to_string(&file).expect("the directory is formatted");
+        let lines =
+            properties.lines().filter(|line| !line.starts_with("directory.id=") && !line.starts_with("node.id="));
+        let text: String = lines.map(|line| format!("{line}\n")).collect();
+        fs::write(file, format!("{text}node.id={}\n", self.host)).expect("the file can be written");
+    }
+
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} is already running", self.host);
         let log =
@@ -78,11 +173,37 @@ impl Node {
         self.process.take().expect("the node is running").wait().expect("the process can be awaited");
     }
 
+    pub fn disk(&self) -> &Disk {
+        self.disk.as_ref().expect("the node has a machine")
+    }
+
+    /// Ends the process, and drops everything that it has not synced.
+    pub fn cut_power(&mut self) {
+        self.kill();
+        self.disk().fail();
+        self.disk().remount();
+        // The file names this boot of the real machine.
+        let _ = fs::remove_file(self.data().join("klamm.boot"));
+    }
+
+    /// Ends the process, and deletes all its data.
+    pub fn lose_disk(&mut self) {
+        self.kill();
+        fs::remove_dir_all(self.data()).expect("the data can be deleted");
+    }
+
+    /// Sets the wall clock so many seconds ahead of the real one.
+    pub fn set_clock(&self, seconds: i64) {
+        let (new, file) = (self.directory.join("clock.new"), self.directory.join("clock"));
+        fs::write(&new, format!("{seconds:+}\n")).and_then(|()| fs::rename(new, file)).expect("the clock can be set");
+    }
+
     /// Makes the disk slow for this time: each write takes 20 ms longer. Has no effect without `strace`.
     pub fn write_slowly(&self, time: Duration) {
         let id = self.process_id().to_string();
         // Apache Kafka uses the same system call for files and connections.
-        let calls = if self.is_apache_kafka { "write,pwrite64,fsync" } else { "pwrite64,pwritev,fsync,fdatasync" };
+        let calls =
+            if self.program == Program::Kafka { "write,pwrite64,fsync" } else { "pwrite64,pwritev,fsync,fdatasync" };
         let slow = format!("inject={calls}:delay_enter=20000");
         let mut tracer = Command::new("strace");
         let tracer =
@@ -102,7 +223,7 @@ impl Node {
     }
 
     pub fn data(&self) -> PathBuf {
-        self.directory.join("data")
+        self.directory.join("disk/data")
     }
 }
 
@@ -113,86 +234,4 @@ impl Drop for Node {
             let _ = process.wait();
         }
     }
-}
-
-/// A cluster. If a test fails, its files are kept.
-pub struct Cluster {
-    pub controllers: Vec<Node>,
-    pub brokers: Vec<Node>,
-    directory: TempDir,
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.directory.disable_cleanup(true);
-            println!("data and logs of the nodes: {}", self.directory.path().display());
-        }
-    }
-}
-
-/// Starts all nodes of a new cluster. `of_kafka` are the brokers that run Apache Kafka. Returns `None` and prints a notice without a JDK or
-/// Maven.
-pub fn start(wanted_for: &str, network: &Network, of_kafka: &[u8]) -> Option<Cluster> {
-    let tools = Tools::gather_version(wanted_for, RELEASE)?;
-    let directory = crate::support::memory_directory::make();
-    let voters = CONTROLLERS.map(|id| format!("{id}@{}:9093", address(id))).join(",");
-    let common = format!(
-        "controller.quorum.voters={voters}\ncontroller.listener.names=CONTROLLER\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n"
-    );
-    let folder = |id: u8| directory.path().join(id.to_string());
-    for id in CONTROLLERS.iter().chain(of_kafka).copied() {
-        fs::create_dir(folder(id)).expect("a folder can be made");
-        let own = match CONTROLLERS.contains(&id) {
-            true => format!("{CONTROLLER_SETTINGS}listeners=CONTROLLER://{}:9093\n", address(id)),
-            false => format!("{}\nlisteners=PLAINTEXT://{}:9092\n", BROKER_SETTINGS.join("\n"), address(id)),
-        };
-        let text = format!("{common}{own}node.id={id}\nlog.dirs={}\n", folder(id).join("data").display());
-        fs::write(folder(id).join("server.properties"), text).expect("settings can be written");
-    }
-    format(&tools, &folder(CONTROLLERS[0]));
-    CONTROLLERS[1..].iter().chain(of_kafka).for_each(|id| copy_format(&folder(CONTROLLERS[0]), &folder(*id), *id));
-    let node = |id: u8, is_apache_kafka: bool, command: &Command| {
-        let (directory, command) = (folder(id), network.on(id, command));
-        let mut node = Node { host: id, is_apache_kafka, directory, command, process: None };
-        node.start();
-        node
-    };
-    let kafkas = |id: u8| {
-        let mut command = tools.command("kafka.Kafka");
-        command.arg(folder(id).join("server.properties"));
-        node(id, true, &command)
-    };
-    let ours = |id: u8| {
-        fs::create_dir(folder(id)).expect("a folder can be made");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
-        command.args(["serve", "--node-id", &id.to_string(), "--listen", &format!("{}:9092", address(id))]);
-        command.arg("--data-dir").arg(folder(id).join("data"));
-        let voters = format!("controller.quorum.voters={voters}");
-        command.args(BROKER_SETTINGS.iter().chain([&voters.as_str()]).flat_map(|setting| ["--override", setting]));
-        node(id, false, &command)
-    };
-    let controllers = CONTROLLERS.map(kafkas).into();
-    let brokers = BROKERS.map(|id| if of_kafka.contains(&id) { kafkas(id) } else { ours(id) }).into();
-    Some(Cluster { controllers, brokers, directory })
-}
-
-fn format(tools: &Tools, folder: &Path) {
-    let mut command = tools.command("kafka.tools.StorageTool");
-    command
-        .args(["format", "--cluster-id", "AAAAAAAAAAAAAAAAAAAAAQ", "--config"])
-        .arg(folder.join("server.properties"));
-    command.args(FEATURES.iter().flat_map(|feature| ["--feature", feature]));
-    run(&mut command, b"", Duration::from_secs(60)).expect_success("kafka-storage format");
-}
-
-/// Copies a formatted directory, which is faster than running `kafka-storage format` for each node.
-fn copy_format(from: &Path, to: &Path, id: u8) {
-    let (from, to) = (from.join("data"), to.join("data"));
-    directory::copy(&from, &to);
-    let properties = fs::read_to_string(from.join("meta.properties")).expect("the directory is formatted");
-    let lines = properties.lines().filter(|line| !line.starts_with("directory.id=") && !line.starts_with("node.id="));
-    let text: String = lines.map(|line| format!("{line}\n")).collect();
-    fs::write(to.join("meta.properties"), format!("{text}node.id={id}\n")).expect("the file can be written");
 }

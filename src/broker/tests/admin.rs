@@ -122,7 +122,7 @@ async fn health_checks_report_whether_the_broker_is_ready() {
     let (code, _, body) = get(&broker, "/healthz", "*/*").await;
     let health: serde_json::Value = serde_json::from_str(&body).unwrap();
     assert_eq!((code, &health["status"], &health["node_id"]), (200, &"running".into(), &1.into()));
-    broker.stop.cancel();
+    broker.supervisor.stop.cancel();
     let (code, _, body) = get(&broker, "/readyz", "*/*").await;
     assert_eq!((code, body.as_str()), (503, "the broker is stopping\n"));
     broker.shutdown().await.unwrap();

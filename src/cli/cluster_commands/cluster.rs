@@ -1,14 +1,12 @@
 //! `klamm cluster`: brokers, partition health, features and the metadata quorum.
 
+use super::controllers::{self, describe_quorum};
 use super::output::{Output, Table};
 use super::{ClusterCommand, Failure, with_cluster};
 use crate::cli::FAILED;
-use crate::client::{Cluster, Destination, check, text, topic_name};
+use crate::client::{Cluster, Destination, check, text};
 use clap::Subcommand;
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::{
-    ApiVersionsRequest, DescribeLogDirsRequest, DescribeQuorumRequest, DescribeQuorumResponse,
-};
+use kafka_protocol::messages::{ApiVersionsRequest, DescribeLogDirsRequest};
 use serde_json::Value;
 use std::process::ExitCode;
 
@@ -23,6 +21,16 @@ pub(in crate::cli) enum Command {
     Features,
     /// List the voters and observers of the metadata quorum, with their lag.
     Quorum,
+    /// Make a running controller a voter of the metadata quorum.
+    AddController {
+        /// Its node ID.
+        id: i32,
+    },
+    /// Remove a controller from the voters of the metadata quorum.
+    RemoveController {
+        /// Its node ID.
+        id: i32,
+    },
 }
 
 pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
@@ -32,6 +40,8 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
         Command::Health => health(cluster, output).await,
         Command::Features => features(cluster, output).await,
         Command::Quorum => quorum(cluster, output).await,
+        Command::AddController { id } => controllers::add(cluster, id).await,
+        Command::RemoveController { id } => controllers::remove(cluster, id).await,
     })
 }
 
@@ -121,15 +131,6 @@ async fn features(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Fai
     }
     output.print(&table)?;
     Ok(ExitCode::SUCCESS)
-}
-
-async fn describe_quorum(cluster: &mut Cluster) -> Result<DescribeQuorumResponse, Failure> {
-    let partition = PartitionData::default().with_partition_index(0);
-    let topic = TopicData::default().with_topic_name(topic_name("__cluster_metadata")).with_partitions(vec![partition]);
-    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let response = cluster.ask(Destination::Controller, |_| request).await?;
-    check(response.error_code, response.error_message.as_deref(), "could not describe the metadata quorum")?;
-    Ok(response)
 }
 
 async fn quorum(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {

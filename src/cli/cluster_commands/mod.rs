@@ -9,6 +9,7 @@ pub(super) mod acl;
 pub(super) mod bench;
 pub(super) mod cluster;
 mod consume;
+mod controllers;
 mod copy;
 mod create_topic;
 mod filter;

@@ -9,7 +9,7 @@
 
 use super::changes::Changes;
 use super::{ClusterSettings, elections, heartbeat};
-use crate::controller::{Authority, Controller, Error};
+use crate::controller::{Controller, Error, ProposeError};
 use crate::metadata::ClusterImage;
 use crate::types::{BrokerId, TimestampMs};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Controller {
     /// Fences silent brokers, moves leaderships back to preferred replicas, and elects leaders uncleanly where a topic allows it, as long as
     /// this node is the active controller. Never returns.
     pub async fn run_cluster_duties(self: Arc<Self>) {
-        let Authority::Local(quorum) = &self.authority else { return std::future::pending().await };
+        let Some(quorum) = self.quorum() else { return std::future::pending().await };
         let settings = &self.cluster.settings;
         let mut images = quorum.subscribe();
         loop {
@@ -46,12 +46,16 @@ impl Controller {
                 // The quorum has ended, and this process will, too.
                 return std::future::pending().await;
             }
+            quorum.wait_until_active().await;
             let mut schedule = Schedule::new(settings, self.clock.steady());
-            while has_others(&self.image()) {
-                // A broker is fenced after at most 112.5% of its session timeout, as in Kafka.
-                tokio::time::sleep(settings.session_timeout / 8).await;
-                if let Err(error) = self.perform_duties(&mut schedule).await {
-                    warn!(%error, "could not fence a broker or elect leaders; trying again");
+            while has_others(&self.image()) && quorum.is_active() {
+                // Regular rounds detect a pause of this process.
+                let round = settings.session_timeout / 8;
+                let expiry = self.sessions(&self.image()).until_next_expiry(self.clock.steady());
+                tokio::time::sleep(expiry.map_or(round, |expiry| expiry.min(round))).await;
+                match self.perform_duties(&mut schedule).await {
+                    Ok(()) | Err(Error::Quorum(ProposeError::NotLeader)) => {}
+                    Err(error) => warn!(%error, "could not fence a broker or elect leaders; trying again"),
                 }
             }
         }
@@ -80,8 +84,13 @@ impl Controller {
 
     /// Fences a broker whose session has ended. Returns its id, or `None` if there is no such broker.
     pub(super) async fn fence_one_silent_broker(&self) -> Result<Option<BrokerId>, Error> {
+        let expired = |image: &ClusterImage| self.sessions(image).expired(image, self.clock.steady());
+        // Even a decision without records costs a message to each voter.
+        if expired(&self.image()).is_none() {
+            return Ok(None);
+        }
         let decided = self.decide(|image| {
-            let silent = self.sessions(image).expired(image, self.clock.steady());
+            let silent = expired(image);
             let mut changes = Changes::new(image, &self.cluster.settings);
             if let Some(broker) = silent.and_then(|id| image.brokers.get(&id)) {
                 heartbeat::fence(&mut changes, broker);

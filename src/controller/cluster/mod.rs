@@ -8,6 +8,7 @@
 //! The methods take Kafka's requests, and return its responses with error codes. They check no permissions. The listener for brokers and
 //! other controllers calls them. Source: Kafka's `QuorumController`.
 
+mod activation;
 mod changes;
 mod directories;
 mod duties;
@@ -23,7 +24,7 @@ mod sessions;
 #[cfg(test)]
 mod tests;
 
-use super::{Authority, Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker};
+use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker};
 use crate::metadata::ClusterImage;
 use crate::metadata::records::MetadataRecord;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
@@ -146,7 +147,7 @@ impl Controller {
     pub async fn broker_heartbeat(&self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
         let id = BrokerId(request.broker_id.0);
         let image = self.image();
-        if heartbeat::check_epoch(&image, id, request.broker_epoch).is_ok() {
+        if self.is_active() && heartbeat::check_epoch(&image, id, request.broker_epoch).is_ok() {
             // This must not wait for other decisions, or the session could end meanwhile.
             self.sessions(&image).touch(&image, id, Offset(request.current_metadata_offset), self.clock.steady());
         }
@@ -284,18 +285,15 @@ impl Controller {
         Ok(Decided { reply: reply?, end })
     }
 
-    /// Whether this node leads the metadata quorum.
-    fn is_active(&self) -> bool {
-        match &self.authority {
-            Authority::Local(quorum) => quorum.state().leader == Some(self.config_rules.local),
-            Authority::Cluster(_) => false,
-        }
+    /// Whether this node leads the metadata quorum, and the log has its first records.
+    pub fn is_active(&self) -> bool {
+        self.quorum().is_some_and(|quorum| quorum.is_active() && !quorum.image().features.is_empty())
     }
 
     /// The sessions of the brokers in this image.
     fn sessions(&self, image: &ClusterImage) -> parking_lot::MutexGuard<'_, Sessions> {
         let mut sessions = self.cluster.sessions.lock();
-        sessions.activate(image, self.clock.steady());
+        sessions.activate(image, self.clock.steady(), self.quorum().and_then(|quorum| quorum.previous_leader()));
         sessions
     }
 }

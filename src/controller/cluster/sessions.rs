@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a session belongs to one broker epoch. A new process of the same broker has none until its first heartbeat;
-//! * a new active controller gives every unfenced broker a whole session, because it has not received their heartbeats;
+//! * a new active controller gives every unfenced broker a whole session, because it has not received their heartbeats. The exception is
+//!   the broker in the process of the previous one, which has been silent since that controller's last message;
 //! * what is missing here is replaced by a later offset, so that a broker waits longer rather than too short.
 //!
 //! Source: `BrokerHeartbeatManager`, `BrokerHeartbeatTracker`.
@@ -48,14 +49,20 @@ impl Sessions {
         Sessions { timeout_ms, local, active_in: None, brokers: BTreeMap::new() }
     }
 
-    /// Begins new sessions if this node has become the active controller.
-    pub(super) fn activate(&mut self, image: &ClusterImage, now: TimestampMs) {
-        if self.active_in.replace(image.position.epoch) == Some(image.position.epoch) {
+    /// Begins new sessions if this node has become the active controller. `previous` is its predecessor, and how long that has been silent.
+    pub(super) fn activate(&mut self, image: &ClusterImage, now: TimestampMs, previous: Option<(BrokerId, Duration)>) {
+        if self.active_in >= Some(image.position.epoch) {
             return;
         }
+        self.active_in = Some(image.position.epoch);
+        let start = |id: BrokerId| {
+            let silent_ms = previous.filter(|(previous, _)| *previous == id).map_or(0, |(_, time)| time.as_millis());
+            // If it is running, it needs a moment to find this controller.
+            TimestampMs(now.0 - i64::try_from(silent_ms).unwrap_or(i64::MAX).min(self.timeout_ms / 4 * 3))
+        };
         let session = |broker: &Broker| {
             let mut session = Session::new(broker.epoch, last_offset(image));
-            session.last_heartbeat = (!broker.fenced && broker.id != self.local).then_some(now);
+            session.last_heartbeat = (!broker.fenced && broker.id != self.local).then(|| start(broker.id));
             (broker.id, session)
         };
         self.brokers = image.brokers.values().map(session).collect();
@@ -68,7 +75,7 @@ impl Sessions {
         }
     }
 
-    /// Remembers where a new registration is in the log.
+    /// Stores where a new registration is in the log.
     pub(super) fn register(&mut self, id: BrokerId, epoch: BrokerEpoch, registered_at: Offset) {
         let session = self.brokers.entry(id).or_insert_with(|| Session::new(epoch, registered_at));
         if session.epoch != epoch {
@@ -136,6 +143,13 @@ impl Sessions {
         let silent = |broker: &&Broker| !broker.fenced && !self.is_live(broker, now) && self.needs_session(broker);
         let last = |broker: &&Broker| self.brokers.get(&broker.id).and_then(|session| session.last_heartbeat);
         image.brokers.values().filter(silent).min_by_key(last).map(|broker| broker.id)
+    }
+
+    /// The time until the next session ends, unless a heartbeat extends it.
+    pub(super) fn until_next_expiry(&self, now: TimestampMs) -> Option<Duration> {
+        let heartbeats = self.brokers.values().filter_map(|session| session.last_heartbeat);
+        let left_ms = heartbeats.filter_map(|last| u64::try_from(self.timeout_ms - (now.0 - last.0)).ok()).min()?;
+        Some(Duration::from_millis(left_ms + 1))
     }
 
     /// The broker of this node has a session only if it sends heartbeats like the others.

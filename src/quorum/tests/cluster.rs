@@ -9,7 +9,9 @@ fn endpoint(port: u16) -> Vec<VoterEndpoint> {
 }
 
 async fn open_at(path: &Path, port: u16) -> Quorum {
-    Quorum::open_retaining(path, config(), SMALL, endpoint(port)).await.unwrap()
+    Quorum::open_retaining(path, config(), SMALL, PeerSettings { endpoints: endpoint(port), ..PeerSettings::default() })
+        .await
+        .unwrap()
 }
 
 /// Follows the log from a position to its end, as a broker does.

@@ -7,9 +7,9 @@ async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
     let folder = tempfile::tempdir().unwrap();
     let mut created = 0;
     for _ in 0..3 {
-        let quorum = Quorum::open_retaining(folder.path(), config(), SMALL, Vec::new()).await.unwrap();
+        let quorum = Quorum::open_retaining(folder.path(), config(), SMALL, PeerSettings::default()).await.unwrap();
         assert_eq!(names(&quorum), created);
-        let metrics = quorum.0.raft.metrics();
+        let metrics = quorum.0.node.raft.metrics();
         let entries = || {
             let metrics = metrics.borrow();
             metrics.last_log_index.unwrap() - metrics.purged.map_or(0, |purged| purged.index)
@@ -31,14 +31,14 @@ async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
 #[tokio::test]
 async fn a_few_large_entries_trigger_a_snapshot_too() {
     let folder = tempfile::tempdir().unwrap();
-    let retention = Retention { snapshot_every: 1_000_000, snapshot_bytes: 10_000, entries_kept: 0 };
-    let quorum = Quorum::open_retaining(folder.path(), config(), retention, Vec::new()).await.unwrap();
+    let retention = Retention { snapshot_every: 1_000_000, snapshot_bytes: 10_000, entries_kept: 0, ..SMALL };
+    let quorum = Quorum::open_retaining(folder.path(), config(), retention, PeerSettings::default()).await.unwrap();
     let large = |round: u32| {
         let (resource_name, name, value) =
             (String::new(), "large".into(), Some(format!("{round}{}", "x".repeat(6_000))));
         vec![ConfigRecord { resource_type: resource_type::BROKER, resource_name, name, value }.into()]
     };
-    let mut metrics = quorum.0.raft.metrics();
+    let mut metrics = quorum.0.node.raft.metrics();
     for round in 1..=3 {
         propose(&quorum, large(round)).await.unwrap();
         let purged = metrics.borrow().purged;

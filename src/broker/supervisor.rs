@@ -1,0 +1,53 @@
+//! The background tasks of a node. If one ends before the node stops, the whole node fails.
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+/// Runs tasks until the node stops, and keeps the first failure.
+#[derive(Default)]
+pub(super) struct Supervisor {
+    pub(super) stop: CancellationToken,
+    failure: watch::Sender<Option<String>>,
+}
+
+impl Supervisor {
+    /// Runs a task that must not end.
+    pub(super) fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.fail_with(async {
+            task.await;
+            "a background task ended".into()
+        });
+    }
+
+    /// Runs a task that ends only with the reason for a failure.
+    pub(super) fn fail_with(&self, task: impl Future<Output = String> + Send + 'static) {
+        let task = tokio::spawn(self.stop.clone().run_until_cancelled_owned(Box::pin(task)));
+        let (stop, failure) = (self.stop.clone(), self.failure.clone());
+        tokio::spawn(async move {
+            let reason = match task.await {
+                Ok(Some(reason)) if !stop.is_cancelled() => reason,
+                Ok(_) => return,
+                Err(e) => format!("a background task panicked: {e}"),
+            };
+            error!(error = reason, "broker failed");
+            failure.send_if_modified(|known| known.is_none() && known.replace(reason).is_none());
+        });
+    }
+
+    /// Waits for the first failure.
+    pub(super) async fn failed(&self) -> String {
+        let mut failure = self.failure.subscribe();
+        let reason = failure.wait_for(Option::is_some).await.expect("the sender is a field of self");
+        reason.clone().expect("`wait_for` returned because there is a reason")
+    }
+
+    /// Waits for a step of the start that depends on background tasks.
+    pub(super) async fn unless_failed<T>(&self, step: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+        tokio::select! {
+            biased;
+            done = step => done,
+            reason = self.failed() => Err(reason),
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! A simulated disk on top of files in memory. It can be full, fail at any change, and lose the writes that were not synced.
+//!
+//! Changes of folders count as durable at once; `tests/disk` covers their loss.
+
+use crate::runtime::{Change, DiskWatcher};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Syncs {
+    #[default]
+    Honest,
+    /// A planted fault.
+    IgnoredForRecords,
+}
+
+/// The disk of a node, which outlives its processes.
+#[derive(Debug, Default)]
+pub(super) struct SimulatedDisk(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    syncs: Syncs,
+    /// Files with unsynced writes, by inode, with the length that is durable.
+    unsynced: HashMap<u64, (File, u64)>,
+    changes_left: Option<u64>,
+    is_full: bool,
+}
+
+/// The disk as one process uses it.
+#[derive(Debug)]
+pub(super) struct Mount {
+    pub(super) disk: Arc<SimulatedDisk>,
+    pub(super) killed: CancellationToken,
+}
+
+impl SimulatedDisk {
+    pub(super) fn new(syncs: Syncs) -> Arc<SimulatedDisk> {
+        Arc::new(SimulatedDisk(Mutex::new(State { syncs, ..State::default() })))
+    }
+
+    /// Ends the process after so many more changes.
+    pub(super) fn fail_after(&self, changes: u64) {
+        self.0.lock().changes_left = Some(changes);
+    }
+
+    pub(super) fn set_full(&self, is_full: bool) {
+        self.0.lock().is_full = is_full;
+    }
+
+    pub(super) fn repair(&self) {
+        let mut state = self.0.lock();
+        (state.changes_left, state.is_full) = (None, false);
+    }
+
+    /// Keeps only this percentage of the unsynced end of each file.
+    pub(super) fn cut_power(&self, kept_percent: u64) {
+        for (_, (file, durable)) in self.0.lock().unsynced.drain() {
+            let length = file.metadata().unwrap().len();
+            file.set_len(length - length.saturating_sub(durable) * (100 - kept_percent) / 100).unwrap();
+        }
+    }
+}
+
+fn is_metadata(path: &Path) -> bool {
+    path.parent().is_some_and(|folder| folder.ends_with(crate::broker::METADATA_FOLDER))
+}
+
+fn has_records(file: &File) -> bool {
+    let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap();
+    path.extension().is_some_and(|ending| ending == "log") && !is_metadata(&path)
+}
+
+impl DiskWatcher for Mount {
+    fn before(&self, change: &Change<'_>) -> io::Result<()> {
+        let mut state = self.disk.0.lock();
+        match &mut state.changes_left {
+            _ if self.killed.is_cancelled() => {}
+            Some(0) => self.killed.cancel(),
+            Some(left) => *left -= 1,
+            None => {}
+        }
+        match change {
+            _ if self.killed.is_cancelled() => return Err(io::Error::other("the process has ended")),
+            Change::CreateFile(path) if state.is_full && is_metadata(path) => {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            Change::Reserve { .. } if state.is_full => return Err(io::ErrorKind::StorageFull.into()),
+            // Nothing is reserved ahead, so that a full disk affects the next entry.
+            Change::Reserve { .. } => return Err(rustix::io::Errno::OPNOTSUPP.into()),
+            Change::Write { file, position, .. } => {
+                let known = state.unsynced.entry(file.metadata()?.ino());
+                let (_, durable) = known.or_insert_with(|| (file.try_clone().unwrap(), *position));
+                *durable = (*durable).min(*position);
+            }
+            Change::SyncFile(file) if state.syncs == Syncs::Honest || !has_records(file) => {
+                state.unsynced.remove(&file.metadata()?.ino());
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! `klamm cluster add-controller` and `remove-controller`: change the voters of the metadata quorum.
+//!
+//! Both look up the directory ID, and succeed if there is nothing to do, so that they can be repeated after a lost response.
+
+use super::Failure;
+use crate::client::{Cluster, Destination, Error, check, topic_name};
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::describe_quorum_response::{self, ReplicaState};
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
+};
+use std::process::ExitCode;
+
+const NOT_DESCRIBED: &str = "could not describe the metadata quorum";
+const TIMEOUT_MS: i32 = 30_000;
+
+pub(super) async fn describe_quorum(cluster: &mut Cluster) -> Result<DescribeQuorumResponse, Failure> {
+    let partition = PartitionData::default().with_partition_index(0);
+    let topic = TopicData::default().with_topic_name(topic_name("__cluster_metadata")).with_partitions(vec![partition]);
+    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
+    let response = cluster.ask(Destination::Controller, |_| request).await?;
+    check(response.error_code, response.error_message.as_deref(), NOT_DESCRIBED)?;
+    Ok(response)
+}
+
+/// The leader, the voters and the observers.
+pub(super) async fn members(cluster: &mut Cluster) -> Result<describe_quorum_response::PartitionData, Failure> {
+    let found = describe_quorum(cluster).await?.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    let found = found.ok_or_else(|| Error::Usage(NOT_DESCRIBED.into()))?;
+    check(found.error_code, found.error_message.as_deref(), NOT_DESCRIBED)?;
+    Ok(found)
+}
+
+/// The replica with this id. After the loss of a disk, there may be an older one.
+fn find(replicas: &[ReplicaState], id: i32) -> Option<&ReplicaState> {
+    replicas.iter().filter(|replica| replica.replica_id.0 == id).max_by_key(|replica| replica.last_fetch_timestamp)
+}
+
+pub(super) async fn add(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {
+    let members = members(cluster).await?;
+    if find(&members.current_voters, id).is_none() {
+        let observer = find(&members.observers, id).ok_or_else(|| {
+            Error::Usage(format!(
+                "node {id} does not follow the metadata log: start it as a controller of this cluster first"
+            ))
+        })?;
+        let request = AddRaftVoterRequest::default()
+            .with_cluster_id(None)
+            .with_timeout_ms(TIMEOUT_MS)
+            .with_voter_id(id)
+            .with_voter_directory_id(observer.replica_directory_id);
+        let response = cluster.ask(Destination::Controller, |_| request).await?;
+        check(response.error_code, response.error_message.as_deref(), format!("could not add controller {id}"))?;
+    }
+    println!("node {id} is a voter");
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) async fn remove(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {
+    let members = members(cluster).await?;
+    let Some(voter) = find(&members.current_voters, id) else {
+        println!("node {id} is not a voter");
+        return Ok(ExitCode::SUCCESS);
+    };
+    let request = RemoveRaftVoterRequest::default()
+        .with_cluster_id(None)
+        .with_voter_id(id)
+        .with_voter_directory_id(voter.replica_directory_id);
+    let response = cluster.ask(Destination::Controller, |_| request).await?;
+    check(response.error_code, response.error_message.as_deref(), format!("could not remove controller {id}"))?;
+    println!("node {id} is no longer a voter");
+    Ok(ExitCode::SUCCESS)
+}

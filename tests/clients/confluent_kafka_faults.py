@@ -1,0 +1,143 @@
+"""confluent-kafka (librdkafka) uses everything that a cluster stores while its nodes fail.
+
+* `python confluent_kafka_faults.py HOST:PORT,… TOPIC PARTITIONS` runs until its standard input ends. Beside the producers of
+  `confluent_kafka_failover.py`, a classic group and a consumer group read and commit, and an administrator creates topics and ACLs.
+* It prints `problem: …` for each anomaly and exits with 1.
+* `python confluent_kafka_faults.py plant` shows that each kind of anomaly is found.
+"""
+
+import os
+import sys
+import threading
+import time
+from typing import Dict, List, Set
+
+import anomalies
+from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
+from confluent_kafka.admin import AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType, ResourceType
+from confluent_kafka_failover import SECONDS, TRANSACTORS, Work, plant, problems
+
+PROTOCOLS = ["classic", "consumer"]
+# A member is replaced after this time, so that the group often continues from its commits.
+MEMBER_SECONDS = 8
+ACLS_PER_TOPIC = 40
+
+
+class Everything(Work):
+    """Producers, consumers and an administrator."""
+
+    PAUSE = 0.02
+
+    def __init__(self, servers: str, topic: str, partitions: int) -> None:
+        super().__init__(servers, topic, partitions)
+        self.reads = anomalies.Reads()
+        self.reading = {**self.common, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.min.bytes": 5000, "fetch.wait.max.ms": 100}
+        self.readers: Dict[str, Consumer] = {}
+        self.commits = {protocol: [0] * partitions for protocol in PROTOCOLS}
+        self.admin = AdminClient(self.common)
+        self.topics: Set[str] = set()
+        self.acls: Set[str] = set()
+
+    def before_end(self, name: str, number: int, is_commit: bool) -> None:
+        """Reads within the transaction."""
+        if name not in self.readers:
+            self.readers[name] = Consumer({**self.reading, "group.id": "unused"})
+            self.readers[name].assign([TopicPartition(self.topic, partition, OFFSET_END) for partition in range(self.partitions)])
+        values = [message.value().decode() for message in self.readers[name].consume(10000, 0.1) if message.error() is None]
+        self.reads.sources["%s %d" % (name, number)] = [value for value in values if not value.startswith("plain")]
+        if is_commit:
+            self.reads.commit_times["%s %d" % (name, number)] = time.monotonic()
+
+    def consume(self, protocol: str) -> None:
+        """Reads as the only member of a group, at least until it has committed for each partition."""
+        committed, reached = self.commits[protocol], [0] * self.partitions
+        runs: Dict[int, anomalies.Run] = {}
+
+        def assigned(_: Consumer, places: List[TopicPartition]) -> None:
+            for index in (place.partition for place in places):
+                runs[index] = anomalies.Run(index, committed[index], reached[index])
+                self.reads.runs.append(runs[index])
+
+        def is_done() -> bool:
+            return self.is_over.is_set() and (all(committed) or time.monotonic() > self.last + SECONDS)
+
+        session = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000} if protocol == "classic" else {}
+        while not is_done():
+            client = Consumer({**self.reading, **session, "group.id": protocol, "group.protocol": protocol})
+            client.subscribe([self.topic], on_assign=assigned)
+            until, due = time.monotonic() + MEMBER_SECONDS, 0.0
+            while time.monotonic() < until and not is_done():
+                message = client.poll(0.1)
+                if message is None or message.error() is not None:
+                    continue
+                runs[message.partition()].records.append((message.offset(), message.value().decode(), time.monotonic()))
+                reached[message.partition()] = max(reached[message.partition()], message.offset() + 1)
+                if time.monotonic() > due:
+                    self.commit(client, committed)
+                    due = time.monotonic() + 0.2
+            client.close()
+
+    @staticmethod
+    def commit(client: Consumer, committed: List[int]) -> None:
+        try:
+            for place in client.commit(asynchronous=False):
+                if place.error is None and place.offset >= 0:
+                    committed[place.partition] = place.offset
+        except KafkaException:
+            pass
+
+    def administer(self) -> None:
+        number = 0
+        while not self.is_over.wait(0.3):
+            name, number = "created-%d" % number, number + 1
+            acl = AclBinding(ResourceType.TOPIC, name, ResourcePatternType.LITERAL, "User:reader", "*", AclOperation.READ, AclPermissionType.ALLOW)
+            try:
+                if len(self.acls) >= ACLS_PER_TOPIC * len(self.topics):
+                    self.admin.create_topics([NewTopic(name, 1, 3)], request_timeout=3, operation_timeout=3)[name].result()
+                    self.topics.add(name)
+                self.admin.create_acls([acl], request_timeout=3)[acl].result()
+                self.acls.add(name)
+            except KafkaException:
+                pass
+
+    def losses(self) -> List[str]:
+        """The acknowledged topics, ACLs and offsets that are missing."""
+        lost = ["lost topic: " + name for name in self.topics - set(self.admin.list_topics(timeout=SECONDS).topics)]
+        every = AclBindingFilter(ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY, AclPermissionType.ANY)
+        lost += ["lost ACL: " + name for name in self.acls - {acl.name for acl in self.admin.describe_acls(every, request_timeout=SECONDS).result()}]
+        for group, committed in self.commits.items():
+            client = Consumer({**self.reading, "group.id": group})
+            stored = client.committed([TopicPartition(self.topic, partition) for partition in range(self.partitions)], timeout=SECONDS)
+            lost += ["lost commit: %r of group %s" % (place, group) for place in stored if place.offset < committed[place.partition]]
+            client.close()
+        return lost
+
+
+def main(servers: str, topic: str, partitions: int) -> int:
+    work = Everything(servers, topic, partitions)
+    threading.excepthook = lambda failure: work.failures.append("a client failed: %r" % failure.exc_value)
+    threads = [threading.Thread(target=work.write), threading.Thread(target=work.administer)]
+    threads += [threading.Thread(target=work.transact, args=("transactor-%d" % number,)) for number in range(TRANSACTORS)]
+    threads += [threading.Thread(target=work.consume, args=(protocol,)) for protocol in PROTOCOLS]
+    work.until_told(threads)
+    log = work.read()
+    found = work.failures + problems(work.history, log) + anomalies.anomalies(work.reads, log) + work.losses()
+    for problem in found[:50]:
+        print("problem: %s" % problem)
+    ended = [is_committed for _, is_committed in work.history.transactions.values()]
+    polled = sum(len(run.records) for run in work.reads.runs)
+    print(
+        "%d records, %d polled; %d transactions committed, %d aborted, %d unknown; %d topics, %d ACLs; slowest record %.1f s"
+        % (len(log), polled, ended.count(True), ended.count(False), ended.count(None), len(work.topics), len(work.acls), work.slowest)
+    )
+    return 1 if found or not log else 0
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "plant":
+        print("%d faults found" % (plant() + anomalies.plant()))
+        sys.exit()
+    status = main(sys.argv[1], sys.argv[2], int(sys.argv[3]))
+    sys.stdout.flush()
+    # Not sys.exit: a client thread that does not end must not keep a finished program alive.
+    os._exit(status)
