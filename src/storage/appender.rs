@@ -232,7 +232,15 @@ impl<'a> Appender<'a> {
             }
             state.first_timestamp.get_or_insert(info.max_timestamp);
             if let TransactionRole::Marker(marker) = role {
-                markers.push((*marker, info.base_offset));
+                // At once: a follower may get the producer's next transaction in the same fetch.
+                let (last, next) = (info.base_offset, info.base_offset.plus(1));
+                let first =
+                    state.unstable.end(marker.producer_id, next).filter(|_| marker.end == TransactionEnd::Abort);
+                let aborted = first.map(|first| {
+                    let last_stable = state.unstable.first_open().unwrap_or(next);
+                    AbortedTransaction { producer_id: marker.producer_id, first, last, last_stable }
+                });
+                markers.push((*marker, aborted));
             } else if info.attributes.is_transactional() {
                 let bytes = state.active.base_bytes + position;
                 state.unstable.note_records(info.producer_id, Position { offset: info.base_offset, bytes });
@@ -244,17 +252,10 @@ impl<'a> Appender<'a> {
         let writer = state.writer.as_mut().expect("it stored the bytes");
         writer.publish(&state.active);
         state.active.set_end(state.active.end() + bytes);
-        for (marker, offset) in markers {
+        for (marker, aborted) in markers {
             state.producers.note_coordinator(&marker);
-            let first = state.unstable.end(marker.producer_id, offset.plus(1));
-            if let Some(first) = first.filter(|_| marker.end == TransactionEnd::Abort) {
+            if let Some(aborted) = aborted {
                 // Before the marker is published: otherwise consumers would take the aborted records for committed ones.
-                let aborted = AbortedTransaction {
-                    producer_id: marker.producer_id,
-                    first,
-                    last: offset,
-                    last_stable: state.unstable.first_open().unwrap_or(offset.plus(1)),
-                };
                 self.log.append_aborted(aborted, base_offset).map_err(|error| {
                     self.log.take_offline(&error);
                     AppendError::Offline

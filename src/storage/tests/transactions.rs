@@ -202,6 +202,22 @@ fn run(disk: &Disk, steps: &[Step]) {
     }
 }
 
+#[test]
+fn a_follower_indexes_each_aborted_transaction_of_one_fetch() {
+    let (leaders, followers, mut model) = (Disk::new(1 << 20), Disk::new(1 << 20), Model::default());
+    let ((_first, leader), (_second, follower)) = (open_and_lead(&leaders), followers.open());
+    for how in [TransactionEnd::Commit, TransactionEnd::Abort, TransactionEnd::Abort] {
+        append_records(&leader, &mut model, Some(1), &[0]);
+        end(&leader, 1, how);
+        model.committed.extend(model.open.remove(&1).unwrap().into_iter().filter(|_| how == TransactionEnd::Commit));
+    }
+    append_records(&leader, &mut model, Some(1), &[0]);
+    let fetched = leader.read(Offset(0), 1 << 20, Bound::LogEnd, Minimum::OneBatch).unwrap();
+    follower.lock().append_as_follower(&bytes_of(&fetched.slice.unwrap()), NOW).unwrap();
+    commit_all(&mut follower.lock());
+    model.compare(&follower, false);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
 
