@@ -26,6 +26,26 @@ groups:
           description: >-
             The controllers do not receive its heartbeats, so it leads no partitions. The broker's log has the reason and the address of the
             controller.
+      - alert: KlammNoActiveController
+        expr: kafka_server_raftmetrics_current_leader == -1
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} has no contact with an active controller"
+          description: Start a majority of the controllers. Until then, failed leaders are not replaced, and topics cannot change.
+      - alert: KlammControllerLost
+        expr: klamm_silent_voters > 0
+        for: 5m
+        annotations:
+          summary: "Controllers that do not respond to {{ $labels.instance }}: {{ $value }}"
+          description: The next failure may stop the quorum. `klamm cluster` names the node; start or replace it.
+      - alert: KlammDisksUneven
+        # A quarter above the average of its cluster, and at least 1 GB.
+        expr: >-
+          klamm_replica_bytes > on (cluster_id) group_left () 1.25 * avg by (cluster_id) (klamm_replica_bytes) + 1e9
+        for: 1h
+        annotations:
+          summary: "{{ $labels.instance }} stores much more than the other brokers"
+          description: Run `klamm cluster rebalance`.
       - alert: KlammReplicasMissing
         expr: kafka_server_replicamanager_underreplicatedpartitions > 0
         for: 5m

@@ -10,6 +10,8 @@
 pub mod admin;
 #[doc(hidden)]
 pub mod adoption;
+#[doc(hidden)]
+pub mod balance;
 pub mod broker;
 #[doc(hidden)]
 pub mod cli;

@@ -95,3 +95,20 @@ tests:
       - eval_time: 30m
         expr: count by (listener) (ALERTS{alertname="KlammLoginsFail", alertstate="firing"})
         exp_samples: [{labels: '{listener="SASL"}', value: 1}]
+
+  - name: controllers and disks of a cluster
+    interval: 1m
+    input_series:
+      - {series: 'klamm_silent_voters{instance="a"}', values: "0 1x70"}
+      - {series: 'kafka_server_raftmetrics_current_leader{instance="a"}', values: "1x70"}
+      - {series: 'kafka_server_raftmetrics_current_leader{instance="b"}', values: "1 -1x70"}
+      - {series: 'klamm_replica_bytes{instance="a", cluster_id="x"}', values: "9e10x70"}
+      - {series: 'klamm_replica_bytes{instance="b", cluster_id="x"}', values: "3e10x70"}
+      - {series: 'klamm_replica_bytes{instance="c", cluster_id="y"}', values: "9e12x70"}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="KlammControllerLost", instance="a"}', value: 1}
+          - {labels: '{alertname="KlammNoActiveController", instance="b"}', value: 1}
+          - {labels: '{alertname="KlammDisksUneven", instance="a"}', value: 1}

@@ -21,6 +21,8 @@ enum Status {
     Failing,
     /// It accepts requests, but the controllers have not received its heartbeats and do not let it lead partitions.
     Fenced,
+    /// A node that is only a controller has no leader.
+    Electing,
     /// It is closing its connections.
     Stopping,
 }
@@ -47,6 +49,8 @@ struct Details {
     free_bytes: Option<u64>,
     #[serde(skip)]
     is_fenced: bool,
+    #[serde(skip)]
+    lacks_leader: bool,
 }
 
 pub(super) async fn of(state: Arc<AdminState>) -> Health {
@@ -57,6 +61,7 @@ pub(super) async fn of(state: Arc<AdminState>) -> Health {
         None => Status::Starting,
         Some(details) if details.free_bytes.is_none() => Status::Failing,
         Some(details) if details.is_fenced => Status::Fenced,
+        Some(details) if details.lacks_leader => Status::Electing,
         Some(_) => Status::Running,
     };
     Health { status, version: env!("CARGO_PKG_VERSION"), details }
@@ -81,6 +86,7 @@ fn details(running: &Arc<RunningBroker>) -> Details {
         offline_partitions: offline.iter().map(ToString::to_string).collect(),
         free_bytes: parts.services.partitions.space().ok().map(|space| space.free_bytes),
         is_fenced: parts.is_fenced(),
+        lacks_leader: roles(parts) == [CONTROLLER] && parts.controller.quorum_state().leader.is_none(),
     }
 }
 
@@ -102,6 +108,7 @@ impl Health {
             Status::Running => "the broker is ready",
             Status::Failing => "the data directory does not respond",
             Status::Fenced => "the broker is fenced by the controllers",
+            Status::Electing => "the controller has no contact with an active controller",
             Status::Stopping => "the broker is stopping",
         }
     }

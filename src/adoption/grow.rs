@@ -1,10 +1,12 @@
-//! A lone broker becomes the first of a cluster: its metadata go to new controllers of Apache Kafka, and its directory stays its own.
+//! Makes a single broker the first of a cluster: its metadata moves to new controllers of Apache Kafka, and it keeps its directory.
 //!
-//! Invariants: nothing is changed unless everything can be; the directory is that of a lone broker until every controller has the
-//! metadata, and all of it may be tried again with controllers that are formatted anew; every first controller of the cluster has the
-//! same metadata, as any of them may begin the log.
+//! Invariants:
+//! * nothing changes before all checks have passed;
+//! * the directory remains that of a single broker until every controller has the metadata, so a failed attempt can be repeated with
+//!   newly formatted controllers;
+//! * all initial controllers get the same metadata, because any of them may begin the log.
 
-use super::release::look;
+use super::release::inspect;
 use super::{Error, Released, encode};
 use crate::kraft::refusal_of_features;
 use crate::metadata::Replay;
@@ -18,18 +20,18 @@ const AGAIN: &str = "empty its directory, and format it again";
 /// The broker's registration before its first one.
 const EPOCH: BrokerEpoch = BrokerEpoch(0);
 
-/// Says what would be given to these controllers, by their directories. Changes nothing.
+/// Checks whether the controllers with these directories can get the metadata. Changes nothing.
 ///
 /// # Errors
-/// It cannot be done.
+/// A check has failed.
 pub fn plan_growth(path: &Path, controllers: &[PathBuf], clock: &Clock) -> Result<Released, Error> {
     Ok(plan(&StoppedDirectory::open(path)?, controllers, clock)?.0)
 }
 
-/// Gives the metadata of a lone broker to these controllers, which nobody has started yet.
+/// Gives the metadata of a single broker to controllers that have never started.
 ///
 /// # Errors
-/// It cannot be done; or something cannot be written.
+/// A check or a write has failed.
 pub fn grow(path: &Path, controllers: &[PathBuf], clock: &Clock) -> Result<Released, Error> {
     let directory = StoppedDirectory::open(path)?;
     let (released, beginnings) = plan(&directory, controllers, clock)?;
@@ -40,11 +42,11 @@ pub fn grow(path: &Path, controllers: &[PathBuf], clock: &Clock) -> Result<Relea
     Ok(released)
 }
 
-/// Controllers, and the snapshot that each is to begin with.
+/// Controllers, and the snapshot with which each one begins.
 type Beginnings = Vec<(NewController, Vec<u8>)>;
 
 fn plan(directory: &StoppedDirectory, controllers: &[PathBuf], clock: &Clock) -> Result<(Released, Beginnings), Error> {
-    let (image, released) = look(directory)?;
+    let (image, released) = inspect(directory)?;
     let image = image.ok_or_else(|| Error::Unservable(vec!["its cluster has controllers already".into()]))?;
     let controllers = controllers.iter().map(|path| NewController::open(path)).collect::<Result<Vec<_>, _>>()?;
     let (broker, directory_id) = ((directory.node_id(), EPOCH), directory.directory_id());
@@ -63,7 +65,7 @@ fn plan(directory: &StoppedDirectory, controllers: &[PathBuf], clock: &Clock) ->
     Ok((released, beginnings))
 }
 
-/// Why a controller cannot take the metadata, when these are given them.
+/// Why a controller cannot take the metadata together with the others.
 fn obstacles(
     directory: &StoppedDirectory,
     controller: &NewController,

@@ -1,7 +1,7 @@
-//! A broker of a cluster whose controllers are Apache Kafka's: its directory is the same whoever serves it, and only what Klamm cannot
-//! serve stands against a change.
+//! A node of a cluster. Its partitions stay as they are, so the only obstacle is something that Klamm cannot serve.
 //!
-//! Invariants: who is a controller as well is not taken over: the cluster would lose its vote.
+//! Invariant: the log of one of several voters is never taken over in place. The others could later elect a leader with an older log, and
+//! brokers would lose the newer topics.
 
 use super::{Error, Plan};
 use crate::kraft::refusal_of_features;
@@ -11,35 +11,46 @@ use crate::types::{PartitionIndex, TopicId};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// Ids below do not say which directory it is: none, a lost one, or one of a migration (`DirectoryId`).
+/// Lower ids stand for no directory, a lost one, or a migration (`DirectoryId`).
 const RESERVED: u128 = 100;
 
-/// Whether the node was a broker beside others, and no controller. One that was all of its cluster is no such.
-///
+/// The place of a node in its cluster.
+pub(super) enum NodeKind {
+    /// It is the whole cluster.
+    Standalone,
+    Broker,
+    /// It is the only voter, and there are other brokers. It may also be a broker itself.
+    OnlyController,
+}
+
 /// # Errors
-/// It was a broker and a controller of the same cluster.
-pub(super) fn is_one(directory: &KafkaDirectory, replay: &Replay) -> Result<bool, Error> {
-    let (node_id, remembered) = (directory.node_id(), directory.remembered_controllers()?);
-    let controllers = if replay.voters().is_empty() { &remembered[..] } else { replay.voters() };
+/// The node is one of several voters.
+pub(super) fn kind(directory: &KafkaDirectory, replay: &Replay) -> Result<NodeKind, Error> {
+    let (node_id, stored) = (directory.node_id(), directory.last_controllers()?);
+    let controllers = if replay.voters().is_empty() { &stored[..] } else { replay.voters() };
     if !controllers.is_empty() && !controllers.contains(&node_id) {
-        return Ok(true);
+        return Ok(NodeKind::Broker);
     }
     let mut replicas = replay.image().topics().flat_map(|topic| &topic.partitions).flat_map(|one| &*one.replicas);
-    if controllers.iter().all(|id| *id == node_id) && replicas.all(|replica| *replica == node_id) {
-        return Ok(false);
+    if controllers.iter().all(|id| *id == node_id) {
+        let is_alone = replay.image().brokers.contains_key(&node_id) && replicas.all(|replica| *replica == node_id);
+        match (is_alone, controllers) {
+            (true, _) => return Ok(NodeKind::Standalone),
+            (false, [_, ..]) => return Ok(NodeKind::OnlyController),
+            (false, []) => {}
+        }
     }
     let reason = format!(
-        "node {node_id} is a controller of the cluster as well as a broker, and Klamm takes the place of a broker alone. Give the \
-         cluster a controller on another node, take this one out of the quorum (kafka-metadata-quorum.sh add-controller and \
-         remove-controller), start and stop this node with process.roles=broker, and try again"
+        "node {node_id} is one of several controllers. Taking over its log in place could lose metadata. Start it again, and replace \
+         the controllers while they run (`klamm cluster take-over`, docs/migration.md)"
     );
     Err(Error::Unservable(vec![reason]))
 }
 
-/// What taking over the directory comes to.
+/// Checks the partitions and the features.
 ///
 /// # Errors
-/// Something in it, or in the cluster, cannot be served.
+/// Klamm cannot serve one of them.
 pub(super) fn plan(directory: &KafkaDirectory, image: &ClusterImage) -> Result<Plan, Error> {
     let (node_id, ours) = (directory.node_id(), directory.directory_id());
     let mut refused: Vec<String> = refusal_of_features(image).into_iter().collect();

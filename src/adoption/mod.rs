@@ -1,12 +1,11 @@
-//! Takes over a data directory that Apache Kafka 4 wrote: its topics, their settings and its identity become ours, the logs stay
-//! where they lie. And gives one of ours to Apache Kafka in the same way.
+//! Converts a data directory of Apache Kafka 4 for Klamm, and back. The node keeps its identity, and the logs stay where they are.
 //!
 //! Invariants:
-//! * a plan changes nothing; what is carried out is what was planned;
-//! * what would be lost is refused: another node's replicas, partitions that are not there;
-//! * a topic one of whose settings is not served keeps everything, until somebody sets its retention.
+//! * a plan changes nothing, and a conversion does exactly what its plan says;
+//! * a directory is rejected if anything would be lost;
+//! * a topic with an unsupported setting keeps all its records until its retention is set.
 //!
-//! Called by `cli`. Source: Kafka's metadata records, which `kraft` reads; `docs/migration.md` says how it is used.
+//! `cli` calls this module. `docs/migration.md` has the steps.
 
 mod encode;
 mod grow;
@@ -22,22 +21,23 @@ use crate::quorum::{self, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::storage::{self, KafkaDirectory};
 use crate::types::{BrokerId, ClusterId, TopicId};
+use member::NodeKind;
 use std::path::Path;
 
-/// Why a directory is not taken over. Nothing was changed, unless it says so.
+/// Why a directory was not converted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The directory.
+    /// The directory cannot be used.
     #[error(transparent)]
     Storage(#[from] storage::Error),
-    /// Kafka's metadata.
+    /// Kafka's metadata cannot be read.
     #[error(transparent)]
     Metadata(#[from] ReplayError),
-    /// What Klamm cannot serve rightly.
-    #[error("it cannot be done:{}", listed(.0))]
+    /// Data or settings would be lost.
+    #[error("cannot convert the directory:{}", listed(.0))]
     Unservable(Vec<String>),
-    /// Our metadata log.
-    #[error("the metadata log cannot be made or read: {0}")]
+    /// Klamm's metadata log cannot be used.
+    #[error("could not create or read the metadata log: {0}")]
     Quorum(String),
 }
 
@@ -51,31 +51,31 @@ impl From<quorum::Error> for Error {
     }
 }
 
-/// What taking over a directory comes to.
+/// The result of taking over a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// The cluster, which stays.
+    /// The cluster ID.
     pub cluster_id: ClusterId,
-    /// The node, which stays: `node.id` must say so.
+    /// The node ID, which `node.id` must match.
     pub node_id: BrokerId,
-    /// How many topics there are.
+    /// The number of topics.
     pub topics: usize,
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions: usize,
-    /// What becomes different, or is left out.
+    /// Changes and omissions.
     pub notes: Vec<String>,
-    /// The metadata with which the log of a single broker begins; `None` for a broker of a cluster, whose controllers have it.
+    /// The metadata with which Klamm's log begins; `None` for a broker of a cluster, whose controllers have it.
     metadata: Option<ClusterImage>,
 }
 
 impl Plan {
-    /// Whether it is a broker of a cluster, which it stays.
+    /// Whether the node is only a broker.
     pub fn is_of_cluster(&self) -> bool {
         self.metadata.is_none()
     }
 }
 
-/// Looks at a directory and says what taking it over would do. Changes nothing.
+/// Checks whether a directory can be taken over. Changes nothing.
 ///
 /// # Errors
 /// It cannot be taken over.
@@ -89,16 +89,19 @@ fn plan_of(directory: &KafkaDirectory) -> Result<Plan, Error> {
         replay.snapshot(*end, snapshot)?;
     }
     replay.batches(&metadata.batches)?;
-    if member::is_one(directory, &replay)? {
-        return member::plan(directory, replay.image());
+    match member::kind(directory, &replay)? {
+        NodeKind::Standalone => plan::of(directory, &replay),
+        NodeKind::Broker => member::plan(directory, replay.image()),
+        NodeKind::OnlyController => {
+            Ok(Plan { metadata: Some(replay.image().clone()), ..member::plan(directory, replay.image())? })
+        }
     }
-    plan::of(directory, &replay)
 }
 
-/// Takes a directory over: makes a metadata log of ours and puts Kafka's aside, where no controllers have the metadata.
+/// Takes a directory over: a controller gets a new metadata log, and Kafka's is set aside.
 ///
 /// # Errors
-/// It cannot be taken over, or is in use; or something cannot be written, and all of it may be tried again.
+/// It cannot be taken over, or is in use. After a failed write, the call can be repeated.
 pub fn take_over(path: &Path) -> Result<Plan, Error> {
     let directory = KafkaDirectory::open_to_change(path)?;
     let plan = plan_of(&directory)?;
@@ -109,7 +112,7 @@ pub fn take_over(path: &Path) -> Result<Plan, Error> {
     let directory_id = directory.directory_id().unwrap_or_else(TopicId::random).0;
     let (node_id, cluster_id, disk) = (plan.node_id, plan.cluster_id.clone(), Disk::system());
     let config = QuorumConfig { node_id, cluster_id, directory_id, disk };
-    Quorum::create(&directory.room_for_metadata()?, &config, image)?;
+    Quorum::create(&directory.room_for_metadata()?, &config, image, directory.last_epoch()?)?;
     directory.take_over()?;
     Ok(plan)
 }

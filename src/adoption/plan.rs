@@ -1,5 +1,4 @@
-//! A node that is all of its cluster: from Kafka's metadata and folders to the records of ours. Pure but for looking at the partitions'
-//! files.
+//! Converts the metadata of a standalone node of Apache Kafka. It reads the partitions' files, and changes nothing.
 
 use super::{Error, Plan};
 use crate::config::{
@@ -12,7 +11,7 @@ use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, Timest
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-/// What keeps everything: no age and no size from which records go.
+/// The settings that are set to -1 to keep all records.
 const KEPT: &[&str] = &["retention.ms", "retention.bytes"];
 
 /// Names and values.
@@ -64,7 +63,7 @@ fn config(topic: &Topic, name: &str, value: Option<&str>) -> MetadataRecord {
     ConfigRecord { resource_type: resource_type::TOPIC, resource_name, name, value }.into()
 }
 
-/// Says that a topic keeps everything, and what its settings were.
+/// The note that a topic keeps all records, with its earlier settings.
 fn keep_all(topic: &Topic, left_out: &[(String, String)]) -> String {
     let is_taken = |name: &&&str| !left_out.iter().any(|(left_out, _)| left_out == **name);
     let kept = KEPT.iter().filter(is_taken).filter_map(|name| topic.configs.get(*name).map(|before| (name, before)));
@@ -73,8 +72,7 @@ fn keep_all(topic: &Topic, left_out: &[(String, String)]) -> String {
     format!("topic {} keeps all records {until}{}", topic.name, before.concat())
 }
 
-/// Why the folders are not all that the metadata say; and which partitions will not be served. Returns the topics with records
-/// that cannot be read.
+/// Compares the folders with the metadata. Returns the topics with unreadable records.
 fn check_folders(
     directory: &KafkaDirectory,
     image: &ClusterImage,
@@ -127,7 +125,7 @@ fn lead_anew(
     })
 }
 
-/// The settings of a topic that are not served here, and why not.
+/// The unsupported settings of a topic, with the reasons.
 fn unserved(configs: &Configs) -> Vec<(String, String)> {
     let refusal = |(name, value): (&String, &String)| {
         let refusal = check_topic_configs(&BTreeMap::from([(name.clone(), value.clone())])).err()?;
@@ -136,8 +134,8 @@ fn unserved(configs: &Configs) -> Vec<(String, String)> {
     configs.iter().filter_map(refusal).collect()
 }
 
-/// Leaves those of all brokers and of this one, as far as they can be changed at run time here. One may need another: they are tried
-/// again as long as that helps.
+/// Keeps the dynamic settings of all brokers and of this one, if Klamm can change them at run time. One may depend on another, so rejected
+/// ones are tried again as long as that helps.
 fn keep_broker_configs(image: &mut ClusterImage, node_id: BrokerId, notes: &mut Vec<String>) {
     let (broker, mut settings) = (BrokerConfig::default(), DynamicSettings::default());
     let defaults = std::mem::take(&mut image.default_broker_configs);
@@ -184,7 +182,7 @@ fn keep_client_metrics(image: &mut ClusterImage, notes: &mut Vec<String>) {
     });
 }
 
-/// Between which values groups may choose stands in the broker's file, which is not looked at here.
+/// The limits for these settings are in the broker's file, which is not read here.
 fn keep_group_configs(image: &mut ClusterImage, notes: &mut Vec<String>) {
     Arc::make_mut(&mut image.group_configs).retain(|group, configs| {
         configs.retain(|name, value| match check_group_config_anywhere(name, value) {

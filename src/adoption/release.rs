@@ -1,7 +1,9 @@
-//! The other way: makes a data directory of ours one of Apache Kafka's, with all topics under their ids.
+//! Converts a data directory of Klamm for Apache Kafka. All topics keep their ids.
 //!
-//! Invariants: nothing is changed unless everything can be; every partition of a lone broker has its folder, as Kafka would begin a
-//! missing one anew without a word.
+//! Invariants:
+//! * nothing changes before all checks have passed;
+//! * each partition of a single broker must have its folder, because Kafka would silently create an empty one;
+//! * the only controller of a cluster keeps its metadata log, which its brokers follow. One of several is rejected.
 
 use super::{Error, encode};
 use crate::metadata::ClusterImage;
@@ -12,37 +14,37 @@ use crate::types::{BrokerId, ClusterId, PartitionIndex, TopicPartition};
 use std::collections::HashSet;
 use std::path::Path;
 
-/// What is given away.
+/// The result of releasing a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Released {
-    /// The cluster, which stays.
+    /// The cluster ID.
     pub cluster_id: ClusterId,
-    /// The node, which stays: `node.id` must say so.
+    /// The node ID, which `node.id` must match.
     pub node_id: BrokerId,
-    /// How many topics there are.
+    /// The number of topics.
     pub topics: usize,
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions: usize,
-    /// Whether it is a broker of a cluster, which it stays.
+    /// Whether the node is only a broker.
     pub is_of_cluster: bool,
 }
 
-/// Looks at a directory and says what would be released. Changes nothing.
+/// Checks whether a directory can be released. Changes nothing.
 ///
 /// # Errors
 /// It cannot be released.
 pub fn plan_release(path: &Path) -> Result<Released, Error> {
     let directory = StoppedDirectory::open(path)?;
-    Ok(look(&directory)?.1)
+    Ok(inspect(&directory)?.1)
 }
 
-/// Makes a directory one of Kafka's.
+/// Converts a directory for Kafka.
 ///
 /// # Errors
-/// It cannot be released; or something cannot be written, and all of it may be tried again.
+/// It cannot be released. After a failed write, the call can be repeated.
 pub fn release(path: &Path, clock: &Clock) -> Result<Released, Error> {
     let directory = StoppedDirectory::open(path)?;
-    let (image, released) = look(&directory)?;
+    let (image, released) = inspect(&directory)?;
     match image {
         Some(image) => {
             let bootstrap = encode::bootstrap(&image, directory.node_id(), directory.directory_id(), clock.now());
@@ -53,24 +55,35 @@ pub fn release(path: &Path, clock: &Clock) -> Result<Released, Error> {
     Ok(released)
 }
 
-/// The metadata of a lone broker; those of a cluster are its controllers'.
-pub(super) fn look(directory: &StoppedDirectory) -> Result<(Option<ClusterImage>, Released), Error> {
+/// Checks a directory. Returns the metadata only for a single broker.
+pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterImage>, Released), Error> {
     let (node_id, cluster_id) = (directory.node_id(), directory.cluster_id().clone());
     let metadata = directory.metadata_folder();
     let found = directory.partitions()?;
+    let as_it_is = |is_of_cluster| {
+        let topics = found.iter().map(|found| &found.topic_partition.topic).collect::<HashSet<_>>().len();
+        Ok((None, Released { cluster_id: cluster_id.clone(), node_id, topics, partitions: found.len(), is_of_cluster }))
+    };
     match Quorum::find(&metadata)? {
         Found::Log(_) => {}
-        Found::Nothing | Found::OfCluster if directory.was_of_cluster() => {
-            let topics: HashSet<_> = found.iter().map(|found| &found.topic_partition.topic).collect();
-            let (topics, partitions) = (topics.len(), found.len());
-            return Ok((None, Released { cluster_id, node_id, topics, partitions, is_of_cluster: true }));
-        }
+        Found::Nothing | Found::OfCluster if directory.was_of_cluster() => return as_it_is(true),
         Found::Nothing | Found::OfCluster | Found::Remains => {
-            return Err(Error::Quorum(format!("{} holds none", metadata.display())));
+            return Err(Error::Quorum(format!("{} has no log", metadata.display())));
         }
     }
     let (directory_id, disk) = (directory.directory_id().0, Disk::system());
-    let image = Quorum::read(&metadata, &QuorumConfig { node_id, cluster_id: cluster_id.clone(), directory_id, disk })?;
+    let config = QuorumConfig { node_id, cluster_id: cluster_id.clone(), directory_id, disk };
+    if Quorum::read_voters(&metadata, &config)?.iter().any(|voter| *voter != node_id) {
+        let reason = format!(
+            "node {node_id} is one of several controllers. Start it again, and replace the controllers while they run (`klamm cluster \
+             hand-over`, docs/migration.md)"
+        );
+        return Err(Error::Unservable(vec![reason]));
+    }
+    let image = Quorum::read(&metadata, &config)?;
+    if image.controllers.contains_key(&node_id) && !image.brokers.keys().eq([&node_id]) {
+        return as_it_is(false);
+    }
     let found: HashSet<_> = found.into_iter().map(|found| (found.topic_id, found.topic_partition)).collect();
     let mut missing = Vec::new();
     let mut partitions = 0;

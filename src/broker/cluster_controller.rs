@@ -10,15 +10,16 @@
 use super::listeners::{Opened, registration};
 use super::other_controllers::OtherControllers;
 use super::supervisor::Supervisor;
-use super::{Error, METADATA_FOLDER, controller, new_cluster_id, open_directory, users};
+use super::{Error, METADATA_FOLDER, controller, new_cluster_id, open_directory, takeover, users};
 use crate::client::text;
 use crate::config::{BrokerConfig, ControllerConfig, Password};
 use crate::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
 use crate::quorum::{self, Found, Leader, PeerSettings, Quorum, QuorumConfig, VoterEndpoint};
 use crate::runtime::{Clock, Disk};
-use crate::storage::{DataDirectory, QuorumStateFile};
-use crate::types::{ClusterId, TopicId};
+use crate::storage::{DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata};
+use crate::types::{ClusterId, Offset, TopicId};
+use crate::wire::api::QUORUM_MESSAGE;
 use crate::wire::name_of;
 use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
@@ -46,8 +47,9 @@ pub(super) async fn open(
     let settings = config.controller.as_ref().expect("the node is a controller");
     let (mut directory, known) = open_directory(config, &disk)?;
     let (folder, node_id) = (config.data_dir.join(METADATA_FOLDER), config.node_id);
-    let (registration, others) = (registration(config, listeners), Arc::new(OtherControllers::new(node_id, settings)));
-    let peers = peer_settings(config, settings, &registration, &others);
+    let (registration, others) =
+        (registration(config, listeners), Arc::new(OtherControllers::new(node_id, settings, QUORUM_MESSAGE)));
+    let mut peers = peer_settings(config, settings, &registration, &others);
     let cluster_id = match known {
         Some(known) => known,
         None if config.cluster_id.is_some() => new_cluster_id(config),
@@ -56,8 +58,15 @@ pub(super) async fn open(
             never = refuse_connections(listeners) => match never {},
         },
     };
-    if settings.has_others() && Quorum::find(&folder)? == Found::Nothing {
-        directory.format_as(&cluster_id, TopicId::random())?;
+    match Quorum::find(&folder)? {
+        Found::Nothing if settings.has_others() => directory.format_as(&cluster_id, TopicId::random())?,
+        Found::OfCluster => {
+            // A broker gets the role controller. Its copy of the metadata lacks the positions of the quorum.
+            StoredMetadata::replace(&disk, &folder)?;
+            disk.create_folders(&folder).map_err(|error| Error::Cluster(error.to_string()))?;
+            QuorumStateFile::new(MetadataOwner::new(cluster_id.clone(), node_id, true)).write(&disk, &folder)?;
+        }
+        Found::Nothing | Found::Log(_) | Found::Remains => {}
     }
     let directory_id = directory.directory_id().unwrap_or_else(TopicId::random).0;
     let quorum_config = QuorumConfig { node_id, cluster_id: cluster_id.clone(), directory_id, disk };
@@ -71,6 +80,13 @@ pub(super) async fn open(
     // An older version must not control a cluster that was upgraded.
     check_finalized(&stored, CLUSTER_FEATURES)?;
     directory.release_startup_reserve()?;
+    let is_empty = stored.position.offset == Offset::ZERO;
+    let predecessors = formatted(config).map(|owner| owner.predecessors).filter(|known| is_empty && !known.is_empty());
+    peers.has_earlier_cluster = predecessors.is_some() || (is_empty && !directory.partitions()?.is_empty());
+    let takeover = match predecessors {
+        Some(predecessors) => Some(takeover::open(config, quorum_config.clone(), peers.clone(), predecessors).await?),
+        None => None,
+    };
     let quorum = Quorum::open_for_cluster(&folder, quorum_config, peers).await?;
     directory.format(&cluster_id)?;
     let settings = ClusterSettings {
@@ -80,8 +96,14 @@ pub(super) async fn open(
         min_insync_replicas: config.log.insync_replicas_min as usize,
         ..ClusterSettings::default()
     };
-    let controller = Arc::new(controller(config, quorum.clone(), clock).with_cluster_settings(settings));
+    let controller =
+        Arc::new(controller(config, quorum.clone(), clock).with_cluster_settings(settings).with_takeover(takeover));
     Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration }))
+}
+
+/// What `klamm format` has stored. The quorum reports a damaged file.
+pub(super) fn formatted(config: &BrokerConfig) -> Option<MetadataOwner> {
+    QuorumStateFile::read(&config.data_dir.join(METADATA_FOLDER)).ok()??.klamm
 }
 
 fn peer_settings(
@@ -91,18 +113,15 @@ fn peer_settings(
     others: &Arc<OtherControllers>,
 ) -> PeerSettings {
     let endpoints = registration.endpoints.iter().cloned();
-    let mut endpoints: Vec<_> =
-        endpoints.map(|at| VoterEndpoint { name: at.name, host: at.host, port: at.port }).collect();
+    let mut endpoints: Vec<_> = endpoints.map(VoterEndpoint::from).collect();
     endpoints.sort_by_key(|endpoint| endpoint.name != settings.to_controllers.listener);
-    // The quorum reports a damaged file.
-    let formatted =
-        QuorumStateFile::read(&config.data_dir.join(METADATA_FOLDER)).ok().flatten().and_then(|state| state.klamm);
-    let formatted = formatted.map(|owner| owner.initial_voters).filter(|voters| !voters.is_empty());
+    let formatted = formatted(config).map(|owner| owner.initial_voters).filter(|voters| !voters.is_empty());
     PeerSettings {
         endpoints,
         initial_voters: formatted.unwrap_or_else(|| settings.voters.clone()),
         bootstrap: settings.bootstrap.clone(),
         joins_as_voter: settings.joins_as_voter || settings.voters.contains_key(&config.node_id),
+        has_earlier_cluster: false,
         timeout: settings.quorum_timeout,
         transport: Some(others.clone()),
     }

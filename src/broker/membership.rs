@@ -13,7 +13,7 @@ use crate::kraft::{
     refusal_of_brokers,
 };
 use crate::metadata::Replay;
-use crate::quorum::{self, Quorum};
+use crate::quorum::{self, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::storage::{self, DataDirectory, MetadataOwner};
 use crate::types::ClusterId;
@@ -47,6 +47,23 @@ fn is_standalone(config: &BrokerConfig) -> Result<bool, Error> {
     Ok(!matches!(found, quorum::Found::Nothing | quorum::Found::OfCluster))
 }
 
+/// Whether the directory is that of a former controller, which may continue as a broker.
+///
+/// # Errors
+/// It is still one of several voters.
+fn was_removed_from_voters(config: &BrokerConfig) -> Result<bool, Error> {
+    let (folder, node_id) = (config.data_dir.join(METADATA_FOLDER), config.node_id);
+    let quorum::Found::Log(Some((cluster_id, _))) = Quorum::find(&folder)? else { return Ok(false) };
+    let identity = QuorumConfig { node_id, cluster_id, directory_id: Default::default(), disk: Disk::system() };
+    match Quorum::read_voters(&folder, &identity)? {
+        voters if voters.len() > 1 && voters.contains(&node_id) => Err(Error::Cluster(format!(
+            "node {node_id} is a voter of the metadata quorum. Start it with both roles, and run `klamm cluster remove-controller \
+             {node_id}` before you make it a broker only"
+        ))),
+        voters => Ok(!voters.contains(&node_id)),
+    }
+}
+
 /// Joins the cluster with the configured data directory.
 pub(super) async fn join(
     config: &BrokerConfig,
@@ -56,7 +73,7 @@ pub(super) async fn join(
 ) -> Result<(DataDirectory, ClusterMembership), Error> {
     let tuning = storage::Tuning { reserve_bytes: config.storage.reserve_bytes, ..storage::Tuning::default() };
     let mut directory = DataDirectory::inspect(disk, &config.data_dir, config.node_id, tuning)?;
-    if is_standalone(config)? {
+    if is_standalone(config)? && !was_removed_from_voters(config)? {
         return Err(Error::Cluster(format!(
             "{} belongs to a standalone broker with its own metadata, which an existing cluster cannot take over. Choose another data \
              directory, or use this one to found a new cluster (`klamm release --controller`)",

@@ -28,6 +28,7 @@ mod own_controller;
 mod roles;
 mod secured;
 mod supervisor;
+mod takeover;
 mod temporary;
 #[cfg(test)]
 mod tests;
@@ -366,7 +367,7 @@ impl Broker {
             member.leave().await;
         }
         if let Some(quorum) = self.controller().quorum() {
-            quorum.hand_over().await;
+            quorum.resign().await;
         }
         self.supervisor.stop.cancel();
         self.server.stopped().await;
@@ -409,6 +410,7 @@ fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, 
         let damage = directory.meta_damage().unwrap_or("the file is missing");
         Error::UnknownOwner { path: path(), damage: damage.into() }
     };
+    let has_other_controllers = config.controller.as_ref().is_some_and(|controller| controller.has_others());
     let cluster_id = match Quorum::find(&config.data_dir.join(METADATA_FOLDER))? {
         quorum::Found::Log(Some((cluster_id, node_id))) => {
             if known.is_none() && node_id != config.node_id {
@@ -430,6 +432,9 @@ fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, 
             None if directory.meta_damage().is_some() => return Err(unknown_owner()),
             None => return Ok((directory, None)),
         },
+        quorum::Found::OfCluster if config.cluster.is_some() && has_other_controllers => {
+            known.ok_or_else(unknown_owner)?
+        }
         quorum::Found::OfCluster => return Err(Error::OfCluster { path: path() }),
         quorum::Found::Nothing | quorum::Found::Remains => return Err(Error::MetadataMissing { path: path() }),
     };

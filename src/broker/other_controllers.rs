@@ -6,7 +6,6 @@ use crate::kraft::Connections;
 use crate::quorum::Transport;
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
-use crate::wire::api::QUORUM_MESSAGE;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::EnvelopeRequest;
@@ -17,26 +16,37 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The quorum sets shorter deadlines itself, by the size of each message.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-pub(super) struct OtherControllers(Connections);
+pub(super) struct OtherControllers {
+    connections: Connections,
+    /// The bytes that tell the recipient which quorum a message is for.
+    prefix: &'static [u8],
+}
+
+/// The settings for connections of a controller to others.
+pub(super) fn connection_settings(id: BrokerId, config: &ControllerConfig) -> Settings {
+    Settings::of_broker(format!("controller-{id}"), REQUEST_TIMEOUT, &config.to_controllers)
+}
 
 impl OtherControllers {
-    pub(super) fn new(id: BrokerId, config: &ControllerConfig) -> OtherControllers {
-        let settings = Settings::of_broker(format!("controller-{id}"), REQUEST_TIMEOUT, &config.to_controllers);
-        OtherControllers(Connections::new(settings))
+    pub(super) fn new(id: BrokerId, config: &ControllerConfig, prefix: &'static [u8]) -> OtherControllers {
+        OtherControllers { connections: Connections::new(connection_settings(id, config)), prefix }
     }
 
     /// Sends one of Kafka's requests.
     pub(super) async fn ask<R: Request>(&self, address: &str, request: R) -> Result<R::Response, String> {
-        self.0.send(address, REQUEST_TIMEOUT, |_| request).await.map_err(|error| error.to_string())
+        self.connections.send(address, REQUEST_TIMEOUT, |_| request).await.map_err(|error| error.to_string())
     }
 }
 
 impl Transport for OtherControllers {
     fn send<'a>(&'a self, address: &'a str, message: Bytes) -> BoxFuture<'a, Result<Bytes, String>> {
         Box::pin(async move {
-            let request = EnvelopeRequest::default().with_request_data([QUORUM_MESSAGE, &message].concat().into());
-            let response =
-                self.0.send(address, MESSAGE_TIMEOUT, |_| request).await.map_err(|error| error.to_string())?;
+            let request = EnvelopeRequest::default().with_request_data([self.prefix, &message].concat().into());
+            let response = self
+                .connections
+                .send(address, MESSAGE_TIMEOUT, |_| request)
+                .await
+                .map_err(|error| error.to_string())?;
             let hint = (response.error_code == ErrorCode::ClusterAuthorizationFailed.code())
                 .then_some("add the user of the controllers to super.users on all of them");
             check(response.error_code, hint, format!("controller at {address}")).map_err(|error| error.to_string())?;

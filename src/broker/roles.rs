@@ -9,14 +9,14 @@ use super::listeners::{Opened, registration};
 use super::own_controller::OwnController;
 use super::supervisor::Supervisor;
 use super::{
-    Error, METADATA_FOLDER, cluster_controller, controller, membership, new_cluster_id, open_directory, users,
+    Error, METADATA_FOLDER, cluster_controller, controller, membership, new_cluster_id, open_directory, takeover, users,
 };
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, Controller};
 use crate::partition::PartitionManager;
 use crate::quorum::{Quorum, QuorumConfig};
 use crate::runtime::{Clock, Disk};
-use crate::storage::DataDirectory;
+use crate::storage::{DataDirectory, MetadataOwner};
 use crate::types::{ClusterId, TopicId};
 use std::sync::Arc;
 use tracing::info;
@@ -99,6 +99,7 @@ impl Node<'_> {
             cluster_controller::open(self.config, self.disk.clone(), self.clock, listeners).await?;
         let controller = opened.controller.clone();
         opened.start(self.first_users.clone(), self.supervisor).await?;
+        self.supervisor.fail_with(takeover::run(controller.clone(), self.disk.clone(), self.config.data_dir.clone()));
         Ok((directory, cluster_id, controller))
     }
 
@@ -106,6 +107,10 @@ impl Node<'_> {
     async fn start_standalone(self) -> Result<Roles, Error> {
         let Node { config, clock, disk, .. } = &self;
         let (mut directory, cluster_id) = open_directory(config, disk)?;
+        let is_for_cluster = |owner: MetadataOwner| !owner.predecessors.is_empty() || owner.initial_voters.len() > 1;
+        if cluster_controller::formatted(config).is_some_and(is_for_cluster) {
+            return Err(Error::OfController { path: config.data_dir.clone() });
+        }
         let cluster_id = cluster_id.unwrap_or_else(|| new_cluster_id(config));
         directory.release_startup_reserve()?;
         let directory_id = directory.directory_id().unwrap_or_else(TopicId::random).0;

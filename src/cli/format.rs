@@ -35,6 +35,9 @@ pub(super) struct Arguments {
     /// Found the cluster with this controller as its only voter.
     #[arg(long, conflicts_with = "initial_controllers")]
     standalone: bool,
+    /// Prepare to replace these running controllers of Apache Kafka, each as HOST:PORT.
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "cluster_id")]
+    take_over_from: Vec<String>,
 }
 
 fn parse(text: &str) -> Result<ClusterId, &'static str> {
@@ -61,7 +64,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
-    match format(&config, wanted, founders) {
+    match format(&config, wanted, founders, &arguments.take_over_from) {
         Ok((cluster_id, true)) => {
             let role = if config.controller.is_some() { "controller" } else { "broker" };
             println!("{path} was formatted: {role} {} of cluster {cluster_id}", config.node_id);
@@ -98,7 +101,12 @@ fn founders(arguments: &Arguments, own: BrokerId) -> Result<Founders, String> {
 }
 
 /// Returns the cluster, and whether the directory is new there.
-fn format(config: &BrokerConfig, wanted: Option<ClusterId>, founders: Founders) -> Result<(ClusterId, bool), String> {
+fn format(
+    config: &BrokerConfig,
+    wanted: Option<ClusterId>,
+    founders: Founders,
+    predecessors: &[String],
+) -> Result<(ClusterId, bool), String> {
     let text = |error: Error| error.to_string();
     let directory = DataDirectory::inspect(Disk::system(), &config.data_dir, config.node_id, Tuning::default());
     let mut directory = directory.map_err(text)?;
@@ -108,12 +116,16 @@ fn format(config: &BrokerConfig, wanted: Option<ClusterId>, founders: Founders) 
     if known.is_none() && has_data {
         return Err("it has data, but no valid meta.properties. Start the broker, which restores the file or reports the reason".into());
     }
+    let stored = QuorumStateFile::read(&metadata).ok().flatten().and_then(|state| state.klamm);
+    if has_data && !predecessors.is_empty() && stored.is_none_or(|owner| owner.predecessors.is_empty()) {
+        return Err("it has data already; a takeover needs an empty data directory".into());
+    }
     let cluster_id = wanted.or(known.clone()).unwrap_or_else(ClusterId::random);
     directory.format(&cluster_id).map_err(text)?;
-    if !has_data && !founders.is_empty() {
+    if !has_data && !(founders.is_empty() && predecessors.is_empty()) {
         directory.format_as(&cluster_id, TopicId::random()).map_err(text)?;
         let mut owner = MetadataOwner::new(cluster_id.clone(), config.node_id, true);
-        owner.initial_voters = founders;
+        (owner.initial_voters, owner.predecessors) = (founders, predecessors.to_vec());
         directory.disk().create_folders(&metadata).map_err(|error| error.to_string())?;
         QuorumStateFile::new(owner).write(directory.disk(), &metadata).map_err(text)?;
     }

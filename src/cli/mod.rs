@@ -76,8 +76,8 @@ enum Command {
     Acl(cluster_commands::ClusterCommand<cluster_commands::acl::Command>),
     /// List users, set their passwords, delete them.
     User(cluster_commands::ClusterCommand<cluster_commands::user::Command>),
-    /// Inspect the brokers, partitions and metadata quorum of a cluster.
-    Cluster(cluster_commands::ClusterCommand<cluster_commands::cluster::Command>),
+    /// Inspect and rebalance a cluster, change its controllers.
+    Cluster(cluster_commands::cluster::Arguments),
     /// Inspect transactions, abort hanging ones.
     Txn(cluster_commands::ClusterCommand<cluster_commands::txn::Command>),
     /// Measure the throughput and latency of a cluster.

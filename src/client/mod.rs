@@ -45,3 +45,10 @@ pub fn text(from: &str) -> StrBytes {
 pub fn topic_name(from: &str) -> TopicName {
     TopicName(text(from))
 }
+
+/// The request that describes the metadata quorum.
+pub fn quorum_request() -> kafka_protocol::messages::DescribeQuorumRequest {
+    use kafka_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
+    let topic = TopicData::default().with_topic_name(topic_name("__cluster_metadata"));
+    DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![PartitionData::default()])])
+}

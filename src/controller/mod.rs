@@ -22,12 +22,15 @@ mod partitions;
 mod placement;
 mod quotas;
 mod scram;
+mod takeover;
 mod topic;
 
 #[cfg(test)]
 mod tests;
 
-pub use crate::quorum::{Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, VoterEndpoint, VoterError};
+pub use crate::quorum::{
+    Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError,
+};
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use authority::Authority;
 pub use broker::{BrokerRegistration, PRODUCER_ID_BLOCK};
@@ -38,6 +41,7 @@ pub use features::{Direction, FeatureUpdate, InvalidUpdate, check_finalized};
 pub use partitions::{CreatedPartitions, NewPartitions};
 pub use quotas::{AlteredQuotas, NamedEntity, QuotaChanges};
 pub use scram::{AlteredScram, InvalidScramChange, ScramChange};
+pub use takeover::Takeover;
 pub use topic::{
     Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete, check_assignment,
 };
@@ -125,6 +129,7 @@ pub struct Controller {
     deciding: tokio::sync::Mutex<()>,
     cluster: ClusterState,
     unclean_elections: AtomicU64,
+    takeover: Option<Takeover>,
 }
 
 impl Controller {
@@ -176,7 +181,7 @@ impl Controller {
         let (authority, deciding) = (authority.into(), tokio::sync::Mutex::new(()));
         let cluster = ClusterState::new(ClusterSettings::default(), config_rules.local);
         let unclean_elections = AtomicU64::new(0);
-        Controller { authority, clock, defaults, config_rules, deciding, cluster, unclean_elections }
+        Controller { authority, clock, defaults, config_rules, deciding, cluster, unclean_elections, takeover: None }
     }
 
     /// Sets how this node controls the other brokers of a cluster. Must be called before the first request of a broker.
@@ -184,6 +189,17 @@ impl Controller {
     pub fn with_cluster_settings(mut self, settings: ClusterSettings) -> Controller {
         self.cluster = ClusterState::new(settings, self.config_rules.local);
         self
+    }
+
+    /// Sets how this controller gets its first metadata from Apache Kafka.
+    #[must_use]
+    pub fn with_takeover(self, takeover: Option<Takeover>) -> Controller {
+        Controller { takeover, ..self }
+    }
+
+    /// The takeover with which this process has started.
+    pub fn takeover(&self) -> Option<&Takeover> {
+        self.takeover.as_ref()
     }
 
     /// Registers a broker and returns its broker epoch. The registration replaces an earlier one with the same id. If that has the same

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * the replicas of a partition are spread over the racks, and leaders take turns over racks and brokers;
 //! * fenced brokers are used only if there are too few others, and never lead;
-//! * brokers that are shutting down, or whose directories are all cordoned, get no replicas;
+//! * brokers that are shutting down, or whose directories are all cordoned, get no replicas. One that has stopped is fenced;
 //! * the same start yields the same placement, so that a topic can continue it when it grows.
 //!
 //! After each round over all brokers their order changes, so that partitions do not always have the same followers.
@@ -51,7 +51,8 @@ pub(super) fn place(
         let text = format!("Unable to replicate the partition {replication_factor} time(s): {reason}");
         Err(TopicError::InvalidReplicationFactor(text))
     };
-    let is_usable = |broker: &&Broker| !broker.in_controlled_shutdown && broker.has_uncordoned_directory();
+    let is_usable =
+        |broker: &&Broker| (broker.fenced || !broker.in_controlled_shutdown) && broker.has_uncordoned_directory();
     let usable: Vec<&Broker> = image.brokers.values().filter(is_usable).collect();
     let unfenced = usable.iter().filter(|broker| !broker.fenced).count();
     if unfenced == 0 {

@@ -44,7 +44,7 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: DescribeQuor
     }
     let members = services.controller.quorum().map(|quorum| quorum.members()).unwrap_or_default();
     let topic = request.topics.into_iter().map(|topic| {
-        let partition = described(services, call, &quorum_state, &members);
+        let partition = described(services, call.version, &quorum_state, &members);
         TopicData::default().with_topic_name(topic.topic_name).with_partitions(vec![partition])
     });
     let voters = members.iter().filter(|member| member.is_voter && call.version >= 2);
@@ -74,14 +74,15 @@ fn unknown(topic: describe_quorum_request::TopicData) -> TopicData {
     TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions.collect())
 }
 
-fn described(
-    services: &Services,
-    call: &Call<'_>,
-    quorum_state: &QuorumState,
-    members: &[QuorumMember],
-) -> PartitionData {
+/// The quorum as this node leads it, for the console.
+pub fn describe_own_quorum(services: &Services) -> Option<PartitionData> {
+    let quorum = services.controller.quorum().filter(|quorum| quorum.is_active())?;
+    Some(described(services, 1, &quorum.state(), &quorum.members()))
+}
+
+fn described(services: &Services, version: i16, quorum_state: &QuorumState, members: &[QuorumMember]) -> PartitionData {
     let (leader, now) = (BrokerId(services.config.node_id.0), services.clock.now().0);
-    let has_directories = call.version >= 2 && services.role == NodeRole::Controller;
+    let has_directories = version >= 2 && services.role == NodeRole::Controller;
     let ago =
         |time: Option<Duration>| time.and_then(|time| i64::try_from(time.as_millis()).ok()).map_or(-1, |ms| now - ms);
     let replica = |member: &QuorumMember| {

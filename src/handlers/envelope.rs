@@ -8,7 +8,7 @@
 use super::{Call, Client, RequestError, Services, respond};
 use crate::runtime::Outgoing;
 use crate::security::{Operation, Principal, Resource};
-use crate::wire::api::{HandledBy, NodeRole, QUORUM_MESSAGE};
+use crate::wire::api::{FORCE_TAKEOVER, HandledBy, NodeRole, QUORUM_MESSAGE, TAKEOVER_MESSAGE};
 use crate::wire::{self, ApiKey, ErrorCode, parse_header};
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
@@ -33,8 +33,8 @@ pub async fn open(services: &Services, call: &Call<'_>, body: &[u8], out: &mut O
 
 async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest) -> Result<Bytes, ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
-    if let Some(quorum) = services.controller.quorum().filter(|_| request.request_data.starts_with(QUORUM_MESSAGE)) {
-        return Ok(quorum.receive(request.request_data.slice(QUORUM_MESSAGE.len()..)).await);
+    if let Some(response) = Box::pin(between_controllers(services, &request.request_data)).await {
+        return response.ok_or(ErrorCode::NotController);
     }
     let principal = principal(request.request_principal.clone().unwrap_or_default());
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
@@ -60,14 +60,27 @@ async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest)
         tracing::debug!(api = %forwarded.api, %error, "could not handle a forwarded request");
         ErrorCode::UnsupportedVersion
     })?;
-    // The broker repeats the request at the next controller. Only one request ends the leadership on purpose.
-    if !services.controller.is_active() && forwarded.api != ApiKey::RemoveRaftVoter {
+    // The broker repeats the request at the next controller. Only a change of the voters ends the leadership on purpose.
+    if !services.controller.is_active() && !matches!(forwarded.api, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter) {
         return Err(ErrorCode::NotController);
     }
     let mut response = Bytes::from(out.bytes);
     // The response is in the envelope without its length.
     response.advance(size_of::<i32>());
     Ok(response)
+}
+
+/// Handles one of Klamm's own messages. The inner `None` means that this node has no recipient for it.
+async fn between_controllers(services: &Services, contents: &Bytes) -> Option<Option<Bytes>> {
+    let kind = contents.get(..QUORUM_MESSAGE.len())?;
+    let (message, controller) = (contents.slice(kind.len()..), &services.controller);
+    Some(match (kind, controller.quorum(), controller.takeover()) {
+        (QUORUM_MESSAGE, Some(quorum), _) => Some(quorum.receive(message).await),
+        (TAKEOVER_MESSAGE, _, Some(takeover)) => Some(takeover.receive(message).await),
+        (FORCE_TAKEOVER, _, Some(takeover)) => Some(takeover.force().await.err().unwrap_or_default().into()),
+        (QUORUM_MESSAGE | TAKEOVER_MESSAGE | FORCE_TAKEOVER, ..) => None,
+        _ => return None,
+    })
 }
 
 /// The principal that a broker with Kafka's `DefaultKafkaPrincipalBuilder` sends.

@@ -4,6 +4,9 @@
 //! old; otherwise when something is committed, or after the maximum wait. If the log begins after the requested offset, the response names
 //! the newest snapshot, which the node then loads in parts. Every response names the active controller.
 //!
+//! After a hand-over to Apache Kafka, each controller delivers the rest of the log in the name of its last leader. Nodes that have all of it
+//! find no leader here.
+//!
 //! Versions of Fetch:
 //! * 12: diverging epochs and snapshots
 //! * 13: the topic's id instead of its name
@@ -13,7 +16,7 @@
 //! Source: `KafkaRaftClient.handleFetchRequest`, `KafkaRaftClient.handleFetchSnapshotRequest` (KIP-595, KIP-630).
 
 use super::{Call, Services};
-use crate::controller::{Fetched, Quorum, QuorumState, VoterEndpoint};
+use crate::controller::{Fetched, Leader, Quorum, VoterEndpoint};
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
 use crate::wire::ErrorCode;
@@ -54,9 +57,10 @@ pub(super) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRe
     let replica = if call.version < 15 { request.replica_id } else { request.replica_state.replica_id };
     let node = (BrokerId(replica.0), wanted.replica_directory_id);
     let (mut images, mut leaders) = (quorum(services).subscribe(), quorum(services).subscribe_leader());
-    let partition = loop {
+    let (partition, view) = loop {
         images.mark_unchanged();
-        let partition = read(services, wanted, bytes_max);
+        let view = LogView::new(services, Offset(wanted.fetch_offset));
+        let partition = read(services, &view, wanted, bytes_max);
         if partition.error_code == 0 {
             let log_end = services.image().position.offset;
             services.observers.update(node, Offset(wanted.fetch_offset), log_end, services.clock.now());
@@ -73,10 +77,10 @@ pub(super) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRe
             }
         };
         if is_complete || !matches!(timeout_at(deadline, changed).await, Ok(Ok(()))) {
-            break partition;
+            break (partition, view);
         }
     };
-    let endpoints = active_controller(services, call).filter(|_| call.version >= 16).map(|(id, endpoint)| {
+    let endpoints = view.endpoint(call).filter(|_| call.version >= 16).map(|(id, endpoint)| {
         fetch_response::NodeEndpoint::default()
             .with_node_id(messages::BrokerId(id.0))
             .with_host(StrBytes::from_string(endpoint.host))
@@ -94,7 +98,7 @@ fn quorum(services: &Services) -> &Quorum {
 }
 
 /// Checks the permissions and the cluster of another node.
-fn check_sender(services: &Services, call: &Call<'_>, cluster_id: Option<&str>) -> Result<(), ErrorCode> {
+pub(super) fn check_sender(services: &Services, call: &Call<'_>, cluster_id: Option<&str>) -> Result<(), ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
     match cluster_id {
         Some(other) if *other != *services.image().cluster_id.0 => Err(ErrorCode::InconsistentClusterId),
@@ -103,12 +107,9 @@ fn check_sender(services: &Services, call: &Call<'_>, cluster_id: Option<&str>) 
 }
 
 /// The part of the log after the sender's, or why there is none.
-fn read(services: &Services, wanted: &FetchPartition, bytes_max: i32) -> PartitionData {
+fn read(services: &Services, view: &LogView, wanted: &FetchPartition, bytes_max: i32) -> PartitionData {
     let quorum = quorum(services);
-    let state = quorum.state();
-    let leader = LeaderIdAndEpoch::default()
-        .with_leader_id(messages::BrokerId(state.leader.map_or(-1, |leader| leader.0)))
-        .with_leader_epoch(state.epoch.0);
+    let leader = LeaderIdAndEpoch::default().with_leader_id(view.leader_id()).with_leader_epoch(view.epoch.0);
     let partition = PartitionData::default()
         .with_high_watermark(-1)
         .with_aborted_transactions(None)
@@ -117,40 +118,71 @@ fn read(services: &Services, wanted: &FetchPartition, bytes_max: i32) -> Partiti
     let FetchPartition { current_leader_epoch, fetch_offset, last_fetched_epoch, .. } = *wanted;
     let checked = match current_leader_epoch < 0 || fetch_offset < 0 || last_fetched_epoch < 0 {
         true => Err(ErrorCode::InvalidRequest),
-        false => check_leader(services, current_leader_epoch, &state),
+        false => view.check_leader(current_leader_epoch),
     };
     if let Err(code) = checked {
         return partition.with_error_code(code.code());
     }
     let from = OffsetAndEpoch { offset: Offset(fetch_offset), epoch: LeaderEpoch(last_fetched_epoch) };
-    let partition = partition.with_high_watermark(state.high_watermark.0).with_log_start_offset(0);
+    let partition = partition.with_high_watermark(view.end.0).with_log_start_offset(0);
     match quorum.fetch(from, usize::try_from(bytes_max).unwrap_or(0)) {
         Fetched::Batches(batches) => partition.with_records(Some(batches)),
         Fetched::Diverging(shared) => partition.with_diverging_epoch(
             EpochEndOffset::default().with_epoch(shared.epoch.0).with_end_offset(shared.offset.0),
         ),
         Fetched::Snapshot => {
-            let end = quorum.snapshot_end().expect("a log without a snapshot begins at offset 0");
+            let Some(end) = quorum.snapshot_end() else {
+                return partition.with_error_code(ErrorCode::NotLeaderOrFollower.code());
+            };
             let snapshot = fetch_response::SnapshotId::default().with_end_offset(end.offset.0).with_epoch(end.epoch.0);
             partition.with_snapshot_id(snapshot)
         }
     }
 }
 
-/// Checks that this node leads, in the sender's epoch.
-fn check_leader(services: &Services, epoch: i32, state: &QuorumState) -> Result<(), ErrorCode> {
-    match epoch.cmp(&state.epoch.0) {
-        std::cmp::Ordering::Less => Err(ErrorCode::FencedLeaderEpoch),
-        std::cmp::Ordering::Equal if state.leader == Some(services.config.node_id) => Ok(()),
-        std::cmp::Ordering::Equal => Err(ErrorCode::NotLeaderOrFollower),
-        std::cmp::Ordering::Greater => Err(ErrorCode::UnknownLeaderEpoch),
-    }
+/// The log as it appears to one reader.
+struct LogView {
+    leader: Option<Leader>,
+    epoch: LeaderEpoch,
+    end: Offset,
+    is_served_here: bool,
 }
 
-/// The active controller, and its endpoint on the listener that the sender uses.
-fn active_controller(services: &Services, call: &Call<'_>) -> Option<(BrokerId, VoterEndpoint)> {
-    let leader = quorum(services).leader()?;
-    Some((leader.id, leader.voter.endpoint(&call.client.listener)?.clone()))
+impl LogView {
+    fn new(services: &Services, from: Offset) -> LogView {
+        let (leader, position) = (quorum(services).leader(), services.image().position);
+        if let Some((end, last)) = quorum(services).ending() {
+            return LogView {
+                epoch: last.epoch,
+                leader: (from < end).then_some(last),
+                end,
+                is_served_here: from < end,
+            };
+        }
+        let leader = leader.filter(|leader| leader.epoch == position.epoch);
+        let is_served_here = leader.as_ref().is_some_and(|leader| leader.id == services.config.node_id);
+        LogView { leader, epoch: position.epoch, end: position.offset, is_served_here }
+    }
+
+    /// Checks that this node leads, in the sender's epoch.
+    fn check_leader(&self, epoch: i32) -> Result<(), ErrorCode> {
+        match epoch.cmp(&self.epoch.0) {
+            std::cmp::Ordering::Less => Err(ErrorCode::FencedLeaderEpoch),
+            std::cmp::Ordering::Equal if self.is_served_here => Ok(()),
+            std::cmp::Ordering::Equal => Err(ErrorCode::NotLeaderOrFollower),
+            std::cmp::Ordering::Greater => Err(ErrorCode::UnknownLeaderEpoch),
+        }
+    }
+
+    fn leader_id(&self) -> messages::BrokerId {
+        messages::BrokerId(self.leader.as_ref().map_or(-1, |leader| leader.id.0))
+    }
+
+    /// The leader, and its endpoint on the listener that the sender uses.
+    fn endpoint(&self, call: &Call<'_>) -> Option<(BrokerId, VoterEndpoint)> {
+        let leader = self.leader.as_ref()?;
+        Some((leader.id, leader.voter.endpoint(&call.client.listener)?.clone()))
+    }
 }
 
 pub(super) async fn fetch_snapshot(
@@ -164,23 +196,23 @@ pub(super) async fn fetch_snapshot(
     }
     let [topic] = &request.topics[..] else { return refused(ErrorCode::InvalidRequest) };
     let [wanted] = &topic.partitions[..] else { return refused(ErrorCode::InvalidRequest) };
-    let state = services.controller.quorum_state();
+    let view = LogView::new(services, Offset::ZERO);
     let leader = fetch_snapshot_response::LeaderIdAndEpoch::default()
-        .with_leader_id(messages::BrokerId(state.leader.map_or(-1, |leader| leader.0)))
-        .with_leader_epoch(state.epoch.0);
+        .with_leader_id(view.leader_id())
+        .with_leader_epoch(view.epoch.0);
     let id = fetch_snapshot_response::SnapshotId::default()
         .with_end_offset(wanted.snapshot_id.end_offset)
         .with_epoch(wanted.snapshot_id.epoch);
     let answer =
         PartitionSnapshot::default().with_index(wanted.partition).with_snapshot_id(id).with_current_leader(leader);
-    let answer = match read_snapshot(services, topic.name.as_str(), wanted, &state, request.max_bytes).await {
+    let answer = match read_snapshot(services, topic.name.as_str(), wanted, &view, request.max_bytes).await {
         Ok((part, size)) => answer
             .with_size(i64::try_from(size).unwrap_or(i64::MAX))
             .with_position(wanted.position)
             .with_unaligned_records(part.into()),
         Err(code) => answer.with_error_code(code.code()),
     };
-    let endpoints = active_controller(services, call).filter(|_| call.version >= 1).map(|(id, endpoint)| {
+    let endpoints = view.endpoint(call).filter(|_| call.version >= 1).map(|(id, endpoint)| {
         fetch_snapshot_response::NodeEndpoint::default()
             .with_node_id(messages::BrokerId(id.0))
             .with_host(StrBytes::from_string(endpoint.host))
@@ -195,13 +227,13 @@ async fn read_snapshot(
     services: &Services,
     topic: &str,
     wanted: &messages::fetch_snapshot_request::PartitionSnapshot,
-    state: &QuorumState,
+    view: &LogView,
     bytes_max: i32,
 ) -> Result<(Vec<u8>, u64), ErrorCode> {
     if topic != METADATA_TOPIC || wanted.partition != 0 {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }
-    check_leader(services, wanted.current_leader_epoch, state)?;
+    view.check_leader(wanted.current_leader_epoch)?;
     let position = u64::try_from(wanted.position).map_err(|_| ErrorCode::PositionOutOfRange)?;
     let bytes_max = usize::try_from(bytes_max.clamp(1, PART_BYTES_MAX)).expect("it is positive");
     let quorum = quorum(services);

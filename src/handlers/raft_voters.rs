@@ -6,11 +6,13 @@
 //! Source: `KafkaRaftClient.handleAddVoterRequest`, `AddVoterHandler`, `RemoveVoterHandler`.
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
+use super::hand_over::hand_over;
 use super::{Call, Services};
 use crate::controller::{Quorum, VoterError};
 use crate::security::{Operation, Resource};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
+use crate::wire::api::SUCCESSORS_TAG;
 use crate::wire::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };
@@ -22,7 +24,11 @@ type Refusal = (ErrorCode, String);
 pub(super) async fn add(services: &Services, call: &Call<'_>, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let (id, directory) = (BrokerId(request.voter_id), request.voter_directory_id);
     let added = async {
-        let quorum = check(services, call, request.cluster_id.as_deref(), (id, directory))?;
+        let quorum = check(services, call, request.cluster_id.as_deref())?;
+        if let Some(successors) = request.unknown_tagged_fields.get(&SUCCESSORS_TAG) {
+            return hand_over(services, quorum, successors).await.map_err(|reason| (ErrorCode::InvalidRequest, reason));
+        }
+        check_voter(id, directory)?;
         quorum.add_voter(id, directory).await.map_err(refusal)
     };
     let (code, message) = outcome(added.await);
@@ -36,19 +42,15 @@ pub(super) async fn remove(
 ) -> RemoveRaftVoterResponse {
     let (id, directory) = (BrokerId(request.voter_id), request.voter_directory_id);
     let removed = async {
-        let quorum = check(services, call, request.cluster_id.as_deref(), (id, directory))?;
+        let quorum = check(services, call, request.cluster_id.as_deref())?;
+        check_voter(id, directory)?;
         quorum.remove_voter(id, directory).await.map_err(refusal)
     };
     let (code, message) = outcome(removed.await);
     RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(message)
 }
 
-fn check<'a>(
-    services: &'a Services,
-    call: &Call<'_>,
-    cluster_id: Option<&str>,
-    (id, directory): (BrokerId, Uuid),
-) -> Result<&'a Quorum, Refusal> {
+fn check<'a>(services: &'a Services, call: &Call<'_>, cluster_id: Option<&str>) -> Result<&'a Quorum, Refusal> {
     call.authorize(Operation::Alter, Resource::Cluster).map_err(|code| (code, CLUSTER_AUTHORIZATION_FAILED.into()))?;
     let own = &services.image().cluster_id;
     if let Some(other) = cluster_id.filter(|given| **given != *own.0) {
@@ -57,10 +59,14 @@ fn check<'a>(
             format!("the request is for cluster {other}, but this is {own}"),
         ));
     }
+    services.controller.quorum().filter(|quorum| quorum.is_active()).ok_or_else(|| refusal(VoterError::NotLeader))
+}
+
+fn check_voter(id: BrokerId, directory: Uuid) -> Result<(), Refusal> {
     if id.0 < 0 || directory.is_nil() {
         return Err((ErrorCode::InvalidRequest, "a voter needs a node ID and a directory ID".into()));
     }
-    services.controller.quorum().ok_or_else(|| refusal(VoterError::NotLeader))
+    Ok(())
 }
 
 fn refusal(error: VoterError) -> Refusal {

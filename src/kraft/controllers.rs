@@ -45,7 +45,7 @@ macro_rules! controller_responses {
 
 controller_responses! {
     BrokerRegistrationResponse BrokerHeartbeatResponse AlterPartitionResponse AllocateProducerIdsResponse EnvelopeResponse
-    AssignReplicasToDirsResponse
+    AssignReplicasToDirsResponse DescribeQuorumResponse
 }
 
 impl ControllerResponse for kafka_protocol::messages::CreateTopicsResponse {

@@ -2,7 +2,7 @@
 
 use super::controllers::ControllerUnavailable;
 use super::{ClusterMembership, REQUEST_TIMEOUT};
-use crate::client::{Error, Refused, check, text};
+use crate::client::{Error, Refused, check, quorum_request, text};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -15,6 +15,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// The client on whose behalf a controller handles a request. Its permissions and quotas apply, not those of this broker (KIP-590).
@@ -80,6 +81,15 @@ impl ClusterMembership {
             .and_then(|_| CreateTopicsResponse::decode(&mut response, VERSION));
         decoded
             .map_err(|error| Error::Unreadable { address: "the active controller".into(), reason: error.to_string() })
+    }
+
+    /// The metadata quorum; `None` if no controller describes it in time.
+    pub async fn describe_quorum(
+        &self,
+        timeout: Duration,
+    ) -> Option<messages::describe_quorum_response::PartitionData> {
+        let mut response = self.0.controllers.send(timeout, |_| quorum_request()).await.ok()?;
+        response.topics.pop()?.partitions.pop().filter(|quorum| quorum.error_code == 0)
     }
 
     /// Proposes changes of ISRs.

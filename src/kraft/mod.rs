@@ -16,6 +16,7 @@ mod connections;
 mod controllers;
 mod decisions;
 mod lifecycle;
+mod log_reader;
 mod observer;
 mod own_controller;
 mod peers;
@@ -29,6 +30,7 @@ pub use connections::Connections;
 pub use controllers::{ControllerUnavailable, describe_controllers};
 pub use decisions::Requester;
 pub use lifecycle::BrokerState;
+pub use log_reader::LogReader;
 pub use own_controller::OwnController;
 pub use refusal::{of_brokers as refusal_of_brokers, of_features as refusal_of_features};
 pub use repeated_errors::RepeatedErrors;
@@ -40,7 +42,7 @@ use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use arc_swap::ArcSwap;
 use controllers::ControllerChannel;
 use lifecycle::{DesiredState, Lifecycle};
-use observer::{Identity, Observer};
+use observer::Observer;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -136,14 +138,13 @@ impl MetadataSource {
         };
         let published = Arc::new(Published::new(Arc::new(replay.image().clone())));
         let controllers = ControllerChannel::new(to_controllers.clone());
-        let identity = Identity {
+        let identity = LogReader {
             node_id: membership.node_id,
             cluster_id: membership.cluster_id.clone(),
             directory_id: membership.directory_id,
-            applied: membership.applied,
         };
         let observer = Observer::new(
-            identity,
+            (identity, membership.applied),
             membership.controllers.clone(),
             to_controllers,
             controllers.clone(),

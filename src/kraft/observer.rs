@@ -13,31 +13,24 @@ mod snapshot;
 
 use super::active_controller::ActiveController;
 use super::controllers::{ControllerChannel, describe_controllers};
+use super::log_reader::LogReader;
 use super::tail::Tail;
 use super::{RepeatedErrors, StoredLog, refusal};
-use crate::client::{Connection, Error, Settings, address, check, text, topic_name};
+use crate::client::{Connection, Error, Settings, address, check};
 use crate::metadata::{ClusterImage, Published, Replay};
-use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch};
+use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
 use crate::wire::ErrorCode;
 use error::{FetchFailure, ObserverError};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
-use kafka_protocol::messages::{self, FetchRequest};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
-use uuid::Uuid;
 
-const METADATA_TOPIC: &str = "__cluster_metadata";
-const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
-/// How long a controller may wait for new records before it responds.
-const FETCH_WAIT: Duration = Duration::from_millis(500);
 /// How long to wait for a response before trying another controller (`controller.quorum.fetch.timeout.ms`).
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
-const FETCH_BYTES: i32 = 8 << 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// The pause after all known controllers were tried.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
@@ -45,19 +38,9 @@ const ROUND_PAUSE: Duration = Duration::from_millis(200);
 /// `controller.quorum.fetch.timeout.ms`).
 const RESIGNS_WITHIN: Duration = Duration::from_secs(10);
 
-/// How the observer identifies itself to the controllers.
-#[derive(Clone, Debug)]
-pub(super) struct Identity {
-    pub(super) node_id: BrokerId,
-    pub(super) cluster_id: ClusterId,
-    pub(super) directory_id: Uuid,
-    /// The position up to which a process has applied the metadata log that did not store it.
-    pub(super) applied: Option<OffsetAndEpoch>,
-}
-
 /// The state of the observer.
 pub(super) struct Observer {
-    identity: Identity,
+    identity: LogReader,
     /// Addresses to try while no controller is known to be active: those of the configuration, then those that controllers reported.
     addresses: Vec<String>,
     settings: Settings,
@@ -79,8 +62,9 @@ pub(super) struct Observer {
 }
 
 impl Observer {
+    /// `applied` is the position of an earlier version, which did not store the log.
     pub(super) fn new(
-        identity: Identity,
+        (identity, applied): (LogReader, Option<OffsetAndEpoch>),
         bootstrap: Vec<String>,
         settings: Settings,
         controllers: Arc<ControllerChannel>,
@@ -89,7 +73,7 @@ impl Observer {
     ) -> Observer {
         let end = stored.end();
         // The controllers must have everything that is stored here.
-        let required = if end.offset > Offset::ZERO { Some(end) } else { identity.applied };
+        let required = if end.offset > Offset::ZERO { Some(end) } else { applied };
         Observer {
             addresses: bootstrap,
             settings: Settings { timeout: FETCH_TIMEOUT, ..settings },
@@ -196,32 +180,7 @@ impl Observer {
     async fn fetch(&mut self, connection: &mut Connection) -> Result<(), FetchFailure> {
         // If the controllers lack what the previous process has applied, their response to a fetch from that position shows it.
         let from = self.required.filter(|required| required.epoch != LeaderEpoch::NONE).unwrap_or(self.tail.end());
-        let partition = FetchPartition::default()
-            .with_current_leader_epoch(self.epoch)
-            .with_fetch_offset(from.offset.0)
-            .with_last_fetched_epoch(from.epoch.0)
-            .with_log_start_offset(0)
-            .with_partition_max_bytes(FETCH_BYTES)
-            .with_replica_directory_id(self.identity.directory_id)
-            // The controller responds at once if its high watermark is higher. Otherwise commits would arrive up to half a second late.
-            .with_high_watermark(self.high_watermark);
-        let topic = FetchTopic::default()
-            .with_topic(topic_name(METADATA_TOPIC))
-            .with_topic_id(METADATA_TOPIC_ID)
-            .with_partitions(vec![partition]);
-        let node_id = messages::BrokerId(self.identity.node_id.0);
-        let request = |version| {
-            let request = FetchRequest::default()
-                .with_cluster_id(Some(text(&self.identity.cluster_id.0)))
-                .with_max_wait_ms(i32::try_from(FETCH_WAIT.as_millis()).expect("half a second"))
-                .with_max_bytes(FETCH_BYTES)
-                .with_topics(vec![topic]);
-            match version {
-                ..15 => request.with_replica_id(node_id),
-                15.. => request.with_replica_state(ReplicaState::default().with_replica_id(node_id)),
-            }
-        };
-        let response = connection.ask(request).await?;
+        let response = self.identity.fetch(connection, from, (self.epoch, self.high_watermark)).await?;
         if response.error_code == ErrorCode::InconsistentClusterId.code() {
             let (controllers, cluster_id) = (self.addresses.join(","), self.identity.cluster_id.clone());
             return Err(FetchFailure::Fatal(ObserverError::OtherCluster { controllers, cluster_id }));
@@ -235,7 +194,7 @@ impl Observer {
         if partition.error_code == ErrorCode::UnknownTopicId.code() {
             return Err(FetchFailure::NotController);
         }
-        if partition.current_leader.leader_id == node_id {
+        if partition.current_leader.leader_id.0 == self.identity.node_id.0 {
             return Err(FetchFailure::Fatal(ObserverError::ControllerId(self.identity.node_id)));
         }
         self.check_leader_epoch(&partition, &response.node_endpoints, connection.address())?;

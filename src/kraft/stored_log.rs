@@ -35,15 +35,17 @@ struct Files {
 }
 
 impl StoredLog {
-    /// Opens the log in a folder, and replays it into `new`. Replaces a log that Apache Kafka has written, because that may end with
-    /// records that were never committed.
+    /// Opens the log in a folder, and replays it into `new`. Replaces a log of Apache Kafka or of a controller, because that may end
+    /// with records that were never committed.
     ///
     /// # Errors
     /// The files cannot be read or changed, or the log cannot be replayed.
     pub fn open(disk: &Disk, folder: &Path, owner: MetadataOwner, new: Replay) -> Result<(StoredLog, Replay), String> {
         let text = |error: storage::Error| error.to_string();
         let state = QuorumStateFile::read(folder).ok().flatten();
-        let is_known = state.and_then(|state| state.klamm).is_some_and(|found| found.cluster_id == owner.cluster_id);
+        let is_known = state
+            .and_then(|state| state.klamm)
+            .is_some_and(|found| found.cluster_id == owner.cluster_id && !found.is_voter);
         let stored = match StoredMetadata::read(folder) {
             Ok(stored) if is_known => stored,
             Ok(_) => StoredMetadata::replace(disk, folder).map_err(text)?,

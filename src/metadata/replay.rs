@@ -89,6 +89,11 @@ impl Replay {
         std::mem::take(&mut self.is_changed).then(|| self.image.clone())
     }
 
+    /// Whether the image lacks the records of a transaction that has not ended.
+    pub fn has_open_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
     /// The time of the last batch.
     pub fn last_time(&self) -> TimestampMs {
         self.last_time

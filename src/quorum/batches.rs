@@ -10,9 +10,10 @@
 //! | of a new leader | LeaderChange |
 //! | change of the voters | KRaftVersion, KRaftVoters |
 //! | change of the metadata | its records; a NoOp if another change came first |
+//! | hand-over to Apache Kafka | KRaftVoters with the successors, who are not members of this quorum |
 
 use super::engine::{
-    Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint, node_id,
+    Ending, Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint, node_id,
 };
 use crate::metadata::records::{MetadataRecord, NoOpRecord};
 use crate::metadata::{ControlRecord, KRAFT_VERSION, METADATA_VERSION_MIN, control_batch};
@@ -28,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The tagged fields that Klamm adds to control records of Kafka, which ignores them.
 const JOINT_VOTERS_TAG: i32 = 10_000;
+const SUCCESSORS_TAG: i32 = 10_001;
 const POSITION_TAG: i32 = 10_000;
 
 /// The members that Kafka's record cannot express.
@@ -47,6 +49,8 @@ struct Position {
     term: u64,
     /// The index and the term of the entry with the voters.
     voters: Option<(u64, u64)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ending: Option<Ending>,
 }
 
 /// The leader epoch of an entry.
@@ -94,7 +98,7 @@ pub(super) fn is_decision(entry: &Entry) -> bool {
 pub(super) fn to_entry(batch: &BatchView<'_>, index: u64) -> Option<Entry> {
     let info = batch.info();
     let term = u64::try_from(info.leader_epoch.0).ok()?;
-    let payload = match info.attributes.is_control() {
+    let payload = match info.attributes.is_control() && last_leader(batch.bytes()).is_none() {
         false => EntryPayload::Normal(Proposal {
             decided_on: info.base_offset,
             batch: Bytes::copy_from_slice(batch.bytes()),
@@ -105,6 +109,22 @@ pub(super) fn to_entry(batch: &BatchView<'_>, index: u64) -> Option<Entry> {
         },
     };
     Some(Entry { log_id: log_id(index, term), payload })
+}
+
+/// The last batch of a log, which makes controllers of Apache Kafka the voters.
+pub(super) fn successors_batch(at: Offset, leader: BrokerId, successors: &Membership) -> Bytes {
+    let [_, ControlRecord::Voters(record)] = voters_records(successors) else { unreachable!("the voters come last") };
+    let record = ControlRecord::Voters(
+        record.with_unknown_tagged_field(SUCCESSORS_TAG, Bytes::copy_from_slice(&leader.0.to_be_bytes())),
+    );
+    control_batch(at, LeaderEpoch(0), TimestampMs(0), &[record]).into()
+}
+
+/// The leader that has written this batch, if it is a [`successors_batch`].
+pub(super) fn last_leader(batch: &[u8]) -> Option<BrokerId> {
+    let control = BatchView::parse(batch).ok().filter(|batch| batch.info().attributes.is_control());
+    let tagged = voters(&control?)??.unknown_tagged_fields.remove(&SUCCESSORS_TAG)?;
+    Some(BrokerId(i32::from_be_bytes(*tagged.first_chunk()?)))
 }
 
 /// The leader that a batch announces, if it does.
@@ -195,11 +215,11 @@ fn to_membership(record: &VotersRecord) -> Option<Membership> {
 }
 
 /// The control records with which a snapshot begins.
-pub(super) fn snapshot_header(meta: &SnapshotMeta, time: TimestampMs) -> Vec<ControlRecord> {
+pub(super) fn snapshot_header(meta: &SnapshotMeta, time: TimestampMs, ending: Option<Ending>) -> Vec<ControlRecord> {
     let mut header = SnapshotHeaderRecord::default().with_last_contained_log_timestamp(time.0);
     if let Some(last) = meta.last_log_id {
         let voters = meta.last_membership.log_id().map(|log_id| (log_id.index, log_id.leader_id.term));
-        let position = Position { index: last.index, term: last.leader_id.term, voters };
+        let position = Position { index: last.index, term: last.leader_id.term, voters, ending };
         let position = serde_json::to_vec(&position).expect("it has only numbers");
         header = header.with_unknown_tagged_field(POSITION_TAG, position.into());
     }
@@ -209,7 +229,7 @@ pub(super) fn snapshot_header(meta: &SnapshotMeta, time: TimestampMs) -> Vec<Con
 }
 
 /// The last entry that a snapshot contains, and the voters. `None` if the snapshot has none, because Kafka has written it.
-pub(super) fn snapshot_position(snapshot: &[u8]) -> Option<(LogId, StoredMembership)> {
+pub(super) fn snapshot_position(snapshot: &[u8]) -> Option<(LogId, StoredMembership, Option<Ending>)> {
     let records = control_records(&BatchView::parse(snapshot).ok()?)?;
     let (mut position, mut membership) = (None, None);
     for record in records {
@@ -224,5 +244,5 @@ pub(super) fn snapshot_position(snapshot: &[u8]) -> Option<(LogId, StoredMembers
     }
     let (position, membership) = (position?, membership?);
     let of_voters = position.voters.map(|(index, term)| log_id(index, term));
-    Some((log_id(position.index, position.term), StoredMembership::new(of_voters, membership)))
+    Some((log_id(position.index, position.term), StoredMembership::new(of_voters, membership), position.ending))
 }

@@ -28,7 +28,7 @@ pub(super) fn create(
         snapshot_id: String::new(),
     };
     let time = TimestampMs(0);
-    let snapshot = SnapshotWriter::write(image, image.position.epoch, time, &snapshot_header(&meta, time));
+    let snapshot = SnapshotWriter::write(image, image.position.epoch, time, &snapshot_header(&meta, time, None));
     let mut state = QuorumStateFile::new(MetadataOwner::new(config.cluster_id.clone(), config.node_id, true));
     state.vote(epoch.0, Some(config.node_id));
     let stored = StoredMetadata::read(folder)?;

@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// If this node leads, lets the most complete follower lead instead. Returns when that is done, or has taken too long.
-    pub(super) async fn hand_over(&self) {
+    pub(super) async fn transfer_leadership(&self) {
         let (vote, members) = (self.vote(), self.members());
         let (term, members) = (vote.leader_id.term, members.membership());
         let successor = || {

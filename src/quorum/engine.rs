@@ -1,6 +1,7 @@
 //! The types and settings that openraft is used with.
 
 use super::engine_runtime::EngineRuntime;
+use crate::metadata::Endpoint;
 use crate::types::{BrokerId, Offset};
 use bytes::Bytes;
 use openraft::{Config, SnapshotPolicy};
@@ -88,6 +89,20 @@ pub struct VoterEndpoint {
     pub host: String,
     /// The advertised port.
     pub port: u16,
+}
+
+impl From<Endpoint> for VoterEndpoint {
+    fn from(Endpoint { name, host, port, .. }: Endpoint) -> VoterEndpoint {
+        VoterEndpoint { name, host, port }
+    }
+}
+
+/// The end of a log that was handed over to Apache Kafka, with its last leader.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Ending {
+    pub(super) offset: Offset,
+    pub(super) epoch: i32,
+    pub(super) leader: BrokerId,
 }
 
 /// The result of applying an entry.

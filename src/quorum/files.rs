@@ -15,8 +15,8 @@ use crate::types::BrokerId;
 use openraft::entry::RaftPayload;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 /// The files of a quorum, read but not changed.
 pub(super) struct OpenedFiles {
@@ -44,7 +44,7 @@ pub(super) fn read_files(path: &Path, config: &QuorumConfig) -> Result<OpenedFil
     let new = Replay::new(config.cluster_id.clone());
     let snapshot = match &stored.snapshot {
         Some((end, snapshot)) => State::restore(new, *end, snapshot)?,
-        None => State { replay: new, applied: None, membership: StoredMembership::default() },
+        None => State { replay: new, applied: None, membership: StoredMembership::default(), ending: None },
     };
     let leaders = TermLeaders::default();
     let entries = read_entries(&stored.batches, snapshot.applied, &leaders)?;
@@ -118,6 +118,7 @@ pub(super) fn open_files(
     let state_machine = StateMachine {
         leaders,
         published: Arc::new(Published::new(Arc::new(image.clone()))),
+        ending: Arc::new(snapshot.ending.map_or_else(OnceLock::new, OnceLock::from)),
         log: log.handle(),
         snapshots,
         is_in_background: retention.is_in_background,

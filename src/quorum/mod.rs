@@ -30,6 +30,7 @@ mod requests;
 mod settings;
 mod start;
 mod state_machine;
+mod succession;
 mod supervision;
 mod voters;
 
@@ -192,12 +193,12 @@ impl Quorum {
         Self::open_retaining(path, config, Retention::default(), peers).await
     }
 
-    /// Creates a metadata log in an empty folder. It begins with this image, whose position and epoch it continues.
+    /// Creates a metadata log in an empty folder. It begins with this image, and continues with an epoch after `epoch`.
     ///
     /// # Errors
     /// A file cannot be written.
-    pub fn create(path: &Path, config: &QuorumConfig, image: &ClusterImage) -> Result<(), Error> {
-        creation::create(path, config, image, 0, image.position.epoch)
+    pub fn create(path: &Path, config: &QuorumConfig, image: &ClusterImage, epoch: LeaderEpoch) -> Result<(), Error> {
+        creation::create(path, config, image, 0, epoch.max(image.position.epoch))
     }
 
     /// Builds the image in the metadata log of a single broker that has stopped. Changes nothing.
@@ -213,6 +214,14 @@ impl Quorum {
             files.snapshot.apply(&stored.entry, files.leaders.of(&stored.entry.log_id))?;
         }
         Ok(files.snapshot.replay.image().clone())
+    }
+
+    /// The voters in the metadata log of a node that has stopped. Changes nothing.
+    ///
+    /// # Errors
+    /// As [`Quorum::open`].
+    pub fn read_voters(path: &Path, config: &QuorumConfig) -> Result<Vec<BrokerId>, Error> {
+        Ok(if json_log::owner(path)?.is_some() { vec![config.node_id] } else { read_files(path, config)?.voters })
     }
 
     async fn open_retaining(
@@ -277,7 +286,9 @@ impl Quorum {
 
     /// The active controller, if this node is in contact with one.
     pub fn leader(&self) -> Option<Leader> {
-        self.0.node.leader()
+        // Before a follower has applied the start of an epoch, the log may turn out to have ended in an earlier one.
+        let epoch = self.image().position.epoch;
+        self.0.node.leader().filter(|leader| leader.epoch == epoch && self.0.node.ending.get().is_none())
     }
 
     /// Subscribes to the active controller.
@@ -287,7 +298,8 @@ impl Quorum {
 
     /// Whether this node is the active controller.
     pub fn is_active(&self) -> bool {
-        self.0.node.is_active()
+        let node = &self.0.node;
+        node.is_active() && node.ending.get().is_none() && !(node.failure.has_failed() && !node.is_only_voter())
     }
 
     /// Waits until this node is the active controller.
@@ -323,10 +335,7 @@ impl Quorum {
     /// [`ProposeError::Stale`] if another change came first; [`ProposeError::NoRoom`] if the disk is full, after which the quorum continues.
     pub async fn propose(&self, change: Change) -> Result<Offset, ProposeError> {
         let Change { decided_on, time, records } = change;
-        let (node, image) = (&self.0.node, self.image());
-        if !node.is_active() {
-            return Err(ProposeError::NotLeader);
-        }
+        let image = self.image();
         if image.position.offset != decided_on {
             return Err(ProposeError::Stale);
         }
@@ -339,7 +348,14 @@ impl Quorum {
             batch.append(time, None, Some(&record.encode(metadata_version)), &[]);
         }
         drop((image, changed, records));
-        let batch = batch.build();
+        self.commit(decided_on, batch.build()).await
+    }
+
+    async fn commit(&self, decided_on: Offset, batch: Bytes) -> Result<Offset, ProposeError> {
+        let node = &self.0.node;
+        if !self.is_active() {
+            return Err(ProposeError::NotLeader);
+        }
         // Without other voters, nobody could continue while this node waits for space.
         if node.is_only_voter() {
             node.peers.log.reserve(batch.len() as u64).map_err(|error| ProposeError::NoRoom(error.to_string()))?;
@@ -354,7 +370,10 @@ impl Quorum {
                 Verdict::Stale | Verdict::Internal => Err(ProposeError::Stale),
             },
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ProposeError::NotLeader),
-            Err(error) => Err(ProposeError::Failed(error.to_string())),
+            Err(error) => {
+                node.failure.report(error.to_string());
+                Err(ProposeError::Failed(error.to_string()))
+            }
         }
     }
 
@@ -368,7 +387,7 @@ impl Quorum {
             self.with_majority(node.raft.get_read_log_id()).await?.map_err(|_| ProposeError::NotLeader)?;
         }
         let is_current = |leader: &Leader| leader.id == node_id(node.id) && leader.epoch == image.position.epoch;
-        node.leader().filter(is_current).map(drop).ok_or(ProposeError::NotLeader)
+        self.leader().filter(is_current).map(drop).ok_or(ProposeError::NotLeader)
     }
 
     async fn with_majority<T>(&self, work: impl Future<Output = T>) -> Result<T, ProposeError> {
@@ -409,9 +428,9 @@ impl Quorum {
     }
 
     /// Prepares a stop: if this node leads, another voter takes over without waiting for a timeout.
-    pub async fn hand_over(&self) {
+    pub async fn resign(&self) {
         self.0.node.role.is_stopping.store(true, Ordering::Relaxed);
-        self.on_own_thread(|node| async move { node.hand_over().await }).await;
+        self.on_own_thread(|node| async move { node.transfer_leadership().await }).await;
     }
 
     /// Runs work to its end, on the thread that may block on the log. `None` if the quorum has stopped.
@@ -438,7 +457,9 @@ impl Quorum {
 
     /// The end of the newest snapshot, if there is one.
     pub fn snapshot_end(&self) -> Option<OffsetAndEpoch> {
-        self.0.node.snapshots.end()
+        // Later snapshots name the voters of this quorum instead of their successors.
+        let is_served = |end: &OffsetAndEpoch| self.0.node.ending.get().is_none_or(|ending| end.offset < ending.offset);
+        self.0.node.snapshots.end().filter(is_served)
     }
 
     /// Reads a part of the newest snapshot, and its size. `None` if the newest snapshot ends elsewhere. Blocks.

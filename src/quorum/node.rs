@@ -7,7 +7,7 @@
 //! * a follower names a leader only while it receives messages from it.
 
 use super::committed_log::CommittedLog;
-use super::engine::{Membership, Raft, StoredMembership, Vote, Voter, node_id};
+use super::engine::{Ending, Membership, Raft, StoredMembership, Vote, Voter, node_id};
 use super::messages::Status;
 use super::network::Peers;
 use super::supervision::Failure;
@@ -15,8 +15,8 @@ use crate::metadata::Published;
 use crate::storage::MetadataSnapshots;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -59,6 +59,7 @@ pub(super) struct Node {
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
     pub(super) published: Arc<Published>,
+    pub(super) ending: Arc<OnceLock<Ending>>,
     /// The log that brokers fetch; `None` for a single broker.
     pub(super) committed: Option<Arc<CommittedLog>>,
     pub(super) snapshots: Arc<MetadataSnapshots>,
@@ -223,7 +224,7 @@ impl Node {
             cluster: self.peers.cluster_id.clone(),
             id: node_id(self.id),
             voter: self.voter.clone(),
-            is_new: log.last.is_none() && log.vote.leader_id.term == 0,
+            is_new: log.last.is_none() && log.vote.leader_id.term == 0 && !self.peers.settings.has_earlier_cluster,
             last: log.last.map(Into::into),
             has_leader: self.has_won(log.vote) || self.is_recent(self.followed_at(log.vote)),
             leader: self.leader().map(|leader| leader.voter.address()),

@@ -31,6 +31,9 @@ pub struct PeerSettings {
     pub bootstrap: Vec<String>,
     /// Whether this node asks to become a voter when it starts.
     pub joins_as_voter: bool,
+    /// Whether the cluster exists already although the log is empty, so that nobody may found one: in a takeover from Apache Kafka, or
+    /// on a broker that gets the role controller.
+    pub has_earlier_cluster: bool,
     /// How long the leader and the other voters may be out of contact before another leader is elected.
     pub timeout: Duration,
     /// The way to other controllers.

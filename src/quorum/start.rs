@@ -93,6 +93,7 @@ impl Start {
         });
         let (published, committed, snapshots) =
             (machine.published.clone(), machine.committed.clone(), machine.snapshots.clone());
+        let ending = machine.ending.clone();
         let raft = Raft::new(id, Arc::new(engine::settings(*retention)), peers.clone(), log, machine).await;
         let raft = raft.map_err(|error| Error::Engine(error.to_string()))?;
         // After its first response, openraft has published the vote and the members.
@@ -104,6 +105,7 @@ impl Start {
             raft,
             peers,
             published,
+            ending,
             committed,
             snapshots,
             grown_bytes,

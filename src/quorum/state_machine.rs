@@ -6,10 +6,10 @@
 //! * an entry that cannot be applied stops the broker: brokers that guess would diverge;
 //! * an image is published before the proposals of its entries are answered.
 
-use super::batches::{epoch_of, snapshot_header, snapshot_position, to_batch};
+use super::batches::{epoch_of, last_leader, snapshot_header, snapshot_position, to_batch};
 use super::committed_log::CommittedLog;
+use super::engine::{Ending, Proposal, Verdict};
 use super::engine::{Engine, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership};
-use super::engine::{Proposal, Verdict};
 use super::error::Error;
 use super::leaders::TermLeaders;
 use super::log_store::LogHandle;
@@ -20,7 +20,7 @@ use crate::types::{BrokerId, OffsetAndEpoch};
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tracing::warn;
 
@@ -32,6 +32,8 @@ pub(super) struct StateMachine {
     pub(super) leaders: TermLeaders,
     pub(super) state: State,
     pub(super) published: Arc<Published>,
+    /// Set before the last image is published.
+    pub(super) ending: Arc<OnceLock<Ending>>,
     pub(super) log: LogHandle,
     pub(super) snapshots: Arc<MetadataSnapshots>,
     /// Whether another thread writes snapshots.
@@ -49,6 +51,7 @@ pub(super) struct State {
     /// The last applied entry.
     pub(super) applied: Option<LogId>,
     pub(super) membership: StoredMembership,
+    pub(super) ending: Option<Ending>,
 }
 
 impl State {
@@ -56,8 +59,8 @@ impl State {
     pub(super) fn restore(new: Replay, end: OffsetAndEpoch, snapshot: &[u8]) -> Result<State, Error> {
         let mut replay = new;
         replay.snapshot(end, snapshot)?;
-        let (applied, membership) = snapshot_position(snapshot).ok_or(Error::NoEntry { offset: end.offset })?;
-        Ok(State { replay, applied: Some(applied), membership })
+        let (applied, membership, ending) = snapshot_position(snapshot).ok_or(Error::NoEntry { offset: end.offset })?;
+        Ok(State { replay, applied: Some(applied), membership, ending })
     }
 
     /// Applies the next entry, which `leader` has appended. Returns also its batch in the log.
@@ -73,7 +76,10 @@ impl State {
                 Verdict::Internal
             }
             EntryPayload::Normal(Proposal { decided_on, .. }) if *decided_on == at => {
-                Verdict::Applied(self.replay.image().position.offset)
+                let OffsetAndEpoch { offset, epoch } = self.replay.image().position;
+                self.ending =
+                    self.ending.or(last_leader(&batch).map(|leader| Ending { offset, epoch: epoch.0, leader }));
+                Verdict::Applied(offset)
             }
             EntryPayload::Normal(_) => Verdict::Stale,
         };
@@ -89,13 +95,16 @@ impl State {
             snapshot_id: format!("{}-{}", image.position.offset, image.position.epoch),
         };
         let epoch = self.applied.map_or(image.position.epoch, |applied| epoch_of(&applied));
-        let snapshot = SnapshotWriter::write(image, epoch, time, &snapshot_header(&meta, time));
+        let snapshot = SnapshotWriter::write(image, epoch, time, &snapshot_header(&meta, time, self.ending));
         (meta, snapshot)
     }
 }
 
 impl StateMachine {
     fn publish(&self) {
+        if let Some(ending) = self.state.ending {
+            self.ending.get_or_init(|| ending);
+        }
         self.published.publish(Arc::new(self.state.replay.image().clone()));
     }
 }
@@ -114,11 +123,12 @@ impl RaftStateMachine<Engine> for StateMachine {
     {
         let mut verdicts = Vec::new();
         for entry in entries {
+            let has_ended = self.state.ending.is_some();
             let applied = self.state.apply(&entry, self.leaders.of(&entry.log_id));
             let (verdict, batch) =
                 applied.map_err(|error| StorageIOError::apply(entry.log_id, AnyError::new(&error)))?;
             verdicts.push(verdict);
-            if let Some(committed) = &self.committed {
+            if let Some(committed) = self.committed.as_ref().filter(|_| !has_ended) {
                 committed.append(batch);
             }
         }
@@ -172,7 +182,7 @@ impl RaftStateMachine<Engine> for StateMachine {
 
 /// A snapshot with its id. `None` if it has no position of openraft.
 pub(super) fn snapshot_of(snapshot_id: String, snapshot: Vec<u8>) -> Option<Snapshot> {
-    let (last_log_id, last_membership) = snapshot_position(&snapshot)?;
+    let (last_log_id, last_membership, _) = snapshot_position(&snapshot)?;
     let meta = SnapshotMeta { last_log_id: Some(last_log_id), last_membership, snapshot_id };
     Some(Snapshot { meta, snapshot: Box::new(snapshot) })
 }

@@ -38,6 +38,10 @@ impl Failure {
         self.ending.load(Ordering::Acquire)
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        self.reason.borrow().is_some()
+    }
+
     /// Waits for the first failure.
     pub(super) async fn wait(&self) -> Arc<str> {
         let mut reasons = self.reason.subscribe();

@@ -95,7 +95,7 @@ impl Node {
             return self.remove(members, id).await;
         }
         self.check_removal(members, id)?;
-        self.hand_over().await;
+        self.transfer_leadership().await;
         let deadline = Instant::now() + self.peers.settings.timeout;
         while let Some(leader) = self.leader().filter(|leader| leader.id != node && Instant::now() < deadline) {
             let request = Request::Leave { id: node, directory: TopicId(directory) };
@@ -124,12 +124,14 @@ impl Node {
 
     pub(super) fn due_change(&self) -> Option<Change> {
         let (term, members) = (self.vote().leader_id.term, self.members());
+        // After a takeover, only a snapshot names the voters. Brokers that are caught up never load it.
+        let is_unannounced = members.log_id().is_some_and(|id| id.index == 0 && id.leader_id.term > 0);
         let members = members.membership();
         if let [old, new] = &members.get_joint_config()[..] {
             return Some(Change::ReplaceAllVoters(if new.contains(&self.id) { new } else { old }.clone()));
         }
         // A single broker has no endpoints, and leaves those of a controller as they are.
-        if !self.voter.endpoints.is_empty() && members.get_node(&self.id) != Some(&self.voter) {
+        if !self.voter.endpoints.is_empty() && (is_unannounced || members.get_node(&self.id) != Some(&self.voter)) {
             return Some(Change::SetNodes(BTreeMap::from([(self.id, self.voter.clone())])));
         }
         let is_expired = |id: &u64| {

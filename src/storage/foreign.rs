@@ -13,7 +13,7 @@ use crate::runtime::Disk;
 use crate::storage::partition_folder::{self, CLUSTER_METADATA, FoundPartition};
 use crate::storage::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::{Error, QuorumStateFile, StoredMetadata, checkpoint, clean_shutdown, lock, segment};
-use crate::types::{BrokerId, ClusterId, TopicId};
+use crate::types::{BrokerId, ClusterId, LeaderEpoch, TopicId};
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -42,7 +42,10 @@ impl KafkaDirectory {
         if meta.formatted_by == FormattedBy::Us {
             return Err(not_kafkas("it already belongs to Klamm"));
         }
-        if !clean_shutdown::exists(path) {
+        // A node that is only a controller writes no marker, and has nothing to recover.
+        let is_of_controller =
+            !path.join("recovery-point-offset-checkpoint").exists() && partition_folder::partitions(path)?.is_empty();
+        if !clean_shutdown::exists(path) && !is_of_controller {
             // A broker that uses the directory has removed the marker. It is reported as in use.
             lock::shared(path)?;
             return Err(not_kafkas(match path.join(KEPT_METADATA_FOLDER).exists() {
@@ -142,11 +145,19 @@ impl KafkaDirectory {
     ///
     /// # Errors
     /// The quorum state cannot be read.
-    pub fn remembered_controllers(&self) -> Result<Vec<BrokerId>, Error> {
+    pub fn last_controllers(&self) -> Result<Vec<BrokerId>, Error> {
         let Some(state) = QuorumStateFile::read(&self.metadata_folder())? else { return Ok(Vec::new()) };
         let leader = Some(state.leader_id).filter(|leader| *leader >= 0);
         let voters = state.current_voters.iter().map(|voter| voter.voter_id);
         Ok(voters.chain(leader).map(BrokerId).collect())
+    }
+
+    /// The epoch of the last election that the node has seen. It may be above that of its log.
+    ///
+    /// # Errors
+    /// `quorum-state` cannot be read.
+    pub fn last_epoch(&self) -> Result<LeaderEpoch, Error> {
+        Ok(LeaderEpoch(QuorumStateFile::read(&self.metadata_folder())?.map_or(0, |state| state.leader_epoch)))
     }
 
     /// Assigns the directory to Klamm, with the metadata log at [`room_for_metadata`](KafkaDirectory::room_for_metadata).

@@ -68,6 +68,9 @@ pub struct MetadataOwner {
     /// The voters that found the cluster, with their addresses, if `klamm format` has named them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub initial_voters: BTreeMap<BrokerId, String>,
+    /// The controllers of Apache Kafka with whose metadata the log begins, if `klamm format` has named them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub predecessors: Vec<String>,
 }
 
 impl QuorumStateFile {
@@ -131,6 +134,7 @@ impl MetadataOwner {
             is_voter,
             log_end: Offset::ZERO,
             initial_voters: BTreeMap::new(),
+            predecessors: Vec::new(),
         }
     }
 }

@@ -91,16 +91,16 @@ impl StoppedDirectory {
     /// A file cannot be renamed or written.
     pub fn release(self, bootstrap: &[u8]) -> Result<(), Error> {
         checkpoint::replace(&self.disk, &self.path.join(BOOTSTRAP), bootstrap)?;
-        self.put_away(KEPT_METADATA_FOLDER)?;
         self.release_as_it_is()?;
         self.put_away(CLUSTER_METADATA)
     }
 
-    /// Hands the directory over to Kafka and leaves its data unchanged, for a broker whose metadata is on the controllers.
+    /// Hands the directory over to Kafka and leaves its data unchanged, for a node of a cluster.
     ///
     /// # Errors
     /// A file cannot be removed or written.
     pub fn release_as_it_is(&self) -> Result<(), Error> {
+        self.put_away(KEPT_METADATA_FOLDER)?;
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
         for ours in [boot::FILE_NAME, startup_reserve::FILE_NAME, metadata_position::FILE_NAME] {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;

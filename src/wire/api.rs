@@ -19,6 +19,12 @@ use std::ops::RangeInclusive;
 
 /// The contents of an Envelope begin with these bytes if they are a message between Klamm's controllers. No API has this key.
 pub const QUORUM_MESSAGE: &[u8] = b"KLQ1";
+/// As [`QUORUM_MESSAGE`], for the temporary quorum of a takeover from Apache Kafka.
+pub const TAKEOVER_MESSAGE: &[u8] = b"KLT1";
+/// The contents of an Envelope that forces a takeover. The response is empty, or the reason for a refusal.
+pub const FORCE_TAKEOVER: &[u8] = b"KLF1";
+/// Klamm's tagged field of AddRaftVoter: the ids of the controllers of Apache Kafka that replace all voters, with four bytes each.
+pub const SUCCESSORS_TAG: i32 = 10_000;
 
 /// A request that [`decode`](super::decode) can read. It is bound to its API, so that the guard and the decoder always use the same
 /// definition.
@@ -174,7 +180,7 @@ macro_rules! each_api {
             DescribeAcls = 29, DescribeAclsRequest: 1..=3, each, fallible acls::describe;
             CreateAcls = 30, CreateAclsRequest: 1..=3, controller, fallible acls::create;
             DeleteAcls = 31, DeleteAclsRequest: 1..=3, controller, fallible acls::delete;
-            DescribeConfigs = 32, DescribeConfigsRequest: 1..=4, broker, sync describe_configs::handle;
+            DescribeConfigs = 32, DescribeConfigsRequest: 1..=4, each, sync describe_configs::handle;
             AlterConfigs = 33, AlterConfigsRequest: 0..=2, controller, async alter_configs::handle_full;
             AlterReplicaLogDirs = 34, AlterReplicaLogDirsRequest: 1..=2, broker, sync alter_replica_log_dirs::handle;
             DescribeLogDirs = 35, DescribeLogDirsRequest: 1..=5, broker, sync describe_log_dirs::handle;
@@ -194,6 +200,9 @@ macro_rules! each_api {
             AlterClientQuotas = 49, AlterClientQuotasRequest: 0..=1, controller, async client_quotas::alter;
             DescribeUserScramCredentials = 50, DescribeUserScramCredentialsRequest: 0..=0, broker, sync scram_credentials::describe;
             AlterUserScramCredentials = 51, AlterUserScramCredentialsRequest: 0..=0, controller, async scram_credentials::alter;
+            Vote = 52, VoteRequest: 0..=2, only_controller, sync elections::vote;
+            BeginQuorumEpoch = 53, BeginQuorumEpochRequest: 0..=1, only_controller, sync elections::begin_epoch;
+            EndQuorumEpoch = 54, EndQuorumEpochRequest: 0..=1, only_controller, sync elections::end_epoch;
             DescribeQuorum = 55, DescribeQuorumRequest: 0..=2, controller, sync describe_quorum::handle;
             AlterPartition = 56, AlterPartitionRequest: 2..=3, only_controller, async cluster_members::alter_partition;
             UpdateFeatures = 57, UpdateFeaturesRequest: 0..=2, controller, async update_features::handle;

@@ -89,7 +89,7 @@ fn kafka_cluster_and_kafka_metadata_quorum_fail_where_a_single_broker_cannot_com
     let quorum = |words: &[&str]| session.expect_failure(METADATA_QUORUM, words);
     let directory = "AAAAAAAAAAAAAAAAAAAAAQ";
     let remove = ["remove-controller", "--controller-id", "1", "--controller-directory-id", directory];
-    assert!(quorum(&remove).contains("The node does not support REMOVE_RAFT_VOTER"));
+    assert!(quorum(&remove).contains("VoterNotFoundException"));
     // The tool reads the new voter from the settings and the directory of a controller.
     let settings = tempfile::NamedTempFile::new().expect("a temporary file can be created");
     let lines = format!(
@@ -99,7 +99,7 @@ fn kafka_cluster_and_kafka_metadata_quorum_fail_where_a_single_broker_cannot_com
     );
     std::fs::write(settings.path(), lines).expect("the file can be written");
     let add = ["--command-config", &settings.path().display().to_string(), "add-controller"];
-    assert!(quorum(&add).contains("The node does not support ADD_RAFT_VOTER"));
+    assert!(quorum(&add).contains("DuplicateVoterException"));
     assert!(quorum(&["describe"]).contains("One of --status or --replication must be specified"));
     let readable = session.output(METADATA_QUORUM, &["describe", "--replication", "--human-readable"]);
     assert!(readable.contains(" ms ago"), "{readable}");

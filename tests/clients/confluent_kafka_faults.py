@@ -10,7 +10,7 @@ import os
 import sys
 import threading
 import time
-from typing import Dict, List, Set
+from typing import Counter, Dict, List, Set
 
 import anomalies
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
@@ -37,6 +37,7 @@ class Everything(Work):
         self.admin = AdminClient(self.common)
         self.topics: Set[str] = set()
         self.acls: Set[str] = set()
+        self.refusals: Counter[str] = Counter()
 
     def before_end(self, name: str, number: int, is_commit: bool) -> None:
         """Reads within the transaction."""
@@ -93,12 +94,12 @@ class Everything(Work):
             acl = AclBinding(ResourceType.TOPIC, name, ResourcePatternType.LITERAL, "User:reader", "*", AclOperation.READ, AclPermissionType.ALLOW)
             try:
                 if len(self.acls) >= ACLS_PER_TOPIC * len(self.topics):
-                    self.admin.create_topics([NewTopic(name, 1, 3)], request_timeout=3, operation_timeout=3)[name].result()
+                    self.admin.create_topics([NewTopic(name, 1)], request_timeout=3, operation_timeout=3)[name].result()
                     self.topics.add(name)
                 self.admin.create_acls([acl], request_timeout=3)[acl].result()
                 self.acls.add(name)
-            except KafkaException:
-                pass
+            except KafkaException as failure:
+                self.refusals[failure.args[0].str()[:60]] += 1
 
     def losses(self) -> List[str]:
         """The acknowledged topics, ACLs and offsets that are missing."""
@@ -130,6 +131,7 @@ def main(servers: str, topic: str, partitions: int) -> int:
         "%d records, %d polled; %d transactions committed, %d aborted, %d unknown; %d topics, %d ACLs; slowest record %.1f s"
         % (len(log), polled, ended.count(True), ended.count(False), ended.count(None), len(work.topics), len(work.acls), work.slowest)
     )
+    print("errors of the administrator: %r" % dict(work.refusals))
     return 1 if found or not log else 0
 
 

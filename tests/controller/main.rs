@@ -8,6 +8,7 @@ mod kills;
 mod own_controller;
 mod requests_of_nodes;
 mod secured;
+mod several;
 
 use std::process::Command;
 use std::time::Duration;

@@ -110,3 +110,11 @@ fn a_broker_starts_without_its_controllers_listener_if_that_would_be_unsafe_or_i
         wait_until_led(&mut client, &name);
     }
 }
+
+#[test]
+fn a_broker_that_stays_alone_has_a_coordinator_for_groups() {
+    let broker = start_with_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0");
+    let request = kafka_protocol::messages::FindCoordinatorRequest::default().with_key("group".into());
+    let mut client = Client::connect(broker.address());
+    crate::wait_until("__consumer_offsets exists with one replica", || client.call(&request, 3).error_code == 0);
+}

@@ -11,7 +11,7 @@ use crate::support::requests::{create_request, new_name};
 use crate::{membership, start_controller};
 
 /// The settings that the controller and the broker share. `broker` logs in to the controller with PLAIN, over TLS.
-fn secured(folder: &Path) -> Vec<String> {
+pub fn secured(folder: &Path) -> Vec<String> {
     let (path, module) = (folder.display(), "org.apache.kafka.common.security.plain.PlainLoginModule");
     vec![
         "listener.security.protocol.map=CONTROLLER:SASL_SSL,PLAINTEXT:PLAINTEXT".into(),
@@ -30,12 +30,17 @@ fn secured(folder: &Path) -> Vec<String> {
     ]
 }
 
-#[test]
-fn a_broker_logs_in_and_its_clients_keep_their_own_permissions() {
-    let folder = tempfile::tempdir().unwrap();
-    let authority = Authority::new("authority");
+/// A folder with the files that [`secured`] names.
+pub fn certificates() -> tempfile::TempDir {
+    let (folder, authority) = (tempfile::tempdir().unwrap(), Authority::new("authority"));
     std::fs::write(folder.path().join("authority.pem"), authority.pem()).unwrap();
     authority.sign_broker(&folder.path().join("node.pem"), 90);
+    folder
+}
+
+#[test]
+fn a_broker_logs_in_and_its_clients_keep_their_own_permissions() {
+    let folder = certificates();
     let common = secured(folder.path());
     let with = |more: &[&str]| -> Vec<String> {
         common.iter().cloned().chain(more.iter().map(|setting| (*setting).to_owned())).collect()

@@ -3,19 +3,16 @@
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-use kafka_protocol::messages::{
-    BrokerId, DescribeQuorumRequest, ElectLeadersRequest, TopicName, describe_quorum_response,
-};
+use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, describe_quorum_response};
 use kafka_protocol::protocol::Request;
 use tempfile::TempDir;
 
 use crate::network::{Network, address};
-use crate::nodes::{Node, Program, Role};
+use crate::nodes::{Node, Program, Role, klamm};
 use crate::support::java::Tools;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, metadata_request, new_name, text};
+use crate::support::requests::{Topic, create_request, metadata_request, new_name};
 use crate::support::{memory_directory, wait_until_within};
 
 pub const WANTED_FOR: &str = "a cluster under faults";
@@ -92,6 +89,16 @@ impl Drop for Cluster {
     }
 }
 
+/// The value of `controller.quorum.voters`.
+pub fn voters(ids: &[u8]) -> String {
+    ids.iter().map(|id| format!("{id}@{}", controllers(&[*id]))).collect::<Vec<_>>().join(",")
+}
+
+/// The value of `controller.quorum.bootstrap.servers`.
+pub fn controllers(ids: &[u8]) -> String {
+    ids.iter().map(|id| format!("{}:9093", address(*id))).collect::<Vec<_>>().join(",")
+}
+
 /// Sends a request to a broker. `None` if it is down.
 pub fn ask<R: Request>(broker: u8, request: &R, version: i16) -> Option<R::Response> {
     Client::connect_unless_killed(&format!("{}:9092", address(broker)))?.call_unless_killed(request, version)
@@ -104,10 +111,12 @@ pub fn partitions(broker: u8, topic: &Topic) -> Option<Vec<MetadataResponseParti
 
 /// The metadata quorum, if it has a leader.
 pub fn quorum(broker: u8) -> Option<describe_quorum_response::PartitionData> {
-    let topic = TopicData::default().with_topic_name(TopicName(text("__cluster_metadata")));
-    let request =
-        DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![PartitionData::default()])]);
-    ask(broker, &request, 2)?.topics.pop()?.partitions.pop().filter(|quorum| quorum.error_code == 0)
+    ask(broker, &klamm::client::quorum_request(), 2)?
+        .topics
+        .pop()?
+        .partitions
+        .pop()
+        .filter(|quorum| quorum.error_code == 0)
 }
 
 impl Cluster {
@@ -116,9 +125,9 @@ impl Cluster {
         let has_kafka = layout.nodes.iter().any(|(.., program)| *program == Program::Kafka);
         let tools = if has_kafka { Some(Tools::gather_version(WANTED_FOR, RELEASE)?) } else { None };
         let mut cluster = Cluster::without_nodes(&layout.nodes.iter().map(|(id, ..)| *id).collect::<Vec<_>>())?;
-        let voters = layout.nodes.iter().filter(|(_, role, _)| *role != Role::Broker);
-        let voters: Vec<_> = voters.map(|(id, ..)| format!("{id}@{}:9093", address(*id))).collect();
-        let settings = format!("{SETTINGS}{}controller.quorum.voters={}\n", layout.settings, voters.join(","));
+        let ids: Vec<_> =
+            layout.nodes.iter().filter(|(_, role, _)| *role != Role::Broker).map(|(id, ..)| *id).collect();
+        let settings = format!("{SETTINGS}{}controller.quorum.voters={}\n", layout.settings, voters(&ids));
         for (id, role, program) in layout.nodes.iter().copied() {
             let mut node = Node::new(id, role, cluster.directory.path(), &settings);
             node.set_program(&cluster.network, tools.as_ref().filter(|_| program == Program::Kafka));
@@ -151,6 +160,38 @@ impl Cluster {
         })
     }
 
+    /// Adds a node of this release of Apache Kafka, or else of Klamm, without starting it.
+    pub fn add_node(&mut self, id: u8, role: Role, kafka: Option<&Tools>, settings: &str) -> &mut Node {
+        let mut node = Node::new(id, role, self.directory.path(), settings);
+        node.set_program(&self.network, kafka);
+        self.nodes.push(node);
+        self.node(id)
+    }
+
+    /// One step of a rolling restart, with a change while the node is down.
+    pub fn restart(&mut self, id: u8, change: impl FnOnce(&mut Node, &Network)) {
+        klamm(1, &["cluster", "ready-to-restart", &id.to_string(), "--wait", "90s"]).expect_success("ready-to-restart");
+        let node = self.nodes.iter_mut().find(|node| node.host == id).expect("a node has this ID");
+        node.stop();
+        change(node, &self.network);
+        node.start();
+        self.wait_until_settled();
+    }
+
+    /// Waits until all brokers are unfenced, all voters have the metadata, and all replicas are in sync.
+    pub fn wait_until_settled(&mut self) {
+        let brokers = self.brokers();
+        let has_joined =
+            |id: &u8| ask(*id, &metadata_request(&[]), 12).is_some_and(|found| found.brokers.len() == brokers.len());
+        self.wait_until("all brokers have joined", |_| brokers.iter().all(has_joined));
+        self.wait_until("all voters have the metadata", |_| {
+            quorum(1).is_some_and(|quorum| {
+                quorum.current_voters.iter().all(|voter| voter.log_end_offset >= quorum.high_watermark)
+            })
+        });
+        self.wait_until_in_sync();
+    }
+
     /// Starts all nodes, and creates the topic.
     pub fn start_nodes(&mut self) {
         let since = Instant::now();
@@ -159,7 +200,7 @@ impl Cluster {
         self.wait_until("all brokers have joined", |_| {
             ask(brokers[0], &metadata_request(&[]), 12).is_some_and(|found| found.brokers.len() == brokers.len())
         });
-        let mut request = create_request(&self.topic.name, PARTITIONS, &[("min.insync.replicas", "2")]);
+        let mut request = create_request(&self.topic.name, PARTITIONS, &[]);
         let replicas = |index: i32| {
             let ids = brokers.iter().cycle().skip(index as usize).take(brokers.len().min(3));
             let ids = ids.map(|id| BrokerId((*id).into())).collect();

@@ -111,7 +111,7 @@ fn change_voter(cluster: &mut Cluster, (host, broker): (u8, u8), voters: usize, 
         std::thread::scope(|scope| {
             scope.spawn(change);
             sleep(time);
-            while_down(cluster.node(active), Duration::ZERO, Node::kill);
+            cluster.node(active).kill_and_restart();
         });
     }
     cluster.wait_until(command, |_| {

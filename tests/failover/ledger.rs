@@ -6,7 +6,6 @@ use std::process::Command;
 
 use crate::cluster::{Cluster, OUTSIDE, PARTITIONS, TIMEOUT, partitions};
 use crate::network::address;
-use crate::support::directory::log;
 use crate::support::python::program_in;
 use crate::support::worker::Worker;
 
@@ -27,16 +26,17 @@ pub fn start(mut program: Command, cluster: &Cluster) -> Worker {
 pub fn check(clients: Worker, cluster: &mut Cluster) {
     println!("{}", clients.finish());
     for partition in partitions(cluster.brokers()[0], &cluster.topic).expect("the broker runs") {
+        let folder = format!("{}-{}", cluster.topic.name.as_str(), partition.partition_index);
         cluster.wait_until("all replicas have the same bytes", |cluster| {
             let replicas =
                 cluster.nodes.iter().filter(|node| partition.replica_nodes.contains(&i32::from(node.host).into()));
-            let logs: Vec<_> =
-                replicas.map(|node| log(&node.data(), &cluster.topic, partition.partition_index)).collect();
+            let logs: Vec<_> = replicas.map(|node| batches(&node.data().join(&folder))).collect();
             logs.iter().all(|log| !log.is_empty() && *log == logs[0])
         });
     }
     cluster.wait_until("all metadata logs end at the same offset and have the same batches", |cluster| {
-        let logs: Vec<_> = cluster.nodes.iter().map(|node| metadata_batches(&node.data())).collect();
+        let logs: Vec<_> =
+            cluster.nodes.iter().map(|node| batches(&node.data().join("__cluster_metadata-0"))).collect();
         let logs: Vec<_> = logs.iter().filter(|log| !log.is_empty()).collect();
         // Each node deletes the start of its log after its own snapshots.
         logs.iter()
@@ -44,9 +44,9 @@ pub fn check(clients: Worker, cluster: &mut Cluster) {
     });
 }
 
-/// The batches of a metadata log by their offsets.
-fn metadata_batches(data: &Path) -> BTreeMap<i64, Vec<u8>> {
-    let files = std::fs::read_dir(data.join("__cluster_metadata-0")).expect("each node stores the metadata");
+/// The batches of a log by their offsets.
+fn batches(folder: &Path) -> BTreeMap<i64, Vec<u8>> {
+    let files = std::fs::read_dir(folder).expect("the node has the log");
     let segments =
         files.flatten().map(|file| file.path()).filter(|path| path.extension().is_some_and(|ending| ending == "log"));
     let mut batches = BTreeMap::new();
@@ -54,7 +54,8 @@ fn metadata_batches(data: &Path) -> BTreeMap<i64, Vec<u8>> {
         let mut rest = &segment[..];
         while let Some((offset, after)) = rest.split_first_chunk()
             && let Some((length, after)) = after.split_first_chunk()
-            && let Some((batch, after)) = after.split_at_checked(u32::from_be_bytes(*length) as usize)
+            // Preallocated space follows the last batch.
+ && *length != [0; 4] && let Some((batch, after)) = after.split_at_checked(u32::from_be_bytes(*length) as usize)
         {
             batches.insert(i64::from_be_bytes(*offset), batch.to_vec());
             rest = after;

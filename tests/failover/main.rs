@@ -12,8 +12,10 @@ mod costs;
 mod disk;
 mod faults;
 mod ledger;
+mod migration;
 mod network;
 mod nodes;
+mod operating;
 mod pauses;
 
 use std::sync::Mutex;
@@ -46,9 +48,8 @@ fn survive(layout: Layout, faults: &[Fault]) {
         }
         inject(left.swap_remove(random.below(left.len())), &mut cluster, &mut random);
         let since = Instant::now();
-        cluster.wait_until_in_sync();
-        cluster
-            .wait_until("there are three voters", |_| quorum(1).is_some_and(|quorum| quorum.current_voters.len() == 3));
+        cluster.wait_until_settled();
+        assert_eq!(quorum(1).map_or(3, |quorum| quorum.current_voters.len()), 3);
         clients.expect_progress(100, TIMEOUT);
         println!("round {round}: recovered after {:.1} s", since.elapsed().as_secs_f32());
     }

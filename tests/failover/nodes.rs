@@ -15,7 +15,7 @@ use crate::support::java::Tools;
 use crate::support::process::{Finished, print_skipped, run};
 use crate::support::wait_until;
 
-const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
+pub const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
@@ -160,6 +160,18 @@ impl Node {
         let mut process = self.process.take().expect("the node is running");
         process.kill().expect("the process can be killed");
         process.wait().expect("the process can be awaited");
+    }
+
+    pub fn kill_and_restart(&mut self) {
+        self.kill();
+        self.start();
+    }
+
+    /// Interrupts a start.
+    pub fn start_and_kill(&mut self, after: Duration) {
+        self.start();
+        std::thread::sleep(after);
+        self.kill();
     }
 
     /// Stops the process cleanly (SIGTERM).

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use rustix::process::Signal;
 
 use crate::cluster::{Cluster, TIMEOUT, partitions};
@@ -18,12 +20,42 @@ pub struct Pause {
     pub until_exit: Duration,
 }
 
-/// The leader of the partition, according to a broker other than `excluded`.
-fn leader(excluded: u8, topic: &Topic, partition: i32) -> Option<u8> {
-    let other = if excluded == 1 { 2 } else { 1 };
-    let all = partitions(other, topic)?;
-    let found = all.iter().find(|found| found.partition_index == partition)?;
-    u8::try_from(found.leader_id.0).ok()
+/// Writes to one partition with `acks=all`, and follows its leader.
+pub struct Writer<'a> {
+    topic: &'a Topic,
+    request: ProduceRequest,
+    /// The broker that is asked for metadata.
+    guide: u8,
+    leader: u8,
+    client: Option<Client>,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(topic: &'a Topic, partition: &MetadataResponsePartition, guide: u8) -> Writer<'a> {
+        let request = produce_request(9, topic, &[(partition.partition_index, Batch::of(&["x"]).build())]);
+        let leader = u8::try_from(partition.leader_id.0).expect("the partition has a leader");
+        Writer { topic, request, guide, leader, client: connect(leader) }
+    }
+
+    /// Tries once. Returns the broker that has acknowledged the record.
+    pub fn write(&mut self) -> Option<u8> {
+        let response = self.client.as_mut().and_then(|client| client.call_unless_killed(&self.request, 9));
+        if response.is_some_and(|response| response.responses[0].partition_responses[0].error_code == 0) {
+            return Some(self.leader);
+        }
+        // The backoff of a client. Without one, the test would take a core from the nodes.
+        std::thread::sleep(Duration::from_millis(5));
+        self.client = None;
+        let index = self.request.topic_data[0].partition_data[0].index;
+        let found = partitions(self.guide, self.topic)?.into_iter().find(|found| found.partition_index == index)?;
+        self.leader = u8::try_from(found.leader_id.0).ok()?;
+        self.client = connect(self.leader);
+        None
+    }
+}
+
+fn connect(broker: u8) -> Option<Client> {
+    Client::connect_unless_killed(&format!("{}:9092", address(broker)))
 }
 
 /// Sends `signal` to the leader of a partition, writes until another broker leads, and restarts the first one.
@@ -32,32 +64,16 @@ pub fn pause(cluster: &mut Cluster, id: u8, signal: Signal) -> Pause {
     let all = partitions(id, topic).expect("the broker responds");
     let led =
         all.iter().find(|partition| partition.leader_id.0 == i32::from(id)).expect("the broker leads a partition");
-    let request = produce_request(9, topic, &[(led.partition_index, Batch::of(&["x"]).build())]);
-    let (mut writes_to, mut client) = (id, None);
-    let mut write = || {
-        let connected =
-            client.take().or_else(|| Client::connect_unless_killed(&format!("{}:9092", address(writes_to))));
-        let answer = connected.and_then(|mut connected| {
-            let answer = connected.call_unless_killed(&request, 9)?;
-            client = Some(connected);
-            Some(answer.responses[0].partition_responses[0].error_code)
-        });
-        if answer != Some(0) {
-            // The backoff of a client. Without one, the test would take a core from the nodes.
-            std::thread::sleep(Duration::from_millis(5));
-            (writes_to, client) = (leader(id, topic, led.partition_index).unwrap_or(writes_to), None);
-        }
-        (answer == Some(0)).then_some(writes_to)
-    };
+    let mut writer = Writer::new(topic, led, if id == 1 { 2 } else { 1 });
     let begin = Instant::now();
-    wait_until_within(TIMEOUT, "the leader accepts records", || write() == Some(id));
+    wait_until_within(TIMEOUT, "the leader accepts records", || writer.write() == Some(id));
     let node = cluster.node(id);
     node.signal(signal);
     let since = Instant::now();
     let (mut last, mut without_writes, mut acknowledged_by_others, mut exit) = (since, Duration::ZERO, 0, None);
     while acknowledged_by_others < 100 {
         assert!(begin.elapsed() < TIMEOUT, "no broker takes over");
-        if let Some(by) = write() {
+        if let Some(by) = writer.write() {
             (without_writes, last) = (without_writes.max(last.elapsed()), Instant::now());
             acknowledged_by_others += usize::from(by != id);
         }

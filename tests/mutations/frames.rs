@@ -466,6 +466,11 @@ pub fn frame_of(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -
             encode(&request.with_response_partition_limit(100), version)
         }
         ApiKey::AlterPartition
+        | ApiKey::Vote
+        | ApiKey::BeginQuorumEpoch
+        | ApiKey::EndQuorumEpoch
+        | ApiKey::AddRaftVoter
+        | ApiKey::RemoveRaftVoter
         | ApiKey::Envelope
         | ApiKey::FetchSnapshot
         | ApiKey::BrokerRegistration

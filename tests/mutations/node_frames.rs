@@ -8,8 +8,8 @@ use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerId,
     BrokerRegistrationRequest, ControllerRegistrationRequest, EnvelopeRequest, FetchSnapshotRequest,
 };
-use klamm::wire::ApiKey;
-use klamm::wire::api::{APIS, NodeRole};
+use klamm::wire::api::{APIS, NodeRole, QUORUM_MESSAGE};
+use klamm::wire::{ApiKey, messages};
 use uuid::Uuid;
 
 use crate::frames::{encode, frame_of};
@@ -19,7 +19,7 @@ use crate::support::raw::Client;
 use crate::support::requests::{Topic, text, topic_name};
 use crate::{api_versions_frame, expect_no_panic, mutate};
 
-/// Returns a valid frame of an API that only controllers accept.
+/// Returns a valid frame of an API that controllers handle.
 pub fn frame_for_controllers(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -> Vec<u8> {
     let (id, epoch) = (BrokerId(*random.pick(&[-1, 1, 2])), *random.pick(&[-1, 0, 9]));
     match api {
@@ -32,6 +32,26 @@ pub fn frame_for_controllers(random: &mut Random, topic: &Topic, api: ApiKey, ve
             let topics = vec![TopicData::default().with_topic_id(topic.id).with_partitions(vec![partition])];
             let request = AlterPartitionRequest::default().with_broker_id(id).with_broker_epoch(epoch);
             encode(&request.with_topics(topics), version)
+        }
+        ApiKey::Vote => encode(&messages::VoteRequest::default().with_topics(vec![Default::default()]), version),
+        ApiKey::BeginQuorumEpoch => {
+            encode(&messages::BeginQuorumEpochRequest::default().with_topics(vec![Default::default()]), version)
+        }
+        ApiKey::EndQuorumEpoch => {
+            encode(&messages::EndQuorumEpochRequest::default().with_topics(vec![Default::default()]), version)
+        }
+        ApiKey::AddRaftVoter => {
+            let request = messages::AddRaftVoterRequest::default().with_cluster_id(None).with_voter_id(id.0);
+            encode(&request.with_voter_directory_id(Uuid::max()).with_listeners(vec![Default::default()]), version)
+        }
+        ApiKey::RemoveRaftVoter => {
+            let request = messages::RemoveRaftVoterRequest::default().with_cluster_id(None).with_voter_id(id.0);
+            encode(&request.with_voter_directory_id(Uuid::max()), version)
+        }
+        ApiKey::Envelope if random.one_in(2) => {
+            let header = br#"{"cluster":null,"directory":null,"request":{"Vote":{"vote":[7,2,false],"last":[7,9]}}}"#;
+            let message = [QUORUM_MESSAGE, &(header.len() as u32).to_be_bytes(), header].concat();
+            encode(&EnvelopeRequest::default().with_request_data(message.into()), version)
         }
         ApiKey::Envelope => {
             let inner = frame_of(random, topic, ApiKey::CreateTopics, 7)[4..].to_vec();

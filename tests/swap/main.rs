@@ -188,14 +188,10 @@ fn a_broker_switches_to_klamm_and_back_and_keeps_its_data() {
         assert_eq!(printed.matches(" payload: ").count(), records, "{printed}");
     }
 
-    // The other node is also a controller.
+    // The other node is also the only controller, which keeps the metadata of both.
     let directory = kafka.stop();
-    assert_rejected(
-        "adopt",
-        &directory.path().join("data"),
-        &[],
-        "node 1 is a controller of the cluster as well as a broker",
-    );
+    let checked = klamm("adopt", &directory.path().join("data"), &["--dry-run"]);
+    assert!(String::from_utf8_lossy(&checked.stdout).contains("can be taken over: node 1 "), "{checked:?}");
 }
 
 #[test]

@@ -6,6 +6,7 @@
 
 mod change;
 mod clients;
+mod cluster;
 mod group_changes;
 mod groups;
 mod messages;
@@ -67,6 +68,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/group/delete", post(group_changes::delete))
         .route("/clients", get(clients::show))
         .route("/transactions", get(transactions::show))
+        .route("/cluster", get(cluster::show))
         .route("/settings", get(settings::show))
         .route(
             "/style.css",

@@ -13,15 +13,17 @@ pub(super) enum Section {
     Groups,
     Clients,
     Transactions,
+    Cluster,
     Settings,
 }
 
-const SECTIONS: [(Section, &str, &str); 6] = [
+const SECTIONS: [(Section, &str, &str); 7] = [
     (Section::Overview, "./", "Overview"),
     (Section::Topics, "topics", "Topics"),
     (Section::Groups, "groups", "Groups"),
     (Section::Clients, "clients", "Clients"),
     (Section::Transactions, "transactions", "Transactions"),
+    (Section::Cluster, "cluster", "Cluster"),
     (Section::Settings, "settings", "Settings"),
 ];
 

@@ -79,7 +79,7 @@ pub(super) async fn show(state: State<Arc<AdminState>>, Query(params): Query<Par
                     tbody { @for controller in image.controllers.values() { tr {
                         th.number scope="row" { (controller.controller_id) }
                         td { @for endpoint in &controller.endpoints { (endpoint.name) "://" (endpoint.host) ":" (endpoint.port) " " } }
-                        td { @if active == Some(controller.controller_id) { "active" } @else { "standby" } }
+                        td { @if active == Some(controller.controller_id) { "active" } @else { "not active" } }
                     } } }
                 } }
             }

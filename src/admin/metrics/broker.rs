@@ -60,14 +60,17 @@ fn quorum(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> 
     let (quorum_state, node_id) = (&snapshot.quorum_state, running.parts.services.config.node_id);
     let name = |name| format!("kafka_server_raftmetrics_{name}");
     let leader = quorum_state.leader.map_or(-1, |leader| leader.0);
-    let is_observer = running.parts.controller.member().is_some();
+    let members = running.parts.controller.quorum().map(|quorum| quorum.members()).unwrap_or_default();
+    let is_observer = !members.iter().any(|member| member.id == node_id && member.is_voter);
+    let is_leader = quorum_state.leader == Some(node_id);
     page.gauge(&name("current_leader"), "The leader of the metadata quorum, or -1", leader)?;
     let vote = if is_observer { -1 } else { leader };
     page.gauge(&name("current_vote"), "The node for which this node voted, or -1", vote)?;
     let state = match quorum_state.leader {
-        Some(leader) if leader == node_id => "leader",
+        _ if is_leader => "leader",
         _ if is_observer => "observer",
-        _ => "candidate",
+        Some(_) => "follower",
+        None => "candidate",
     };
     page.gauges(
         &name("current_state"),
@@ -78,7 +81,7 @@ fn quorum(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> 
     page.gauge(&name("high_watermark"), "The high watermark of the metadata log", quorum_state.high_watermark.0)?;
     page.gauge(&name("log_end_offset"), "The log end offset of the metadata log", quorum_state.log_end.0)?;
     let rate = running.history.lock().metadata_rate();
-    let (appended, fetched) = if is_observer { (0.0, rate) } else { (rate, 0.0) };
+    let (appended, fetched) = if is_leader { (rate, 0.0) } else { (0.0, rate) };
     let help = "Records per second that this node appended to the metadata log";
     page.gauge(&name("append_records_rate"), help, appended)?;
     let help = "Records per second of the metadata log fetched from another node";
@@ -93,6 +96,13 @@ fn quorum(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> 
         "Average milliseconds to commit a metadata change, since startup",
         average,
     )?;
+    let voters = members.iter().filter(|member| member.is_voter);
+    page.gauge(&name("number_of_voters"), "The voters of the metadata quorum", voters.clone().count())?;
+    let silent = voters.filter(|voter| is_leader && !voter.is_responding).count();
+    page.gauge("klamm_silent_voters", "Voters that do not respond to this node as the active controller", silent)?;
+    if members.len() > 1 {
+        return Ok(());
+    }
     // A quorum of one node has no traffic.
     for (metric, help) in [
         ("incoming_byte", "Bytes received from other nodes of the metadata quorum"),
@@ -111,6 +121,11 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     let (free, total) = snapshot.space.map_or((0, 0), |space| (space.free_bytes, space.total_bytes));
     page.gauge("klamm_disk_free_bytes", "Free bytes on the file system of the data directory", free)?;
     page.gauge("klamm_disk_size_bytes", "Size of the file system of the data directory", total)?;
+    let data: u64 = snapshot.partitions.iter().map(|state| state.partition.size_bytes()).sum();
+    if running.parts.services.controller.member().is_some() {
+        let labels = [("cluster_id", &*snapshot.image.cluster_id.0)];
+        page.gauges("klamm_replica_bytes", "The size of all replicas on this broker of a cluster", [(labels, data)])?;
+    }
     let age = running.parts.maintenance.oldest_unsynced().map_or(0.0, |age| age.as_secs_f64());
     page.gauge("klamm_oldest_unsynced_seconds", "The age of the oldest record that is not flushed to disk", age)?;
     let name = "kafka_log_logcleanermanager_uncleanable_partitions_count";

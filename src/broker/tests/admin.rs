@@ -180,9 +180,17 @@ async fn the_console_escapes_text_and_is_read_only_by_default() {
     let (code, head, shown) = page(&broker, "/topics/t/messages", "").await;
     assert!(code == 200 && head.contains("default-src 'none'"), "{head}");
     assert!(shown.contains("&lt;script&gt;&quot;&amp;'") && !shown.contains("<script"), "{shown}");
-    for path in
-        ["/", "/topics", "/topics/t", "/topics/t/0/0", "/groups", "/clients", "/transactions", "/settings?all=1"]
-    {
+    for path in [
+        "/",
+        "/topics",
+        "/topics/t",
+        "/topics/t/0/0",
+        "/groups",
+        "/clients",
+        "/transactions",
+        "/cluster",
+        "/settings?all=1",
+    ] {
         let (code, _, shown) = page(&broker, path, "").await;
         assert!(
             code == 200 && shown.ends_with("</html>") && !shown.contains("method=\"post\""),

@@ -2,17 +2,30 @@
 
 use super::controllers::{self, describe_quorum};
 use super::output::{Output, Table};
-use super::{ClusterCommand, Failure, with_cluster};
+use super::{ConnectionOptions, Failure, migration, nodes, rebalance, run_to_end, with_cluster};
 use crate::cli::FAILED;
 use crate::client::{Cluster, Destination, check, text};
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use kafka_protocol::messages::{ApiVersionsRequest, DescribeLogDirsRequest};
 use serde_json::Value;
 use std::process::ExitCode;
+use std::time::Duration;
+
+#[derive(Args, Clone, Debug)]
+pub(in crate::cli) struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+    #[command(flatten)]
+    output: Output,
+}
 
 /// The subcommands of `klamm cluster`.
-#[derive(Subcommand, Clone, Copy, Debug)]
-pub(in crate::cli) enum Command {
+#[derive(Subcommand, Clone, Debug)]
+enum Command {
+    /// List the nodes with their roles, lag, partitions and disk use [default]
+    Nodes,
     /// Show the cluster ID, the controllers, and the brokers with their disk space.
     Info,
     /// List partitions without a leader or with replicas out of sync; exit with 1 if there are any.
@@ -21,6 +34,24 @@ pub(in crate::cli) enum Command {
     Features,
     /// List the voters and observers of the metadata quorum, with their lag.
     Quorum,
+    /// Move replicas and leaders until disk use, load and racks are even.
+    Rebalance(rebalance::Arguments),
+    /// Check that the cluster keeps working while a node restarts; exit with 1 if not.
+    ReadyToRestart {
+        /// Its node ID.
+        id: i32,
+        /// Wait this long for the cluster to become ready, such as 10min.
+        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        wait: Option<Duration>,
+    },
+    /// Replace the controllers of Apache Kafka by Klamm's, while the cluster runs.
+    TakeOver(migration::TakeOver),
+    /// Replace Klamm's controllers by those of Apache Kafka, while the cluster runs.
+    HandOver {
+        /// The node IDs of Apache Kafka's controllers, separated by commas.
+        #[arg(required = true, value_delimiter = ',')]
+        ids: Vec<i32>,
+    },
     /// Make a running controller a voter of the metadata quorum.
     AddController {
         /// Its node ID.
@@ -33,9 +64,17 @@ pub(in crate::cli) enum Command {
     },
 }
 
-pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
-    let output = arguments.output;
-    with_cluster(&arguments.connection, async |cluster| match arguments.command {
+pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
+    let (output, command) = (arguments.output, arguments.command.clone().unwrap_or(Command::Nodes));
+    if let Command::TakeOver(forced @ migration::TakeOver { force: true, .. }) = &command {
+        return run_to_end(async { migration::force_take_over(&arguments.connection.settings()?, forced).await });
+    }
+    with_cluster(&arguments.connection, async |cluster| match command {
+        Command::Nodes => nodes::list(cluster, output).await,
+        Command::Rebalance(options) => rebalance::run(cluster, &options, output).await,
+        Command::ReadyToRestart { id, wait } => nodes::ready_to_restart(cluster, id, wait.unwrap_or_default()).await,
+        Command::TakeOver(options) => migration::take_over(cluster, &options).await,
+        Command::HandOver { ids } => migration::hand_over(cluster, &ids).await,
         Command::Info => info(cluster, output).await,
         Command::Health => health(cluster, output).await,
         Command::Features => features(cluster, output).await,

@@ -3,22 +3,17 @@
 //! Both look up the directory ID, and succeed if there is nothing to do, so that they can be repeated after a lost response.
 
 use super::Failure;
-use crate::client::{Cluster, Destination, Error, check, topic_name};
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use crate::client::{Cluster, Destination, Error, check, quorum_request};
+use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::describe_quorum_response::{self, ReplicaState};
-use kafka_protocol::messages::{
-    AddRaftVoterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
-};
+use kafka_protocol::messages::{AddRaftVoterRequest, DescribeQuorumResponse, RemoveRaftVoterRequest};
 use std::process::ExitCode;
 
 const NOT_DESCRIBED: &str = "could not describe the metadata quorum";
 const TIMEOUT_MS: i32 = 30_000;
 
 pub(super) async fn describe_quorum(cluster: &mut Cluster) -> Result<DescribeQuorumResponse, Failure> {
-    let partition = PartitionData::default().with_partition_index(0);
-    let topic = TopicData::default().with_topic_name(topic_name("__cluster_metadata")).with_partitions(vec![partition]);
-    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let response = cluster.ask(Destination::Controller, |_| request).await?;
+    let response = cluster.ask(Destination::AnyBroker, |_| quorum_request()).await?;
     check(response.error_code, response.error_message.as_deref(), NOT_DESCRIBED)?;
     Ok(response)
 }
@@ -32,7 +27,7 @@ pub(super) async fn members(cluster: &mut Cluster) -> Result<describe_quorum_res
 }
 
 /// The replica with this id. After the loss of a disk, there may be an older one.
-fn find(replicas: &[ReplicaState], id: i32) -> Option<&ReplicaState> {
+pub(super) fn find(replicas: &[ReplicaState], id: i32) -> Option<&ReplicaState> {
     replicas.iter().filter(|replica| replica.replica_id.0 == id).max_by_key(|replica| replica.last_fetch_timestamp)
 }
 
@@ -44,13 +39,8 @@ pub(super) async fn add(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Fail
                 "node {id} does not follow the metadata log: start it as a controller of this cluster first"
             ))
         })?;
-        let request = AddRaftVoterRequest::default()
-            .with_cluster_id(None)
-            .with_timeout_ms(TIMEOUT_MS)
-            .with_voter_id(id)
-            .with_voter_directory_id(observer.replica_directory_id);
-        let response = cluster.ask(Destination::Controller, |_| request).await?;
-        check(response.error_code, response.error_message.as_deref(), format!("could not add controller {id}"))?;
+        // Klamm's controllers report their listeners themselves.
+        add_voter(cluster, observer, Vec::new()).await?;
     }
     println!("node {id} is a voter");
     Ok(ExitCode::SUCCESS)
@@ -62,12 +52,35 @@ pub(super) async fn remove(cluster: &mut Cluster, id: i32) -> Result<ExitCode, F
         println!("node {id} is not a voter");
         return Ok(ExitCode::SUCCESS);
     };
+    remove_voter(cluster, voter).await?;
+    println!("node {id} is no longer a voter");
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) async fn add_voter(
+    cluster: &mut Cluster,
+    observer: &ReplicaState,
+    listeners: Vec<Listener>,
+) -> Result<(), Failure> {
+    let id = observer.replica_id.0;
+    let request = AddRaftVoterRequest::default()
+        .with_cluster_id(None)
+        .with_timeout_ms(TIMEOUT_MS)
+        .with_listeners(listeners)
+        .with_voter_id(id)
+        .with_voter_directory_id(observer.replica_directory_id);
+    let response = cluster.ask(Destination::AnyBroker, |_| request).await?;
+    check(response.error_code, response.error_message.as_deref(), format!("could not add controller {id}"))?;
+    Ok(())
+}
+
+pub(super) async fn remove_voter(cluster: &mut Cluster, voter: &ReplicaState) -> Result<(), Failure> {
+    let id = voter.replica_id.0;
     let request = RemoveRaftVoterRequest::default()
         .with_cluster_id(None)
         .with_voter_id(id)
         .with_voter_directory_id(voter.replica_directory_id);
-    let response = cluster.ask(Destination::Controller, |_| request).await?;
+    let response = cluster.ask(Destination::AnyBroker, |_| request).await?;
     check(response.error_code, response.error_message.as_deref(), format!("could not remove controller {id}"))?;
-    println!("node {id} is no longer a voter");
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

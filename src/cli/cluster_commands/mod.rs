@@ -18,10 +18,13 @@ pub(super) mod group;
 mod group_lag;
 mod json_input;
 pub(super) mod lag;
+mod migration;
+mod nodes;
 mod output;
 mod position;
 mod produce;
 pub(super) mod quota;
+mod rebalance;
 pub(super) mod settings;
 pub(super) mod topic;
 pub(super) mod txn;
@@ -141,10 +144,11 @@ pub(super) fn with_cluster(
     connection: &ConnectionOptions,
     work: impl AsyncFnOnce(&mut Cluster) -> Result<ExitCode, Failure>,
 ) -> ExitCode {
-    let done = async {
-        let mut cluster = Cluster::connect(connection.settings()?).await?;
-        work(&mut cluster).await
-    };
+    run_to_end(async { work(&mut Cluster::connect(connection.settings()?).await?).await })
+}
+
+/// Runs a command, and reports an error. Returns the exit code.
+fn run_to_end(done: impl Future<Output = Result<ExitCode, Failure>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime.map_err(Failure::from).and_then(|runtime| runtime.block_on(done)) {
         Ok(code) => code,

@@ -152,7 +152,7 @@ fn a_standalone_broker_opens_its_controllers_listener_only_where_that_is_safe() 
 }
 
 #[test]
-fn a_controller_listens_only_for_other_nodes_and_votes_alone() {
+fn a_controller_listens_only_for_other_nodes() {
     let own =
         ["process.roles=controller", "controller.listener.names=CONTROLLER", "listeners=CONTROLLER://localhost:9093"];
     for quorum in ["controller.quorum.voters=1@localhost:9093", "controller.quorum.bootstrap.servers=localhost:9093"] {
@@ -170,14 +170,26 @@ fn a_controller_listens_only_for_other_nodes_and_votes_alone() {
             "listeners=CONTROLLER://localhost:9093,PLAINTEXT://localhost:9092",
             "PLAINTEXT is not a listener of controllers",
         ),
-        (
-            "controller.quorum.voters=1@localhost:9093,2@localhost:9094",
-            "Klamm supports one controller for each cluster",
-        ),
-        ("controller.quorum.bootstrap.servers=a:9093,b:9093", "several controllers are set"),
+        ("controller.quorum.voters=2@localhost:9094", "names node 2, but this is node 1"),
     ] {
         let refused = from_overrides(&[&own[..], &[more]].concat()).unwrap_err();
         assert!(refused.contains(expected), "{refused}");
     }
     assert!(from_overrides(&own[1..]).unwrap_err().contains("listeners"), "a broker does not open it");
+}
+
+#[test]
+fn a_list_of_voters_gives_a_node_its_listener_and_safe_defaults() {
+    let voters = ["node.id=2", "controller.quorum.voters=1@a:9093,2@b:9094,3@c:9093"];
+    let config = from_overrides(&voters).unwrap();
+    let listeners: Vec<_> = config.listeners.iter().map(|one| format!("{}://{}", one.name, one.bind)).collect();
+    assert_eq!(listeners, ["PLAINTEXT://127.0.0.1:9092", "CONTROLLER://b:9094"]);
+    assert_eq!((config.topics.replication_factor, config.log.insync_replicas_min), (3, 2));
+    assert!(config.warnings.iter().any(|warning| warning.message.contains("could control the cluster")));
+    let config = from_overrides(&[&voters[..], &["default.replication.factor=1"]].concat()).unwrap();
+    assert_eq!(config.topics.replication_factor, 1);
+    let config = from_overrides(&[&voters[..], &["process.roles=controller"]].concat()).unwrap();
+    assert_eq!((config.listeners.len(), config.cluster), (1, None));
+    let refused = from_overrides(&["process.roles=broker,controller", "controller.quorum.bootstrap.servers=a:1,b:1"]);
+    assert!(refused.unwrap_err().contains("needs a listener"));
 }

@@ -155,7 +155,7 @@ fn unsupported_settings_of_safety_and_security_are_rejected_with_a_hint() {
         ("log.dirs=/a,/b", "several directories"),
         ("process.roles=broker", "needs the addresses of its controllers"),
         ("process.roles=controller", "a controller needs the name of its listener"),
-        ("controller.quorum.voters=1@a:1,2@b:1", "names node 2, but this is node 1"),
+        ("controller.quorum.voters=1@a:1,2@a:1", "its own ID and its own address"),
         ("controller.quorum.voters=a:1", "not of the form ID@HOST:PORT"),
     ] {
         let refused = from_overrides(&[asked]).unwrap_err();

@@ -1,4 +1,4 @@
-//! ApiVersions, DescribeCluster, DescribeQuorum, UpdateFeatures and UnregisterBroker.
+//! ApiVersions, DescribeCluster, DescribeQuorum, UpdateFeatures, UnregisterBroker, AddRaftVoter and RemoveRaftVoter.
 
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -6,7 +6,7 @@ use kafka_protocol::messages::{
     ApiVersionsResponse, BrokerId, DescribeClusterRequest, DescribeQuorumRequest, UnregisterBrokerRequest,
     UpdateFeaturesRequest,
 };
-use klamm::wire::messages::ApiVersionsRequest;
+use klamm::wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, RemoveRaftVoterRequest};
 
 use crate::scenario::Run;
 use crate::support::requests::{metadata_request, text, topic_name};
@@ -133,4 +133,16 @@ pub fn unregister_broker(run: &mut Run) {
     for id in [7, 0, -1, i32::MAX] {
         run.step(&format!("broker {id}"), &UnregisterBrokerRequest::default().with_broker_id(BrokerId(id)));
     }
+}
+
+pub fn add_raft_voter(run: &mut Run) {
+    let request = AddRaftVoterRequest::default().with_cluster_id(None).with_timeout_ms(1000).with_voter_id(7);
+    run.step("no directory", &request);
+    run.step("another cluster", &request.with_cluster_id(Some(text("other"))));
+}
+
+pub fn remove_raft_voter(run: &mut Run) {
+    let request = RemoveRaftVoterRequest::default().with_cluster_id(None).with_voter_id(7);
+    run.step("no directory", &request);
+    run.step("another cluster", &request.with_cluster_id(Some(text("other"))));
 }

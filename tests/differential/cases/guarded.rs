@@ -672,6 +672,14 @@ pub fn unregister_broker(run: &mut Run) {
     on_cluster(run, operation::ALTER, &UnregisterBrokerRequest::default().with_broker_id(BrokerId(7)));
 }
 
+pub fn add_raft_voter(run: &mut Run) {
+    on_cluster(run, operation::ALTER, &klamm::wire::messages::AddRaftVoterRequest::default().with_cluster_id(None));
+}
+
+pub fn remove_raft_voter(run: &mut Run) {
+    on_cluster(run, operation::ALTER, &klamm::wire::messages::RemoveRaftVoterRequest::default().with_cluster_id(None));
+}
+
 pub fn update_features(run: &mut Run) {
     on_cluster(run, operation::ALTER, &UpdateFeaturesRequest::default().with_timeout_ms(15000));
 }

@@ -123,7 +123,7 @@ impl Cluster {
     /// Ends a node after it has handed over the quorum.
     pub(super) async fn stop(&mut self, id: BrokerId) {
         if let Some(process) = self.world.running().into_iter().find(|process| process.id == id) {
-            process.quorum.hand_over().await;
+            process.quorum.resign().await;
         }
         self.kill(id).await;
     }
