@@ -94,8 +94,9 @@ impl Node {
             found = self.find_leader(waiting) => found,
         };
         let Some(leader) = found.filter(|_| !self.is_active()) else { return self.is_active() };
+        let has_log = self.peers.log.state().last.is_some();
         let wants_vote = settings.joins_as_voter && !*self.role.has_joined.borrow();
-        let request = Request::Join { id: node_id(self.id), voter: self.voter.clone(), wants_vote };
+        let request = Request::Join { id: node_id(self.id), voter: self.voter.clone(), wants_vote, has_log };
         let header = Header { cluster: Some(self.peers.cluster_id.clone()), directory: None, request };
         match settings.send::<Joined>(&leader, &header, &[]).await {
             Ok(joined) => joined == Joined::Voter || !wants_vote,

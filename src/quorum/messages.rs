@@ -44,7 +44,7 @@ pub(super) enum Request {
     /// Asks for the [`Status`].
     Status,
     /// Asks the leader for the log, and perhaps for a vote. The response is [`Joined`].
-    Join { id: BrokerId, voter: Voter, wants_vote: bool },
+    Join { id: BrokerId, voter: Voter, wants_vote: bool, has_log: bool },
     /// The leader of this term has resigned, and the recipient should succeed it.
     Succeed { term: u64 },
     /// A former leader asks its successor to remove it from the voters.

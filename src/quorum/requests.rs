@@ -41,7 +41,12 @@ impl Node {
                 response(self.receive_snapshot(vote.into(), id, (position, size), body).await)
             }
             Request::Status => response(Ok::<_, String>(self.status())),
-            Request::Join { id, voter, wants_vote } => response(self.admit(id, voter, wants_vote).await),
+            Request::Join { id, voter, wants_vote, has_log } => {
+                if !has_log && let Err(error) = self.reset_observer(id, &voter).await {
+                    return response::<()>(Err(error));
+                }
+                response(self.admit(id, voter, wants_vote).await)
+            }
             Request::Succeed { term } => response(self.succeed(term).await),
             Request::Leave { id, directory } => response(self.remove_voter(id, directory.0).await),
         }

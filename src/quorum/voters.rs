@@ -35,7 +35,10 @@ impl Node {
         match known {
             Some(known) if known.directory_id == voter.directory_id => {}
             Some(_) => self.remove_lost_directory(members, id, wants_vote).await?,
-            None => self.check_new_id(node, voter.directory_id)?,
+            None => {
+                self.check_new_id(node, voter.directory_id)?;
+                self.peers.contacts.lock().remove(&voter.directory_id);
+            }
         }
         if known != Some(&voter) {
             self.commit(Change::SetNodes(BTreeMap::from([(id, voter.clone())]))).await?;
@@ -48,6 +51,19 @@ impl Node {
             return Ok(Joined::Observer);
         }
         self.promote(id).await.map(|()| Joined::Voter)
+    }
+
+    /// Removes an observer that has returned with an empty log, as a node does that was only a broker in between.
+    pub(super) async fn reset_observer(&self, node: BrokerId, voter: &Voter) -> Result<(), VoterError> {
+        let _changing = self.begin_change().await?;
+        let members = self.members();
+        let has_acknowledged = self.peers.contact(voter, self.vote().leader_id.term).matched.is_some();
+        match find(members.membership(), node, voter.directory_id) {
+            Some((id, _)) if has_acknowledged && !is_voter(members.membership(), id) => {
+                self.commit(Change::RemoveNodes(BTreeSet::from([id]))).await
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Removes the member whose node has returned with another directory.

@@ -27,6 +27,7 @@ class Everything(Work):
     """Producers, consumers and an administrator."""
 
     PAUSE = 0.02
+    WRITING = {**Work.WRITING, "max.in.flight": int(os.environ.get("IN_FLIGHT", "5"))}
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
         super().__init__(servers, topic, partitions)

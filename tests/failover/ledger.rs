@@ -6,6 +6,7 @@ use std::process::Command;
 
 use crate::cluster::{Cluster, OUTSIDE, PARTITIONS, TIMEOUT, partitions};
 use crate::network::address;
+use crate::nodes::{Program, Role};
 use crate::support::python::program_in;
 use crate::support::worker::Worker;
 
@@ -17,6 +18,9 @@ pub fn program() -> Option<Command> {
 pub fn start(mut program: Command, cluster: &Cluster) -> Worker {
     let servers: Vec<_> = cluster.brokers().into_iter().map(|id| format!("{}:9092", address(id))).collect();
     program.args([&servers.join(","), cluster.topic.name.as_str(), &PARTITIONS.to_string()]);
+    // When a leader of Apache Kafka stops, librdkafka can write a batch again in a new producer epoch, if others were in flight behind it.
+    let has_kafka = cluster.nodes.iter().any(|node| node.program == Program::Kafka);
+    program.env("IN_FLIGHT", if has_kafka { "1" } else { "5" });
     let clients = Worker::start(&mut cluster.network.on(OUTSIDE, &program));
     clients.expect_progress(300, TIMEOUT);
     clients

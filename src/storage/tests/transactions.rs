@@ -205,7 +205,7 @@ fn run(disk: &Disk, steps: &[Step]) {
 #[test]
 fn a_follower_indexes_each_aborted_transaction_of_one_fetch() {
     let (leaders, followers, mut model) = (Disk::new(1 << 20), Disk::new(1 << 20), Model::default());
-    let ((_first, leader), (_second, follower)) = (open_and_lead(&leaders), followers.open());
+    let ((_first, leader), (directory, follower)) = (open_and_lead(&leaders), followers.open());
     for how in [TransactionEnd::Commit, TransactionEnd::Abort, TransactionEnd::Abort] {
         append_records(&leader, &mut model, Some(1), &[0]);
         end(&leader, 1, how);
@@ -216,6 +216,14 @@ fn a_follower_indexes_each_aborted_transaction_of_one_fetch() {
     follower.lock().append_as_follower(&bytes_of(&fetched.slice.unwrap()), NOW).unwrap();
     commit_all(&mut follower.lock());
     model.compare(&follower, false);
+
+    // The repair of incomplete indexes that the changelog describes.
+    directory.close(&[follower]).unwrap();
+    std::fs::write(&followers.files(".txnindex")[0], []).unwrap();
+    for name in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {
+        std::fs::remove_file(followers.root.path().join(name)).unwrap();
+    }
+    model.compare(&open_and_lead(&followers).1, false);
 }
 
 proptest! {
