@@ -19,6 +19,7 @@ ALWAYS = 32767
 
 # Messages that the kafka-protocol crate does not have in every version. Remove those that a later release of the crate has.
 MISSING = [
+    "AddRaftVoterRequest", "AddRaftVoterResponse",
     "ApiVersionsRequest", "DeleteGroupsRequest", "DeleteGroupsResponse", "DescribeLogDirsRequest", "DescribeLogDirsResponse",
     "DescribeShareGroupOffsetsRequest", "DescribeShareGroupOffsetsResponse", "OffsetCommitRequest", "OffsetFetchRequest",
     "ReadShareGroupStateSummaryRequest", "ReadShareGroupStateSummaryResponse", "ShareAcknowledgeRequest", "ShareAcknowledgeResponse",

@@ -21,7 +21,7 @@ const TOLERANCES: Load = [0.05, 0.25, 0.1];
 const AVERAGES_MIN: Load = [1e6, 1e5, 1.0];
 /// Moves may use this share of a broker's free space.
 const FREE_SHARE_MAX: f64 = 0.8;
-const PASSES_MAX: usize = 8;
+const PASSES_MAX: usize = 16;
 
 /// What a plan must achieve beside an even load.
 #[derive(Clone, Debug, Default)]
@@ -70,7 +70,8 @@ pub fn plan(overview: &Overview, goals: &Goals) -> Result<Vec<Move>, String> {
         })?;
     }
     for _ in 0..PASSES_MAX {
-        if all.iter_mut().map(|(_, state, replicas)| planner.even_out(state, replicas)).sum::<usize>() == 0 {
+        if !all.iter_mut().fold(false, |has_moved, (_, state, replicas)| has_moved | planner.even_out(state, replicas))
+        {
             break;
         }
     }
@@ -177,9 +178,10 @@ impl<'a> Planner<'a> {
         replicas.iter().filter(is_staying).copied().collect()
     }
 
-    /// Moves replicas of a partition to brokers with less load. Returns their number.
-    fn even_out(&mut self, partition: &PartitionState, replicas: &mut Vec<i32>) -> usize {
-        let (load, mut moved) = (self.load(partition), 0);
+    /// Moves a replica of a partition to a broker with less load, if that helps. Only one moves: old and new brokers then share partitions,
+    /// so that leaders can be spread over both.
+    fn even_out(&mut self, partition: &PartitionState, replicas: &mut Vec<i32>) -> bool {
+        let load = self.load(partition);
         let pressure = |place: &usize| self.brokers.get(&replicas[*place]).map_or(0.0, |(own, _)| weighted(load, *own));
         let mut places: Vec<usize> = (0..replicas.len()).collect();
         places.sort_by(|one, two| pressure(two).total_cmp(&pressure(one)));
@@ -194,9 +196,11 @@ impl<'a> Planner<'a> {
             let is_gain = weighted(load, gap) > weighted(load, load) * 1.001;
             let is_uneven = (0..gap.len()).any(|kind| load[kind] > 0.0 && gap[kind] > TOLERANCES[kind].max(load[kind]));
             let keeps_racks = self.shares_rack(to, &staying) <= self.shares_rack(from, &staying);
-            moved += usize::from(is_gain && is_uneven && keeps_racks && self.place(partition, replicas, place, to));
+            if is_gain && is_uneven && keeps_racks && self.place(partition, replicas, place, to) {
+                return true;
+            }
         }
-        moved
+        false
     }
 }
 

@@ -18,6 +18,7 @@ const NAMES: &[&str] = &[
     "klamm",
     "klamm.admin",
     "klamm.adoption",
+    "klamm.balance",
     "klamm.broker",
     "klamm.cli",
     "klamm.client",

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::cluster::{Cluster, OUTSIDE, PARTITIONS, TIMEOUT, partitions};
 use crate::network::address;
-use crate::nodes::{Program, Role};
+use crate::nodes::Program;
 use crate::support::python::program_in;
 use crate::support::worker::Worker;
 
@@ -20,8 +20,8 @@ pub fn start(mut program: Command, cluster: &Cluster) -> Worker {
     program.args([&servers.join(","), cluster.topic.name.as_str(), &PARTITIONS.to_string()]);
     // When a leader of Apache Kafka stops, librdkafka can write a batch again in a new producer epoch, if others were in flight behind it.
     let has_kafka = cluster.nodes.iter().any(|node| node.program == Program::Kafka);
-    program.env("IN_FLIGHT", if has_kafka { "1" } else { "5" });
-    let clients = Worker::start(&mut cluster.network.on(OUTSIDE, &program));
+    let in_flight = if has_kafka { "1" } else { "5" };
+    let clients = Worker::start(cluster.network.on(OUTSIDE, &program).env("IN_FLIGHT", in_flight));
     clients.expect_progress(300, TIMEOUT);
     clients
 }

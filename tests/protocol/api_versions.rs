@@ -12,7 +12,7 @@ use crate::support::raw::decode_response;
 use crate::support::requests::metadata_request;
 
 /// The supported versions, as Apache Kafka 4.4 advertises them (key: lowest, highest).
-const SUPPORTED: [(i16, (i16, i16)); 59] = [
+const SUPPORTED: [(i16, (i16, i16)); 61] = [
     (0, (0, 13)),
     (1, (4, 18)),
     (2, (1, 11)),
@@ -72,6 +72,8 @@ const SUPPORTED: [(i16, (i16, i16)); 59] = [
     (69, (0, 1)),
     (74, (0, 1)),
     (75, (0, 0)),
+    (80, (0, 1)),
+    (81, (0, 0)),
 ];
 
 fn request() -> ApiVersionsRequest {

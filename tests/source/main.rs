@@ -32,6 +32,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("quota", &[LOWEST, &["runtime", "metadata"]]),
     ("net", &[LOWEST, &["runtime", "metrics", "config", "wire", "security"]]),
     ("client", &[LOWEST, &["config", "record", "wire", "security"]]),
+    ("balance", &[]),
     ("storage", &[LOWEST, &["runtime", "metrics", "config", "record"]]),
     ("quorum", &[LOWEST, &["runtime", "metrics", "record", "metadata", "storage"]]),
     ("kraft", &[LOWEST, &["runtime", "config", "record", "metadata", "wire", "client", "storage"]]),
@@ -47,7 +48,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         &[
             COMMON,
             &["wire", "security", "quota", "storage", "kraft", "partition", "controller", "coordinator", "handlers"],
-            &["server"],
+            &["balance", "server"],
         ],
     ),
     (
@@ -58,7 +59,12 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["replication", "coordinator", "handlers", "server", "admin"],
         ],
     ),
-    ("cli", &[&["types", "runtime", "config", "record", "wire", "net", "client", "storage", "adoption", "broker"]]),
+    (
+        "cli",
+        &[&[
+            "types", "runtime", "config", "record", "wire", "net", "client", "balance", "storage", "adoption", "broker",
+        ]],
+    ),
 ];
 
 /// Files under `src` that may contain `unsafe`: the memory map, and system calls without a safe wrapper.

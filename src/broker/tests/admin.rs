@@ -99,10 +99,13 @@ async fn metrics_report_traffic_and_lag() {
         include_str!("../../../docs/grafana.json"),
     ] {
         let asked = asked.lines().filter(|line| !line.starts_with('#')).flat_map(|line| names.find_iter(line));
-        // These only exist on listeners with TLS or SASL.
-        let of_secured =
-            ["klamm_certificate_expiry_seconds", "kafka_server_socket_server_metrics_failed_authentication_total"];
-        for name in asked.map(|found| found.as_str()).filter(|name| !of_secured.contains(name)) {
+        // These only exist on listeners with TLS or SASL, or in a cluster.
+        let optional = [
+            "klamm_certificate_expiry_seconds",
+            "kafka_server_socket_server_metrics_failed_authentication_total",
+            "klamm_replica_bytes",
+        ];
+        for name in asked.map(|found| found.as_str()).filter(|name| !optional.contains(name)) {
             let is_told =
                 page.lines().any(|line| line.strip_prefix(name).is_some_and(|rest| rest.starts_with(['{', ' '])));
             assert!(is_told, "dashboards or alerts use {name}, which does not exist");

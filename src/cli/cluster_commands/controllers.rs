@@ -4,9 +4,9 @@
 
 use super::Failure;
 use crate::client::{Cluster, Destination, Error, check, quorum_request};
-use kafka_protocol::messages::add_raft_voter_request::Listener;
+use crate::wire::messages::add_raft_voter_request::Listener;
+use crate::wire::messages::{AddRaftVoterRequest, DescribeQuorumResponse, RemoveRaftVoterRequest};
 use kafka_protocol::messages::describe_quorum_response::{self, ReplicaState};
-use kafka_protocol::messages::{AddRaftVoterRequest, DescribeQuorumResponse, RemoveRaftVoterRequest};
 use std::process::ExitCode;
 
 const NOT_DESCRIBED: &str = "could not describe the metadata quorum";

@@ -19,6 +19,47 @@ mod prelude {
     pub(super) use uuid::Uuid;
 }
 
+pub mod add_raft_voter_request {
+    use super::prelude::*;
+
+    structure! {
+        AddRaftVoterRequest {
+            cluster_id, with_cluster_id: Option<StrBytes> = Some(Default::default());
+            timeout_ms, with_timeout_ms: i32;
+            voter_id, with_voter_id: i32;
+            voter_directory_id, with_voter_directory_id: Uuid;
+            listeners, with_listeners: Vec<Listener>;
+            ack_when_committed, with_ack_when_committed: bool, since 1 = true;
+        }
+    }
+
+    message!(AddRaftVoterRequest: 0..=1, flexible from 0, headers from 1, asks 80 for super::AddRaftVoterResponse);
+
+    structure! {
+        Listener {
+            name, with_name: StrBytes;
+            host, with_host: StrBytes;
+            port, with_port: u16;
+        }
+    }
+}
+pub use add_raft_voter_request::AddRaftVoterRequest;
+
+pub mod add_raft_voter_response {
+    use super::prelude::*;
+
+    structure! {
+        AddRaftVoterResponse {
+            throttle_time_ms, with_throttle_time_ms: i32;
+            error_code, with_error_code: i16;
+            error_message, with_error_message: Option<StrBytes> = Some(Default::default());
+        }
+    }
+
+    message!(AddRaftVoterResponse: 0..=1, flexible from 0, headers from 0);
+}
+pub use add_raft_voter_response::AddRaftVoterResponse;
+
 pub mod api_versions_request {
     use super::prelude::*;
 
