@@ -122,7 +122,7 @@ fn format(
     }
     let cluster_id = wanted.or(known.clone()).unwrap_or_else(ClusterId::random);
     directory.format(&cluster_id).map_err(text)?;
-    if !has_data && !(founders.is_empty() && predecessors.is_empty()) {
+    if !has_data && (!founders.is_empty() || !predecessors.is_empty()) {
         directory.format_as(&cluster_id, TopicId::random()).map_err(text)?;
         let mut owner = MetadataOwner::new(cluster_id.clone(), config.node_id, true);
         (owner.initial_voters, owner.predecessors) = (founders, predecessors.to_vec());

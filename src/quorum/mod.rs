@@ -299,7 +299,7 @@ impl Quorum {
     /// Whether this node is the active controller.
     pub fn is_active(&self) -> bool {
         let node = &self.0.node;
-        node.is_active() && node.ending.get().is_none() && !(node.failure.has_failed() && !node.is_only_voter())
+        node.is_active() && node.ending.get().is_none() && (node.is_only_voter() || !node.failure.has_failed())
     }
 
     /// Waits until this node is the active controller.
