@@ -35,7 +35,7 @@ pub(super) fn keep_standalone(mut config: BrokerConfig) -> Result<BrokerConfig, 
         warn!(
             path = %config.data_dir.display(),
             "this data directory belongs to a standalone broker, which does not join the cluster. To join it, set process.roles=broker and \
-             choose another data directory, or found a new cluster with this one (`klamm release --controller`)"
+             choose another data directory, or found a new cluster with this one (`klamm serve --controllers`)"
         );
         config.cluster = None;
     }
@@ -76,7 +76,7 @@ pub(super) async fn join(
     if is_standalone(config)? && !was_removed_from_voters(config)? {
         return Err(Error::Cluster(format!(
             "{} belongs to a standalone broker with its own metadata, which an existing cluster cannot take over. Choose another data \
-             directory, or use this one to found a new cluster (`klamm release --controller`)",
+             directory, or use this one to found a new cluster (`klamm serve --controllers`)",
             config.data_dir.display()
         )));
     }

@@ -7,6 +7,7 @@
 """
 
 import random
+import signal
 import sys
 import threading
 import time
@@ -189,6 +190,8 @@ class Work:
 
         threading.Thread(target=tell).start()
         sys.stdin.read()
+        # After a failed test, the cluster is gone and clients would retry without end.
+        signal.alarm(5 * SECONDS)
         self.is_over.set()
         for thread in threads:
             thread.join()

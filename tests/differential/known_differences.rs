@@ -122,6 +122,10 @@ pub const ACCEPTED: &[Difference] = &[
     ),
     accepted("api-versions", "a client with a name", "supported_features*", "*", "*", FEATURES),
     accepted("api-versions", "a client with a name", "finalized_features*", "*", "*", FEATURES),
+    accepted("add-raft-voter", "*", "error_message", "*", "*", VOTER_MESSAGE),
+    accepted("remove-raft-voter", "*", "error_message", "*", "*", VOTER_MESSAGE),
+    accepted("guarded-add-raft-voter", "with it", "error_message", "*", "*", VOTER_MESSAGE),
+    accepted("guarded-remove-raft-voter", "with it", "error_message", "*", "*", VOTER_MESSAGE),
     accepted("guarded-alter-configs", "all", "responses[0].error_message", "null", "*", DENIED_MESSAGE),
     accepted("guarded-incremental-alter-configs", "all", "responses[0].error_message", "null", "*", DENIED_MESSAGE),
     accepted("guarded-create-acls", "any *", "*", "*", "*", FAILS),
@@ -144,6 +148,7 @@ const ONLY_MEMBER: &str = "an only member need not wait for the minimum time bet
 const DENIED_MESSAGE: &str = "the message names what is denied, as in Kafka until 4.3";
 const FAILS: &str = "Kafka fails with an exception, UNKNOWN_SERVER_ERROR";
 const RESOURCE_TYPE: &str = "the message names the unsupported type";
+const VOTER_MESSAGE: &str = "the message says what the voter lacks, or has the ID of the cluster";
 const LISTENER: &str = "there is no controller listener";
 const FEATURES: &str =
     "Klamm only has group.version, metadata.version and transaction.version; the epoch is that of its metadata log";

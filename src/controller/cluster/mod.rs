@@ -137,7 +137,10 @@ impl Controller {
                 BrokerRegistrationResponse::default().with_broker_epoch(epoch)
             }
             Err(refusal) => {
-                info!(broker = %id, error = %refusal, "rejected the registration of a broker");
+                // Brokers retry during an election.
+                if refusal.code != ErrorCode::NotController {
+                    info!(broker = %id, error = %refusal, "rejected the registration of a broker");
+                }
                 BrokerRegistrationResponse::default().with_error_code(refusal.code.code()).with_broker_epoch(-1)
             }
         }
