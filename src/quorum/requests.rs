@@ -3,6 +3,7 @@
 //! Invariant: only a message for this cluster and this log directory changes the vote or the log.
 
 use super::engine::{LogId, Vote};
+use super::error::VoterError;
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
 use super::node::Node;
 use super::state_machine::snapshot_of;
@@ -48,7 +49,11 @@ impl Node {
                 response(self.admit(id, voter, wants_vote).await)
             }
             Request::Succeed { term } => response(self.succeed(term).await),
-            Request::Leave { id, directory } => response(self.remove_voter(id, directory.0).await),
+            Request::Leave { id, directory } => response(match self.remove_voter(id, directory.0).await {
+                // The sender retries after an error, and would undo a later addition.
+                Err(VoterError::NotFound(_)) => Ok(()),
+                other => other,
+            }),
         }
     }
 

@@ -141,6 +141,8 @@ class Work:
                 if is_to_be:
                     self.end(client.commit_transaction)
                 else:
+                    # An abort drops batches that wait for a retry, and librdkafka reuses their sequence numbers even if they were stored.
+                    client.flush(SECONDS)
                     self.end(client.abort_transaction)
                 self.history.transactions[key] = (both, is_to_be)
                 self.note()

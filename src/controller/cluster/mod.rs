@@ -28,6 +28,7 @@ use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker};
 use crate::metadata::ClusterImage;
 use crate::metadata::records::MetadataRecord;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
+use crate::wire::ErrorCode;
 use changes::{BrokerEvent, Changes};
 use heartbeat::{BrokerState, HeartbeatReply, Progress};
 use kafka_protocol::messages::{
