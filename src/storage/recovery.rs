@@ -7,7 +7,8 @@
 //!   partition stays offline and its files stay unchanged. Only what a machine failure can explain is cut off. It is kept under another
 //!   name ([`set_aside`]) and logged;
 //! * offsets are missing above the recovery point only if records were lost: compaction first moves the recovery point beyond what it
-//!   writes. Up to the end of the last compaction, missing offsets are accepted anyway, because the checkpoint may be older.
+//!   writes. Up to the end of the last compaction, missing offsets are accepted anyway, because the checkpoint may be older. So
+//!   are those within a segment of a compacted log, which a follower copies from its leader.
 //!
 //! The clean-shutdown marker shows whether the last process stopped cleanly. If not, the kernel's boot id ([`boot`](super::boot)) shows
 //! whether it was *killed* during this boot, so that everything it wrote is in the page cache, or *lost* with its machine.
@@ -137,13 +138,13 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         Some(_) => checkpoints.cleaned.unwrap_or(Offset::ZERO),
         None => Offset(i64::MAX),
     };
+    let is_compacted = config.compaction.is_some() || checkpoints.cleaned.is_some();
     let recovery = Recovery {
         topic_partition,
         folder: Folder { disk, path: folder, interval_bytes },
         last_stop,
         checkpoints,
-        is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
-        rules: ScanRules { gaps_below, interval_bytes, bytes: checked_bytes },
+        rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
     let mut files = Files::of(names, disk, folder)?;
     if files.bases.is_empty() {
@@ -159,7 +160,6 @@ struct Recovery<'a> {
     folder: Folder<'a>,
     last_stop: LastStop,
     checkpoints: LogCheckpoints,
-    is_compacted: bool,
     rules: ScanRules<'a>,
 }
 
@@ -235,7 +235,7 @@ impl Recovery<'_> {
         let (segment, interval_bytes) = (&segments[place], self.folder.interval_bytes);
         let file = self.folder.open_log_file(segment.base_offset)?;
         // A compacted segment may end with missing offsets. The next segment shows where.
-        let end = segments.get(place + 1).filter(|_| self.is_compacted).map(|next| next.base_offset);
+        let end = segments.get(place + 1).filter(|_| self.rules.is_compacted).map(|next| next.base_offset);
         let synced = SyncedPart::find(segment, end, &file, self.folder.path, recovery_point, interval_bytes)?;
         let below = LogPart {
             folder: &self.folder,

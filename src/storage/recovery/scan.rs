@@ -35,9 +35,10 @@ pub(in crate::storage) struct CheckedSegment {
 
 #[derive(Clone, Copy, Debug)]
 pub(in crate::storage) struct ScanRules<'a> {
-    /// Offsets below this one may be missing between two batches, because the log was compacted, or may have been. Appends leave no
-    /// gaps.
+    /// Offsets below this one may be missing between two batches, because the log was compacted, or may have been.
     pub(in crate::storage) gaps_below: Offset,
+    /// Whether any offsets may be missing within a segment: a follower copies the gaps that its leader's compaction has left.
+    pub(in crate::storage) is_compacted: bool,
     pub(in crate::storage) interval_bytes: u32,
     /// Counts the bytes that were checked.
     pub(in crate::storage) bytes: &'a AtomicU64,
@@ -64,7 +65,7 @@ pub(in crate::storage) fn check(
             Err(fault @ Fault::Io(_)) => return Err(fault.at(path)),
         };
         let (found, expected) = (batch.base_offset, progress.next_offset);
-        if found < expected || (found > expected && found > rules.gaps_below) {
+        if found < expected || (found > expected && found > rules.gaps_below && !rules.is_compacted) {
             break Some(format!("expected offset {expected}, found {found}"));
         }
         let size = u64::from(batch.size_bytes);

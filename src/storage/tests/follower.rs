@@ -1,6 +1,8 @@
 //! The log of a follower.
 
 use super::*;
+use crate::config::Compaction;
+use crate::record::stamp;
 use crate::storage::FollowError;
 
 /// All bytes of a log, as a leader sends them to followers.
@@ -88,4 +90,21 @@ fn a_log_that_has_nothing_in_common_with_its_leaders_starts_again() {
     assert_eq!((restarted.positions().log_start, restarted.positions().log_end.offset), (Offset(90), Offset(90)));
     append(&restarted, &[batch(1, 5)]);
     assert_eq!(contents(&restarted), [(90, 90)]);
+}
+
+#[test]
+fn a_follower_that_has_copied_a_compacted_log_recovers_from_a_kill() {
+    let mut disk = Disk::new(300);
+    let (lag_min, tombstone_retention) = (Duration::ZERO, Duration::ZERO);
+    disk.config.compaction = Some(Compaction { dirty_millionths_min: 0, lag_min, lag_max: None, tombstone_retention });
+    let (directory, log) = disk.open();
+    directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+    for offset in [101, 105, 120, 121] {
+        let (built, mut records) = (batch(1, 50), Vec::new());
+        stamp(&mut records, &built, Offset(offset), epoch(3), None);
+        records.extend_from_slice(&built[records.len()..]);
+        follow(&log, &records).unwrap();
+    }
+    drop((directory, log));
+    assert_eq!(disk.open().1.positions().log_end.offset, Offset(122));
 }
