@@ -50,7 +50,7 @@ impl Node {
             }
             Request::Succeed { term } => response(self.succeed(term).await),
             Request::Leave { id, directory } => response(match self.remove_voter(id, directory.0).await {
-                // The sender retries after an error, and would undo a later addition.
+                // A broker has repeated the same request here.
                 Err(VoterError::NotFound(_)) => Ok(()),
                 other => other,
             }),

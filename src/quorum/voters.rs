@@ -104,7 +104,7 @@ impl Node {
     pub(super) async fn remove_voter(&self, node: BrokerId, directory: Uuid) -> Result<(), VoterError> {
         let _changing = self.begin_change().await?;
         let members = self.members();
-        let members = members.membership();
+        let (decided_on, members) = (members.log_id(), members.membership());
         let found = find(members, node, directory).filter(|(id, _)| is_voter(members, *id));
         let (id, _) = found.ok_or(VoterError::NotFound(node))?;
         if id != self.id {
@@ -113,7 +113,9 @@ impl Node {
         self.check_removal(members, id)?;
         self.transfer_leadership().await;
         let deadline = Instant::now() + self.peers.settings.timeout;
-        while let Some(leader) = self.leader().filter(|leader| leader.id != node && Instant::now() < deadline) {
+        // Brokers repeat the request at the new leader. After that, a retry from here could undo a later addition.
+        let is_due = || Instant::now() < deadline && self.members().log_id() == decided_on;
+        while let Some(leader) = self.leader().filter(|leader| leader.id != node && is_due()) {
             let request = Request::Leave { id: node, directory: TopicId(directory) };
             if self.peers.send::<()>(&leader.voter, request, &[]).await.is_ok() {
                 return Ok(());
