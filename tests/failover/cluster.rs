@@ -134,7 +134,8 @@ impl Cluster {
             if layout.has_machines {
                 node.add_machine()?;
             }
-            match (&tools, cluster.nodes.iter().find(|node| node.program == Program::Kafka)) {
+            // Only the directory of a controller has the features of the cluster.
+            match (&tools, cluster.nodes.iter().find(|node| node.program == Program::Kafka && node.role == role)) {
                 (Some(_), _) if program == Program::Klamm => node.set_cluster_id(),
                 (Some(_), Some(formatted)) => node.copy_format(formatted),
                 (Some(tools), None) => node.format(tools, &[]),
