@@ -294,9 +294,11 @@ impl PartitionManager {
     /// # Errors
     /// A file could not be written. The next start recovers the logs.
     pub fn close(&self, broker_epoch: Option<BrokerEpoch>) -> Result<(), storage::Error> {
+        // First, because a truncation that is still running replaces a log.
+        let mut directory = self.directory.lock();
         let hosted = self.hosted.swap(Arc::default());
         hosted.partitions().for_each(|partition| partition.deactivate());
-        match self.directory.lock().take() {
+        match directory.take() {
             Some(mut directory) => {
                 broker_epoch.into_iter().for_each(|epoch| directory.set_broker_epoch(epoch));
                 directory.close(&hosted.logs())
