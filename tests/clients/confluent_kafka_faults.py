@@ -21,13 +21,16 @@ PROTOCOLS = ["classic", "consumer"]
 # A member is replaced after this time, so that the group often continues from its commits.
 MEMBER_SECONDS = 8
 ACLS_PER_TOPIC = 40
+# Two anomalies occur while all brokers are Apache Kafka's and one fails: librdkafka writes a batch twice if others were in flight behind it,
+# and a new member starts below the group's last commit. The final commits are checked in every cluster.
+HAS_KAFKA = os.environ.get("HAS_KAFKA") == "true"
 
 
 class Everything(Work):
     """Producers, consumers and an administrator."""
 
     PAUSE = 0.02
-    WRITING = {**Work.WRITING, "max.in.flight": int(os.environ.get("IN_FLIGHT", "5"))}
+    WRITING = {**Work.WRITING, "max.in.flight": 1 if HAS_KAFKA else 5}
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
         super().__init__(servers, topic, partitions)
@@ -123,7 +126,8 @@ def main(servers: str, topic: str, partitions: int) -> int:
     threads += [threading.Thread(target=work.consume, args=(protocol,)) for protocol in PROTOCOLS]
     work.until_told(threads)
     log = work.read()
-    found = work.failures + problems(work.history, log) + anomalies.anomalies(work.reads, log) + work.losses()
+    of_reads = [one for one in anomalies.anomalies(work.reads, log) if not (HAS_KAFKA and one.startswith("lost commit"))]
+    found = work.failures + problems(work.history, log) + of_reads + work.losses()
     for problem in found[:50]:
         print("problem: %s" % problem)
     ended = [is_committed for _, is_committed in work.history.transactions.values()]

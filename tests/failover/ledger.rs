@@ -18,10 +18,8 @@ pub fn program() -> Option<Command> {
 pub fn start(mut program: Command, cluster: &Cluster) -> Worker {
     let servers: Vec<_> = cluster.brokers().into_iter().map(|id| format!("{}:9092", address(id))).collect();
     program.args([&servers.join(","), cluster.topic.name.as_str(), &PARTITIONS.to_string()]);
-    // When a leader of Apache Kafka stops, librdkafka can write a batch again in a new producer epoch, if others were in flight behind it.
     let has_kafka = cluster.nodes.iter().any(|node| node.program == Program::Kafka);
-    let in_flight = if has_kafka { "1" } else { "5" };
-    let clients = Worker::start(cluster.network.on(OUTSIDE, &program).env("IN_FLIGHT", in_flight));
+    let clients = Worker::start(cluster.network.on(OUTSIDE, &program).env("HAS_KAFKA", has_kafka.to_string()));
     clients.expect_progress(300, TIMEOUT);
     clients
 }
