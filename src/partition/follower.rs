@@ -6,11 +6,13 @@
 
 use super::durability::SyncNeed;
 use super::hosted::Partition;
+use super::manager::PartitionManager;
+use crate::record::BatchView;
 use crate::storage::FollowError;
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tracing::warn;
+use tracing::{error, warn};
 
 /// What a follower needs for its next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +67,18 @@ impl Partition {
             last_epoch: last.and_then(|_| self.log().latest_epoch()),
             log_start: positions.log_start,
         })
+    }
+
+    /// Whether offsets would be missing in the log after these batches, because the leader's log was compacted.
+    pub fn would_skip_offsets(&self, mut records: &[u8]) -> bool {
+        let mut next = self.positions().log_end.offset;
+        while let Ok(batch) = BatchView::parse(records) {
+            if batch.info().base_offset > next {
+                return true;
+            }
+            (next, records) = (batch.info().next_offset(), &records[batch.bytes().len()..]);
+        }
+        false
     }
 
     /// Appends the response of a leader, unless its epoch is no longer current.
@@ -125,5 +139,20 @@ impl Partition {
             Some((_, known_end)) => known_end.min(end).min(own_end),
             None => end.min(own_end),
         }
+    }
+}
+
+impl PartitionManager {
+    /// Lets recovery accept missing offsets in a log, even if its topic is no longer compacted. Returns `false` if that could not be
+    /// written. Blocks on the disk.
+    pub fn allow_gaps(&self, partition: &Partition) -> bool {
+        let directory = self.directory.lock();
+        let Some(directory) = &*directory else { return false };
+        let allowed = directory.allow_gaps(partition.log(), &self.hosted().logs());
+        if let Err(error) = &allowed {
+            error!(%error, "could not write checkpoint files");
+            self.suspect_directory();
+        }
+        allowed.is_ok()
     }
 }

@@ -3,12 +3,13 @@
 //! Invariants:
 //! * each fetch names the leader epoch from the local metadata. A leader with newer metadata rejects it, and the partition is retried until
 //!   it arrives here;
+//! * a partition that has moved to this leader interrupts the fetch that waits for records of the others;
 //! * without partitions to copy, the fetcher closes its connection and waits for new metadata.
 //!
 //! Source: `AbstractFetcherThread`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`.
 
 use super::session::{FetchSession, Key};
-use super::{FetcherId, Replication};
+use super::{FetcherId, Replication, key};
 use crate::client::{Connection, Error, check, topic_name};
 use crate::kraft::RepeatedErrors;
 use crate::partition::{FetchState, FetchedRecords, Partition, Truncation};
@@ -32,6 +33,8 @@ const EARLIEST: i64 = -4;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause before a partition is retried that its leader could not serve.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The same within [`RETRY_PAUSE`] after new metadata, which a new leader may apply a moment later than its followers.
+const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// A fetcher for one leader.
 pub(super) struct Fetcher {
@@ -46,6 +49,10 @@ pub(super) struct Fetcher {
     delayed: HashMap<Key, Instant>,
     /// Whether the partitions must be looked up again.
     is_stale: bool,
+    /// When they were last looked up.
+    found_at: Instant,
+    /// Whether the last fetch was interrupted. The next one is not, so that frequent moves cannot prevent all progress.
+    was_interrupted: bool,
     repeated_errors: RepeatedErrors,
 }
 
@@ -59,6 +66,8 @@ impl Fetcher {
             changed: HashSet::new(),
             delayed: HashMap::new(),
             is_stale: true,
+            found_at: Instant::now(),
+            was_interrupted: false,
             repeated_errors: RepeatedErrors::default(),
         }
     }
@@ -89,6 +98,8 @@ impl Fetcher {
                     }
                     connection = None;
                     self.session.reset();
+                    // The wait marks new metadata as seen.
+                    self.is_stale = true;
                     tokio::select! {
                         () = sleep(self.replication.cluster.replicas.backoff) => {}
                         changed = applied.changed() => if changed.is_err() { return },
@@ -100,23 +111,15 @@ impl Fetcher {
 
     /// Looks up the partitions to copy.
     fn find_partitions(&mut self) {
-        let (leader, fetcher_number) = self.id;
-        let hosted = self.replication.partitions.hosted();
-        let partitions = hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|partition| {
-            let (key, leadership) = (key(partition), partition.leadership());
-            let is_mine = !leadership.is_local && leadership.leader == Some(leader);
-            (is_mine && self.replication.fetcher_number(key.0, key.1) == fetcher_number)
-                .then(|| (key, partition.clone()))
-        });
-        self.partitions = partitions.collect();
+        self.partitions = self.replication.partitions_of(self.id);
         self.session.retain(|key| self.partitions.contains_key(key));
         self.changed = self.partitions.keys().copied().collect();
-        (self.is_stale, self.delayed) = (false, HashMap::new());
+        (self.is_stale, self.found_at, self.delayed) = (false, Instant::now(), HashMap::new());
     }
 
     async fn fetch(
         &mut self,
-        connection: &mut Option<Connection>,
+        kept: &mut Option<Connection>,
         applied: &mut watch::Receiver<Offset>,
     ) -> Result<(), Error> {
         for partition in self.changed.iter().filter_map(|key| self.partitions.get(key)) {
@@ -132,12 +135,13 @@ impl Fetcher {
             }
             return Ok(());
         }
-        let connection = match connection {
+        let connection = match kept {
             Some(connection) => connection,
             None => {
-                let opened = self.replication.member.connect(self.id.0, RESPONSE_TIMEOUT).await?;
+                let timeout = self.replication.cluster.replicas.fetch_wait + RESPONSE_TIMEOUT;
+                let opened = self.replication.member.connect(self.id.0, timeout).await?;
                 debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
-                connection.insert(opened)
+                kept.insert(opened)
             }
         };
         let request = self.request();
@@ -150,7 +154,18 @@ impl Fetcher {
                 request.with_replica_state(ReplicaState::default().with_replica_id(follower).with_replica_epoch(epoch))
             }
         });
-        let response: FetchResponse = response.await?;
+        let may_be_interrupted = !std::mem::take(&mut self.was_interrupted);
+        let has_moved = self.replication.wait_for_moved_partition(self.id, &self.partitions, applied.clone());
+        let response: FetchResponse = tokio::select! {
+            biased;
+            response = response => response?,
+            () = has_moved, if may_be_interrupted => {
+                // Responses arrive in order, so only a new connection can overtake this fetch.
+                (*kept, self.was_interrupted) = (None, true);
+                self.session.replace();
+                return Ok(());
+            }
+        };
         match response.error_code.err() {
             None => {}
             Some(
@@ -226,8 +241,11 @@ impl Fetcher {
 
     fn request(&self) -> FetchRequest {
         let config = &self.replication.cluster.replicas;
+        // The leader must not hold the fetch beyond the retry of a partition, or while it cannot be interrupted.
+        let retries = self.delayed.values().map(|until| until.duration_since(Instant::now()));
+        let wait = if self.was_interrupted { Duration::ZERO } else { retries.fold(config.fetch_wait, Duration::min) };
         FetchRequest::default()
-            .with_max_wait_ms(i32::try_from(config.fetch_wait.as_millis()).unwrap_or(i32::MAX))
+            .with_max_wait_ms(i32::try_from(wait.as_micros().div_ceil(1000)).unwrap_or(i32::MAX))
             .with_min_bytes(config.fetch_bytes_min)
             .with_max_bytes(config.fetch_bytes_max)
     }
@@ -255,6 +273,10 @@ impl Fetcher {
                     high_watermark: Offset(found.high_watermark),
                     log_start: Offset(found.log_start_offset),
                 };
+                if partition.would_skip_offsets(fetched.records) && !self.allow_gaps(partition).await {
+                    self.delay(partition, self.replication.cluster.replicas.backoff);
+                    return Ok(());
+                }
                 let (now, traffic) = (self.replication.partitions.now(), &self.replication.traffic.copied);
                 traffic.count(fetched.records.len() as u64);
                 if is_throttled(partition) {
@@ -292,7 +314,10 @@ impl Fetcher {
                 let TopicPartition { topic, partition: index } = partition.topic_partition();
                 let (leader, error) = (self.id.0, name_of(code.code()));
                 debug!(%topic, partition = %index, broker = %leader, error, "could not fetch a partition; retrying");
-                self.delay(partition, RETRY_PAUSE);
+                self.delay(
+                    partition,
+                    if self.found_at.elapsed() < RETRY_PAUSE { FIRST_RETRY_PAUSE } else { RETRY_PAUSE },
+                );
             }
         }
         Ok(())
@@ -301,6 +326,12 @@ impl Fetcher {
     /// Skips a partition for a while. New metadata ends the delay.
     fn delay(&mut self, partition: &Partition, by: Duration) {
         self.delayed.insert(key(partition), Instant::now() + by);
+    }
+
+    async fn allow_gaps(&self, partition: &Arc<Partition>) -> bool {
+        let (partitions, partition) = (self.replication.partitions.clone(), partition.clone());
+        let allowed = tokio::task::spawn_blocking(move || partitions.allow_gaps(&partition)).await;
+        allowed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
     }
 
     async fn truncate(&mut self, partition: &Arc<Partition>, truncation: Truncation) {
@@ -313,10 +344,6 @@ impl Fetcher {
 
 fn is_throttled(partition: &Partition) -> bool {
     partition.config().throttled_as_follower.contains(partition.topic_partition().partition)
-}
-
-fn key(partition: &Partition) -> Key {
-    (partition.topic_id(), partition.topic_partition().partition)
 }
 
 /// Asks the leader for its log start offset.

@@ -17,12 +17,14 @@ mod session;
 
 use crate::config::ClusterConfig;
 use crate::kraft::ClusterMembership;
-use crate::partition::PartitionManager;
+use crate::partition::{Partition, PartitionManager};
 use crate::quota::ReplicationTraffic;
-use crate::types::{BrokerId, PartitionIndex, TopicId};
+use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
+use session::Key;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// The replication tasks of this broker.
@@ -67,18 +69,43 @@ impl Replication {
     /// The fetchers that have something to copy.
     fn needed_fetchers(&self) -> HashSet<FetcherId> {
         let hosted = self.partitions.hosted();
-        let leaders = hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|partition| {
-            let leadership = partition.leadership();
-            let leader = leadership.leader.filter(|_| !leadership.is_local)?;
-            Some((leader, self.fetcher_number(partition.topic_id(), partition.topic_partition().partition)))
-        });
-        leaders.collect()
+        hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|one| self.fetcher_of(one)).collect()
     }
 
-    /// The number of the fetcher that copies a partition.
-    fn fetcher_number(&self, topic: TopicId, index: PartitionIndex) -> u32 {
-        (topic.0.as_u128() as u32).wrapping_add(index.0.unsigned_abs()) % self.cluster.replicas.fetchers
+    /// The partitions that a fetcher copies.
+    fn partitions_of(&self, id: FetcherId) -> HashMap<Key, Arc<Partition>> {
+        let hosted = self.partitions.hosted();
+        let all = hosted.topics().flat_map(|topic| topic.online_partitions());
+        all.filter(|one| self.fetcher_of(one) == Some(id)).map(|one| (key(one), one.clone())).collect()
     }
+
+    /// Waits until a fetcher has a partition beyond the `known` ones that had another leader before. New topics do not count: creating
+    /// many of them would cost a connection each.
+    async fn wait_for_moved_partition(
+        &self,
+        id: FetcherId,
+        known: &HashMap<Key, Arc<Partition>>,
+        mut applied: watch::Receiver<Offset>,
+    ) {
+        while applied.changed().await.is_ok() {
+            let mut new = self.partitions_of(id).into_iter().filter(|(key, _)| !known.contains_key(key));
+            if new.any(|(_, partition)| partition.leadership().epoch > LeaderEpoch(0)) {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// The fetcher that copies a partition; `None` if this broker leads it, or none does.
+    fn fetcher_of(&self, partition: &Partition) -> Option<FetcherId> {
+        let (leadership, (topic, index)) = (partition.leadership(), key(partition));
+        let number = (topic.0.as_u128() as u32).wrapping_add(index.0.unsigned_abs()) % self.cluster.replicas.fetchers;
+        Some((leadership.leader.filter(|_| !leadership.is_local)?, number))
+    }
+}
+
+fn key(partition: &Partition) -> Key {
+    (partition.topic_id(), partition.topic_partition().partition)
 }
 
 /// The running fetchers. They are aborted when this is dropped.

@@ -90,6 +90,11 @@ impl FetchSession {
         self.id = id;
     }
 
+    /// Lets the next request close this session at the leader, and start a new one.
+    pub(super) fn replace(&mut self) {
+        self.epoch = 0;
+    }
+
     /// Starts a new session after an error.
     pub(super) fn reset(&mut self) {
         (self.id, self.epoch) = (0, 0);

@@ -336,6 +336,16 @@ impl DataDirectory {
         self.startup_reserve.lock().restore(&self.shared.disk_reserve);
     }
 
+    /// Lists `log` as compacted in the [checkpoint](Self::checkpoint) of `logs`, so that recovery accepts the gaps that a follower copies.
+    ///
+    /// # Errors
+    /// A file cannot be replaced.
+    pub fn allow_gaps(&self, log: &Log, logs: &[Arc<Log>]) -> Result<(), Error> {
+        log.prepare_compaction();
+        let is_listed = self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
+        if is_listed { Ok(()) } else { self.checkpoint(logs) }
+    }
+
     /// Writes the recovery points, log starts and high watermarks of `logs`. These must be all logs except those that could not be opened.
     ///
     /// # Errors

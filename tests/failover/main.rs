@@ -8,6 +8,7 @@
 mod support;
 
 mod cluster;
+mod compacted;
 mod costs;
 mod disk;
 mod faults;
@@ -100,6 +101,15 @@ fn the_loss_of_the_active_controller_costs_no_second_session() {
         let pause = pause(&mut cluster, active, signal).without_writes;
         assert!(pause < limit, "{signal:?}: {pause:?}");
     }
+}
+
+#[test]
+fn a_partition_that_has_moved_does_not_wait_for_the_fetch_of_others() {
+    let _alone = ONE_AT_A_TIME.lock();
+    let settings = "replica.fetch.wait.max.ms=20000\nreplica.lag.time.max.ms=30000\n".into();
+    let Some(mut cluster) = Cluster::start(&Layout { settings, ..Layout::combined(Klamm) }) else { return };
+    let pause = pause(&mut cluster, 1, Signal::TERM).without_writes;
+    assert!(pause < SESSION_TIMEOUT, "{pause:?}");
 }
 
 #[test]
