@@ -191,6 +191,25 @@ fn startup_warnings_are_logged_with_any_log_filter() {
 }
 
 #[test]
+fn in_json_each_line_of_the_log_is_an_object_and_so_is_the_reason_for_the_exit() {
+    let program = || Command::new(env!("CARGO_BIN_EXE_klamm"));
+    let mut limited = Command::new("sh");
+    limited.args(["-c", "ulimit -n 1000 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_klamm")]);
+    let log = log_of_a_failed_start(limited.env("KLAMM_LOG", "info").env("KLAMM_LOG_FORMAT", "JSON"));
+    let lines: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).expect(line)).collect();
+    let names = ["timestamp", "level", "message", "target"];
+    assert!(lines.iter().all(|line| names.iter().all(|name| line[name].is_string())), "{log}");
+    assert!(lines.iter().any(|line| line["level"] == "WARN" && line["descriptors"] == 1000), "{log}");
+    let silent = log_of_a_failed_start(program().env("KLAMM_LOG", "off").env("KLAMM_LOG_FORMAT", "json"));
+    let reason: serde_json::Value = serde_json::from_str(&silent).unwrap();
+    assert!(reason["level"] == "ERROR" && reason["message"].as_str().unwrap().contains("/dev/null/data"), "{silent}");
+
+    let output = program().args(["serve", "--node-id", "x"]).env("KLAMM_LOG_FORMAT", "xml").output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert_eq!(errors(&output), "klamm: KLAMM_LOG_FORMAT=xml: this is not a log format: use text or json\n");
+}
+
+#[test]
 fn a_low_descriptor_limit_is_logged_at_startup() {
     let mut program = Command::new("sh");
     program.args(["-c", "ulimit -n 1000 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_klamm")]);

@@ -2,8 +2,9 @@
 //!
 //! Invariant: standard output gets only the addresses of the broker and its console, and the path of its CA certificate.
 
-use super::serve::{Failure, catch_signals, log_to_stderr, raise_descriptor_limit, refuse, run_to_end, stop};
-use super::{FAILED, printable};
+use super::FAILED;
+use super::logging::{log_to_stderr, report_exit};
+use super::serve::{Failure, catch_signals, raise_descriptor_limit, refuse, run_to_end, stop};
 use crate::broker::{Broker, BuildError};
 use crate::config::Password;
 use clap::Args;
@@ -94,7 +95,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Build(BuildError::Config(error))) => refuse(&error),
         Err(error) => {
-            eprintln!("klamm: {}", printable(error));
+            report_exit(&error);
             ExitCode::from(FAILED)
         }
     }

@@ -17,6 +17,7 @@ mod format;
 mod health;
 mod log;
 mod log_filter;
+mod logging;
 mod reference;
 mod release;
 mod serve;

@@ -6,14 +6,14 @@
 //! * systemd gets notifications and watchdog pings if the unit requests them (`Type=notify`, `WatchdogSec=`);
 //! * if the broker fails while it is running, the process exits with its error.
 
-use super::{FAILED, USAGE, log_filter, printable};
+use super::logging::{log_to_stderr, report_exit};
+use super::{FAILED, USAGE, printable};
 use crate::broker::{self, BoundListener, Broker};
 use crate::config::{BrokerConfig, Environment, Flags};
-use crate::runtime::Loggers;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sd_notify::NotifyState;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -21,7 +21,6 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
-use tracing_subscriber::EnvFilter;
 
 /// Threads for fsync, reads from disk, and creating and deleting files.
 const BLOCKING_THREADS_MAX: usize = 24;
@@ -97,7 +96,7 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
     match run_to_end(serve(config, arguments, started)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("klamm: {error}");
+            report_exit(&error);
             ExitCode::from(FAILED)
         }
     }
@@ -226,7 +225,7 @@ pub(super) fn catch_signals() -> io::Result<oneshot::Receiver<&'static str>> {
                 break signal;
             }
         };
-        eprintln!("klamm: received {signal} during shutdown: exiting without a clean stop");
+        report_exit(&format!("received {signal} during shutdown: exiting without a clean stop"));
         std::process::exit(FAILED.into());
     });
     Ok(receiver)
@@ -273,25 +272,6 @@ pub(super) fn raise_descriptor_limit() {
 
 /// Reports an invalid command line or configuration.
 pub(super) fn refuse(error: &dyn std::fmt::Display) -> ExitCode {
-    eprintln!("klamm: {}", printable(error));
+    report_exit(error);
     ExitCode::from(USAGE)
-}
-
-/// Sends the log to standard error. The environment sets the initial filter; clients can change log levels later.
-pub(super) fn log_to_stderr() -> Result<(), String> {
-    let (directives, note) = log_filter::of_environment()?;
-    let stderr = std::io::stderr;
-    let colours = stderr().is_terminal();
-    let log = tracing_subscriber::fmt().compact().with_env_filter(EnvFilter::new(&directives)).with_writer(stderr);
-    // Errors of the log itself would also go to standard error, and a failure to write them would panic.
-    let log = log.with_ansi(colours).log_internal_errors(false).with_filter_reloading();
-    let filter = log.reload_handle();
-    log.init();
-    Loggers::install(directives, move |changed| {
-        filter.reload(changed).expect("the subscriber lives as long as the process");
-    });
-    if let Some(note) = note {
-        warn!("{note}");
-    }
-    Ok(())
 }

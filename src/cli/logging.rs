@@ -1,0 +1,71 @@
+//! The log of a broker's process on standard error, as text or as JSON lines (`KLAMM_LOG_FORMAT`).
+//!
+//! Invariant: in JSON, the reason for an exit is a line of JSON too, whatever the log filter is.
+
+use super::{log_filter, printable};
+use crate::runtime::Loggers;
+use std::fmt::Display;
+use std::io::{IsTerminal, stderr};
+use std::sync::OnceLock;
+use std::time::SystemTime;
+use tracing::warn;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Layer, fmt, reload};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Text,
+    Json,
+}
+
+/// Not set in commands without a log.
+static FORMAT: OnceLock<Format> = OnceLock::new();
+
+/// Sends the log to standard error. The environment sets the format and the initial filter; clients can change log levels later.
+///
+/// # Errors
+/// `KLAMM_LOG_FORMAT` or `KLAMM_LOG` is invalid.
+pub(super) fn log_to_stderr() -> Result<(), String> {
+    let format = format_of_environment()?;
+    let _ = FORMAT.set(format);
+    let (directives, note) = log_filter::of_environment()?;
+    let (filter, handle) = reload::Layer::new(EnvFilter::new(&directives));
+    // Errors of the log itself would also go to standard error, and a failure to write them would panic.
+    let lines = fmt::layer().with_writer(stderr).log_internal_errors(false);
+    let lines = match format {
+        Format::Text => lines.compact().with_ansi(stderr().is_terminal()).boxed(),
+        Format::Json => lines.json().flatten_event(true).with_span_list(false).boxed(),
+    };
+    tracing_subscriber::registry().with(filter).with(lines).init();
+    Loggers::install(directives, move |changed| {
+        handle.reload(changed).expect("the subscriber lives as long as the process");
+    });
+    if let Some(note) = note {
+        warn!("{note}");
+    }
+    Ok(())
+}
+
+/// Reports why the process exits.
+pub(super) fn report_exit(reason: &dyn Display) {
+    match FORMAT.get() {
+        None | Some(Format::Text) => eprintln!("klamm: {}", printable(reason)),
+        Some(Format::Json) => {
+            let timestamp = humantime::format_rfc3339_micros(SystemTime::now()).to_string();
+            let message = reason.to_string();
+            let line =
+                serde_json::json!({"timestamp": timestamp, "level": "ERROR", "message": message, "target": "klamm"});
+            eprintln!("{line}");
+        }
+    }
+}
+
+fn format_of_environment() -> Result<Format, String> {
+    let text = std::env::var_os("KLAMM_LOG_FORMAT").unwrap_or_default();
+    match text.to_string_lossy().trim().to_lowercase().as_str() {
+        "" | "text" => Ok(Format::Text),
+        "json" => Ok(Format::Json),
+        _ => Err(format!("KLAMM_LOG_FORMAT={}: this is not a log format: use text or json", text.display())),
+    }
+}
