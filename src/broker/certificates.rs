@@ -37,11 +37,11 @@ async fn reload_by(listener_security: &Arc<[Arc<ListenerSecurity>]>, reload: fn(
             match security.tls.as_ref().map(reload) {
                 None | Some(Ok(false)) => {}
                 Some(Ok(true)) => {
-                    info!(listener = security.name, "reloaded certificates; they apply to new connections");
+                    info!(listener = security.name, "there are new certificates; they apply to new connections");
                     warn_if_expiring(security);
                 }
                 Some(Err(error)) => {
-                    warn!(listener = security.name, %error, "could not load new certificates; keeping the current ones");
+                    warn!(listener = security.name, %error, "the changed certificate files cannot be used; keeping the current certificates");
                 }
             }
         }

@@ -89,7 +89,7 @@ fn certificates_can_be_exchanged_without_closing_connections() {
     // An invalid certificate changes nothing.
     std::fs::write(&file, "nothing").unwrap();
     secured.broker.signal(Signal::HUP);
-    wait_until("the failure is logged", || secured.broker.log().contains("could not load new certificates"));
+    wait_until("the failure is logged", || secured.broker.log().contains("certificate files cannot be used"));
     assert_eq!(shown(), before);
     secured.authority.sign_broker(&file, 5);
     secured.broker.signal(Signal::HUP);
