@@ -9,6 +9,7 @@
 
 mod access;
 mod console;
+mod faults;
 mod health;
 mod history;
 mod lag;
@@ -112,6 +113,7 @@ impl Admin {
         let state = Arc::new(AdminState { running: OnceLock::new(), stop, access });
         let router = console::routes()
             .route("/api/v1/dev/reset", post(reset::reset))
+            .route("/api/v1/dev/fail-next", post(faults::fail_next))
             .layer(from_fn_with_state(state.clone(), guard))
             .route("/metrics", get(answer_metrics))
             .route("/livez", get(async || "the process answers\n"))

@@ -14,6 +14,7 @@ import klamm as package
 import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.errors import TopicAuthorizationFailedError
 
 # Clients wait that long before they ask for what they do not know yet.
 QUICK = {"retry_backoff_ms": 5}
@@ -136,3 +137,12 @@ def test_a_broker_ends_with_a_process_that_is_killed() -> None:
         pass  # It was quicker.
     finally:
         os.kill(child, signal.SIGKILL)
+
+
+def test_the_next_request_fails_on_demand(klamm: package.Broker) -> None:
+    klamm.fail_next("Produce", "TOPIC_AUTHORIZATION_FAILED")
+    with pytest.raises(TopicAuthorizationFailedError):
+        send(klamm, "orders", b"refused")
+    assert send(klamm, "orders", b"accepted") == 0
+    with pytest.raises(package.BrokerError, match="is not a supported API"):
+        klamm.fail_next("Produce&fault=1s", "disconnect")

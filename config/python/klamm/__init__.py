@@ -19,12 +19,13 @@ import weakref
 from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
+from urllib.parse import urlencode
 
 __all__ = ["Broker", "BrokerError"]
 
 START_SECONDS = 30
 STOP_SECONDS = 10
-RESET_SECONDS = 30
+REQUEST_SECONDS = 30
 
 
 class BrokerError(Exception):
@@ -93,10 +94,20 @@ class Broker:
         return os.pread(self._log.fileno(), os.fstat(self._log.fileno()).st_size, 0).decode(errors="replace")
 
     def reset(self) -> None:
-        """Forgets all topics, records, groups and transactions, and makes the topics of the start anew."""
-        connection = http.client.HTTPConnection(self.console.removeprefix("http://"), timeout=RESET_SECONDS)
+        """Deletes all topics, records, groups and transactions, and creates the initial topics again."""
+        self._post("reset")
+
+    def fail_next(self, api: str, fault: str) -> None:
+        """Makes the next request of an API fail, whichever client sends it: `fail_next("Produce", "NOT_ENOUGH_REPLICAS")`.
+
+        `fault` is the name of an error, a delay such as "500ms", or "disconnect".
+        """
+        self._post("fail-next?" + urlencode({"api": api, "fault": fault}))
+
+    def _post(self, path: str) -> None:
+        connection = http.client.HTTPConnection(self.console.removeprefix("http://"), timeout=REQUEST_SECONDS)
         try:
-            connection.request("POST", "/api/v1/dev/reset", headers={"X-Requested-By": "klamm"})
+            connection.request("POST", f"/api/v1/dev/{path}", headers={"X-Requested-By": "klamm"})
             response = connection.getresponse()
             answer = response.read().decode()
         except OSError as error:
@@ -104,7 +115,7 @@ class Broker:
         finally:
             connection.close()
         if response.status != http.HTTPStatus.NO_CONTENT:
-            raise BrokerError(f"the broker was not reset: {answer}\n{self.log}")
+            raise BrokerError(f"the broker refused the request: {answer}\n{self.log}")
 
     def stop(self) -> None:
         """Ends the broker; nothing stays of it."""

@@ -90,3 +90,36 @@ async fn a_rejected_request_changes_nothing_and_returns_the_error() {
     assert_eq!(cluster.ask(Destination::AnyBroker, |_| ListGroupsRequest::default()).await.unwrap().error_code, 0);
     broker.shutdown().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_ephemeral_broker_accepts_valid_faults_over_http() {
+    let post = async |broker: &Broker, query: &str, header: &str| {
+        let head = format!("Host: localhost\r\n{header}Connection: close\r\n\r\n");
+        let (code, _, body) =
+            admin::ask(broker, &format!("POST /api/v1/dev/fail-next?{query} HTTP/1.1\r\n{head}")).await;
+        (code, body)
+    };
+    let header = "X-Requested-By: a test\r\n";
+    let broker = Broker::builder().ephemeral().start().await.unwrap();
+    for (query, cause) in [("api=Prod&fault=1s", "api=\"Prod\""), ("api=Fetch&fault=NONE", "fault="), ("", "api=")] {
+        let (code, reason) = post(&broker, query, header).await;
+        assert!(code == 400 && reason.contains(cause), "{query}: {code} {reason}");
+    }
+    assert_eq!(post(&broker, "api=Fetch&fault=disconnect", "").await.0, 403);
+    assert!(!broker.services.faults.are_any());
+    for (text, fault) in [
+        ("disconnect", Fault::Disconnect),
+        ("250ms", Fault::Delay(Duration::from_millis(250))),
+        ("NOT_COORDINATOR", Fault::Refuse(ErrorCode::NotCoordinator)),
+        ("UnknownServerError", Fault::Refuse(ErrorCode::UnknownServerError)),
+    ] {
+        assert_eq!(post(&broker, &format!("api=OFFSET_COMMIT&fault={text}"), header).await.0, 204);
+        assert_eq!(broker.services.faults.take(ApiKey::OffsetCommit), Some(fault));
+    }
+    broker.shutdown().await.unwrap();
+
+    let folder = tempfile::tempdir().unwrap();
+    let broker = Broker::start(admin::config_with_admin(&folder, "127.0.0.1:0")).await.unwrap();
+    assert_eq!(post(&broker, "api=Fetch&fault=disconnect", header).await.0, 409);
+    broker.shutdown().await.unwrap();
+}
