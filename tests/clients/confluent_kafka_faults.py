@@ -6,10 +6,13 @@
 * `python confluent_kafka_faults.py plant` shows that each kind of anomaly is found.
 """
 
+import logging
 import os
+import re
 import sys
 import threading
 import time
+from pathlib import Path
 from typing import Counter, Dict, List, Set
 
 import anomalies
@@ -21,9 +24,32 @@ PROTOCOLS = ["classic", "consumer"]
 # A member is replaced after this time, so that the group often continues from its commits.
 MEMBER_SECONDS = 8
 ACLS_PER_TOPIC = 40
-# Two anomalies occur while all brokers are Apache Kafka's and one fails: librdkafka writes a batch twice if others were in flight behind it,
-# and a new member starts below the group's last commit. The final commits are checked in every cluster.
+# librdkafka can write a batch twice if others were in flight behind it while a broker of Apache Kafka stops.
 HAS_KAFKA = os.environ.get("HAS_KAFKA") == "true"
+# The folder of the cluster, with one for each node.
+NODES = Path(os.environ.get("NODES", "."))
+
+
+class Coordinators(logging.Handler):
+    """Follows the coordinator of a group in the log of its members, and keeps that log in the folder of the cluster."""
+
+    def __init__(self, group: str) -> None:
+        super().__init__()
+        self.file = (NODES / ("group-%s.log" % group)).open("w", buffering=1)
+        self.is_kafka = False
+        # The last time at which the coordinator was Apache Kafka's.
+        self.kafka_time = float("-inf")
+
+    def emit(self, record: logging.LogRecord) -> None:
+        print("%.3f %s" % (record.created, record.getMessage()), file=self.file)
+        change = re.search(r"changing coordinator -?\d+ -> (\d+)", record.getMessage())
+        if change and self.is_kafka:
+            self.kafka_time = time.monotonic()
+        if change:
+            self.is_kafka = (NODES / change[1] / "program").read_text() == "Kafka"
+
+    def was_kafka_since(self, since: float) -> bool:
+        return self.is_kafka or self.kafka_time >= since
 
 
 class Everything(Work):
@@ -57,6 +83,10 @@ class Everything(Work):
         """Reads as the only member of a group, at least until it has committed for each partition."""
         committed, reached = self.commits[protocol], [0] * self.partitions
         runs: Dict[int, anomalies.Run] = {}
+        coordinators, logger = Coordinators(protocol), logging.Logger(protocol)
+        logger.addHandler(coordinators)
+        # When the last acknowledged commit of each partition began.
+        commit_times = [0.0] * self.partitions
 
         def assigned(_: Consumer, places: List[TopicPartition]) -> None:
             for index in (place.partition for place in places):
@@ -68,26 +98,31 @@ class Everything(Work):
 
         session = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000} if protocol == "classic" else {}
         while not is_done():
-            client = Consumer({**self.reading, **session, "group.id": protocol, "group.protocol": protocol})
+            client = Consumer({**self.reading, **session, "group.id": protocol, "group.protocol": protocol, "debug": "cgrp"}, logger=logger)
             client.subscribe([self.topic], on_assign=assigned)
             until, due = time.monotonic() + MEMBER_SECONDS, 0.0
             while time.monotonic() < until and not is_done():
                 message = client.poll(0.1)
                 if message is None or message.error() is not None:
                     continue
-                runs[message.partition()].records.append((message.offset(), message.value().decode(), time.monotonic()))
+                run = runs[message.partition()]
+                if not run.records and message.offset() < run.committed and coordinators.was_kafka_since(commit_times[run.partition]):
+                    print("note: at %.3f, group %s of Apache Kafka continued at offset %d: %r" % (time.time(), protocol, message.offset(), run))
+                    run.committed = message.offset()
+                run.records.append((message.offset(), message.value().decode(), time.monotonic()))
                 reached[message.partition()] = max(reached[message.partition()], message.offset() + 1)
                 if time.monotonic() > due:
-                    self.commit(client, committed)
+                    self.commit(client, committed, commit_times)
                     due = time.monotonic() + 0.2
             client.close()
 
     @staticmethod
-    def commit(client: Consumer, committed: List[int]) -> None:
+    def commit(client: Consumer, committed: List[int], times: List[float]) -> None:
+        since = time.monotonic()
         try:
             for place in client.commit(asynchronous=False):
                 if place.error is None and place.offset >= 0:
-                    committed[place.partition] = place.offset
+                    committed[place.partition], times[place.partition] = place.offset, since
         except KafkaException:
             pass
 
@@ -126,8 +161,7 @@ def main(servers: str, topic: str, partitions: int) -> int:
     threads += [threading.Thread(target=work.consume, args=(protocol,)) for protocol in PROTOCOLS]
     work.until_told(threads)
     log = work.read()
-    of_reads = [one for one in anomalies.anomalies(work.reads, log) if not (HAS_KAFKA and one.startswith("lost commit"))]
-    found = work.failures + problems(work.history, log) + of_reads + work.losses()
+    found = work.failures + problems(work.history, log) + anomalies.anomalies(work.reads, log) + work.losses()
     for problem in found[:50]:
         print("problem: %s" % problem)
     ended = [is_committed for _, is_committed in work.history.transactions.values()]

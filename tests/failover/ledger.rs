@@ -19,7 +19,8 @@ pub fn start(mut program: Command, cluster: &Cluster) -> Worker {
     let servers: Vec<_> = cluster.brokers().into_iter().map(|id| format!("{}:9092", address(id))).collect();
     program.args([&servers.join(","), cluster.topic.name.as_str(), &PARTITIONS.to_string()]);
     let has_kafka = cluster.nodes.iter().any(|node| node.program == Program::Kafka);
-    let clients = Worker::start(cluster.network.on(OUTSIDE, &program).env("HAS_KAFKA", has_kafka.to_string()));
+    let mut program = cluster.network.on(OUTSIDE, &program);
+    let clients = Worker::start(program.env("HAS_KAFKA", has_kafka.to_string()).env("NODES", cluster.directory.path()));
     clients.expect_progress(300, TIMEOUT);
     clients
 }

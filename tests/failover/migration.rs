@@ -9,6 +9,8 @@ use kafka_protocol::messages::{AddRaftVoterRequest, UpdateFeaturesRequest};
 use crate::cluster::{Cluster, RELEASE, SETTINGS, TIMEOUT, WANTED_FOR, WITH_ACLS, ask, controllers, quorum, voters};
 use crate::network::address;
 use crate::nodes::{CLUSTER_ID, Node, Role, klamm, klamm_command};
+use crate::support::certificates::Authority;
+use crate::support::commands::METADATA_QUORUM;
 use crate::support::java::Tools;
 use crate::support::process::{Finished, run};
 use crate::support::random::Random;
@@ -37,9 +39,9 @@ fn convert(verb: &str, node: &Node) -> Finished {
     run(klamm_command().arg(verb).arg(node.data()), b"", TIMEOUT)
 }
 
-fn start_klamms(cluster: &mut Cluster, predecessors: &[u8]) {
+fn start_klamms(cluster: &mut Cluster, predecessors: &[u8], settings: &str) {
     for id in OF_KLAMM {
-        let node = cluster.add_node(id, Role::Controller, None, &with_voters(&OF_KLAMM));
+        let node = cluster.add_node(id, Role::Controller, None, &(with_voters(&OF_KLAMM) + settings));
         let mut format = klamm_command();
         format.args(["format", "--cluster-id", CLUSTER_ID, "--take-over-from", &controllers(predecessors), "--config"]);
         run(format.arg(node.settings_file()), b"", TIMEOUT).expect_success("klamm format");
@@ -95,7 +97,7 @@ fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
             node.configure(&with_bootstrap(&[&BROKERS, &OF_KLAMM]));
         });
     }
-    start_klamms(&mut cluster, &BROKERS);
+    start_klamms(&mut cluster, &BROKERS, "");
     add_klamm_as_voter(&mut cluster);
     for id in [OF_KLAMM, BROKERS].concat() {
         println!("node {id} is killed while Klamm is a voter of Apache Kafka");
@@ -163,7 +165,7 @@ fn the_only_controller_changes_sides_in_place_and_its_loss_does_not_end_a_takeov
         cluster.restart(2, |_, _| {});
     }
 
-    start_klamms(&mut cluster, &[only]);
+    start_klamms(&mut cluster, &[only], "");
     add_klamm_as_voter(&mut cluster);
     let force = || klamm(1, &["cluster", "take-over", "--force", &voters(&OF_KLAMM)]);
     assert!(force().errors.contains("stop all of them first"));
@@ -171,6 +173,79 @@ fn the_only_controller_changes_sides_in_place_and_its_loss_does_not_end_a_takeov
     cluster.wait_until("Klamm takes over", |_| force().succeeded);
     assert!(OF_KLAMM.contains(&cluster.active_controller()));
     cluster.restart(2, |_, _| {});
+    clients.expect_progress(100, TIMEOUT);
+    ledger::check(clients, &mut cluster);
+}
+
+/// The settings of nodes that connect to controllers with TLS and client certificates.
+fn with_tls(cluster: &Cluster) -> String {
+    let [identity, trusted] = ["node.pem", "authority.pem"].map(|name| cluster.directory.path().join(name));
+    let (authority, hosts) = (Authority::new("the cluster"), [OF_KLAMM, OF_KAFKA].concat());
+    authority.sign_broker_at(&hosts.into_iter().map(address).collect::<Vec<_>>(), &identity, 1);
+    std::fs::write(&trusted, authority.pem()).expect("the file can be written");
+    format!(
+        "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.client.auth=required\n\
+         super.users=User:ANONYMOUS;User:CN=broker\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.truststore.type=PEM\nssl.truststore.location={}\n",
+        identity.display(),
+        trusted.display()
+    )
+}
+
+fn voter_ids() -> Option<Vec<u8>> {
+    let mut ids: Vec<_> = quorum(1)?.current_voters.iter().map(|voter| voter.replica_id.0 as u8).collect();
+    ids.sort_unstable();
+    Some(ids)
+}
+
+#[test]
+fn a_takeover_with_tls_is_undone_halfway_and_then_completed() {
+    let _alone = ONE_AT_A_TIME.lock();
+    let (Some(program), Some(tools)) = (ledger::program(), tools()) else { return };
+    let Some(mut cluster) = Cluster::without_nodes(&[BROKERS, OF_KLAMM, OF_KAFKA].concat()) else { return };
+    let tls = with_tls(&cluster);
+    for id in BROKERS {
+        cluster.add_node(id, Role::Broker, None, &(with_bootstrap(&[&OF_KAFKA, &OF_KLAMM]) + &tls));
+    }
+    let initial = OF_KAFKA.map(|id| format!("{}:directory-of-node-{id}-A", voters(&[id])));
+    for id in OF_KAFKA {
+        let node = cluster.add_node(id, Role::Controller, Some(&tools), &(with_bootstrap(&[&OF_KAFKA]) + &tls));
+        node.format(&tools, &["--initial-controllers", &initial.join(",")]);
+    }
+    cluster.start_nodes();
+    let clients = ledger::start(program, &cluster);
+
+    // The last state from which there is a way back: only Apache Kafka's leader and Klamm are left.
+    start_klamms(&mut cluster, &OF_KAFKA, &tls);
+    add_klamm_as_voter(&mut cluster);
+    let active = cluster.active_controller();
+    let removed: Vec<_> = OF_KAFKA.into_iter().filter(|id| *id != active).collect();
+    let remove = |id: u8| klamm(1, &["cluster", "remove-controller", &id.to_string()]).succeeded;
+    removed.iter().for_each(|id| cluster.wait_until("an old controller is removed", |_| remove(*id)));
+    assert_eq!(voter_ids(), Some(vec![OF_KLAMM[0], active]));
+
+    for id in removed {
+        let (server, file) = (format!("{}:9092", address(1)), cluster.node(id).settings_file().display().to_string());
+        let add = ["--bootstrap-server", &server, "--command-config", &file, "add-controller"];
+        tools.run(METADATA_QUORUM, &add, "").expect_success("add-controller");
+    }
+    cluster.wait_until("Klamm is removed", |_| remove(OF_KLAMM[0]));
+    OF_KLAMM.into_iter().for_each(|id| cluster.node(id).lose_disk());
+    cluster.nodes.retain(|node| !OF_KLAMM.contains(&node.host));
+    // Apache Kafka's controllers can elect a leader again.
+    cluster.node(active).kill();
+    cluster.wait_until("another old controller is active", |_| {
+        quorum(1).is_some_and(|quorum| quorum.leader_id != i32::from(active))
+    });
+    assert_eq!(voter_ids(), Some(OF_KAFKA.into()));
+    cluster.node(active).start();
+    cluster.wait_until_settled();
+
+    start_klamms(&mut cluster, &OF_KAFKA, &tls);
+    klamm(1, &["cluster", "take-over", &voters(&OF_KLAMM)]).expect_success("take-over");
+    cluster.nodes.retain(|node| !OF_KAFKA.contains(&node.host));
+    cluster.restart(2, |_, _| {});
+    assert_eq!(voter_ids(), Some(OF_KLAMM.into()));
     clients.expect_progress(100, TIMEOUT);
     ledger::check(clients, &mut cluster);
 }

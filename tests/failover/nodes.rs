@@ -88,6 +88,8 @@ impl Node {
     /// Selects this release of Apache Kafka for the next start, or else Klamm.
     pub fn set_program(&mut self, network: &Network, kafka: Option<&Tools>) {
         self.program = kafka.map_or(Program::Klamm, |_| Program::Kafka);
+        // The clients read this file: Apache Kafka's group coordinator has an anomaly of its own.
+        fs::write(self.directory.join("program"), format!("{:?}", self.program)).expect("the file can be written");
         let mut command = kafka.map_or_else(klamm_command, |tools| tools.command("kafka.Kafka"));
         if kafka.is_none() {
             command.args(["serve", "--config"]);

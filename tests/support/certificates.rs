@@ -36,7 +36,12 @@ impl Authority {
     /// Writes a broker's certificate and key as PEM. The certificate is for this machine, also works for the broker as a client of others,
     /// and is valid for this number of days.
     pub fn sign_broker(&self, file: &Path, days: u32) {
-        let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
+        self.sign_broker_at(&["localhost", "127.0.0.1"], file, days);
+    }
+
+    /// Like `sign_broker`, for other names or addresses.
+    pub fn sign_broker_at(&self, names: &[impl ToString], file: &Path, days: u32) {
+        let names: Vec<_> = names.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(names).expect("these are names");
         params.distinguished_name = name(&[(DnType::CommonName, "broker")]);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
