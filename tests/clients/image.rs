@@ -54,15 +54,20 @@ fn within(root: &Path, text: &str) -> String {
     paths.replace_all(text, format!("{}/$1", root.display())).into_owned()
 }
 
-/// Creates a directory with the result of the Dockerfile's last stage, except for the user and the program.
+/// Creates a directory with the image for tests, except for the user and the program.
 fn image() -> TempDir {
+    image_of(&["production", "test"])
+}
+
+fn image_of(stages: &[&str]) -> TempDir {
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let dockerfile = std::fs::read_to_string(source.join("config/docker/Dockerfile")).unwrap().replace("\\\n", " ");
     let root = tempfile::tempdir().unwrap();
     for folder in ["tmp", "usr/sbin"] {
         std::fs::create_dir_all(root.path().join(folder)).unwrap();
     }
-    for step in dockerfile.rsplit("\nFROM ").next().unwrap().lines() {
+    let stage = |name| dockerfile.split_once(&format!(" AS {name}\n")).unwrap().1.split("\nFROM ").next().unwrap();
+    for step in stages.iter().flat_map(|name| stage(name).lines()) {
         match step.split(' ').collect::<Vec<_>>()[..] {
             ["COPY", from, to] => {
                 let to = within(root.path(), to);
@@ -223,6 +228,16 @@ fn a_container_stops_cleanly_on_a_signal() {
     command.env("KAFKA_CFG_LISTENERS", "PLAINTEXT://127.0.0.1:0");
     let (mut broker, _) = Broker::start_by(root, command);
     assert!(broker.stop().0.success());
+}
+
+#[test]
+fn the_image_for_production_starts_without_the_rights_that_testcontainers_need() {
+    let root = image_of(&["production"]);
+    let is_open = |root: &TempDir| root.path().join("usr/sbin").metadata().unwrap().permissions().mode() & 0o002 != 0;
+    assert!(is_open(&image()) && !is_open(&root));
+    let mut command = command(root.path(), &["/etc/kafka/docker/run"]);
+    command.env("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0");
+    assert!(Broker::start_by(root, command).0.stop().0.success());
 }
 
 #[test]

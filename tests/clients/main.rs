@@ -12,6 +12,7 @@ mod browser;
 mod cluster;
 mod compaction;
 mod console;
+mod examples;
 mod go;
 mod groups;
 mod image;

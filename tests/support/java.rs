@@ -64,9 +64,13 @@ impl Tools {
         run(self.command(main_class).args(arguments), input.as_bytes(), TOOL_TIMEOUT)
     }
 
+    pub fn class_path(&self) -> String {
+        format!("{}/*", self.archives.display())
+    }
+
     /// The command that runs this main class.
     pub fn command(&self, main_class: &str) -> Command {
-        let mut command = java(&format!("{}/*", self.archives.display()));
+        let mut command = java(&self.class_path());
         command.arg(main_class);
         command
     }
