@@ -24,6 +24,8 @@ pub mod controller;
 #[doc(hidden)]
 pub mod coordinator;
 #[doc(hidden)]
+pub mod filter;
+#[doc(hidden)]
 pub mod handlers;
 #[doc(hidden)]
 pub mod kraft;
@@ -45,6 +47,8 @@ pub mod record;
 pub mod replication;
 #[doc(hidden)]
 pub mod runtime;
+#[doc(hidden)]
+pub mod schema;
 #[doc(hidden)]
 pub mod security;
 #[doc(hidden)]

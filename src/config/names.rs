@@ -113,7 +113,7 @@ pub(super) fn misplaced_name(name: &str) -> Option<String> {
 }
 
 /// The message for a name that is not in `known`, with the most similar one.
-pub fn unknown_name(what: &str, name: &str, known: impl Iterator<Item = &'static str>) -> String {
+pub fn unknown_name<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> String {
     let lower = name.to_lowercase();
     let nearest = known.map(|candidate| (strsim::damerau_levenshtein(&lower, candidate), candidate)).min();
     match nearest.filter(|(distance, _)| *distance <= name.chars().count() / 2) {

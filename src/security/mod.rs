@@ -9,6 +9,7 @@
 mod authorizer;
 mod distinguished_name;
 mod encrypted_key;
+mod http;
 mod key_store;
 mod pem;
 mod principal_rules;
@@ -21,6 +22,7 @@ mod unmatched;
 
 pub use crate::metadata::Operation;
 pub use authorizer::Authorizer;
+pub use http::http_client;
 pub use key_store::{StoreError, read_identity};
 pub use sasl::Sasl;
 pub use tls::{Tls, TlsError};

@@ -31,7 +31,9 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("security", &[LOWEST, &["config", "metadata"]]),
     ("quota", &[LOWEST, &["runtime", "metadata"]]),
     ("net", &[LOWEST, &["runtime", "metrics", "config", "wire", "security"]]),
-    ("client", &[LOWEST, &["config", "record", "wire", "security"]]),
+    ("filter", &[&["record"]]),
+    ("schema", &[&["config", "security"]]),
+    ("client", &[LOWEST, &["config", "record", "wire", "security", "schema"]]),
     ("balance", &[]),
     ("storage", &[LOWEST, &["runtime", "metrics", "config", "record"]]),
     ("quorum", &[LOWEST, &["runtime", "metrics", "record", "metadata", "storage"]]),
@@ -48,7 +50,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         &[
             COMMON,
             &["wire", "security", "quota", "storage", "kraft", "partition", "controller", "coordinator", "handlers"],
-            &["balance", "server"],
+            &["filter", "schema", "balance", "server"],
         ],
     ),
     (
@@ -61,9 +63,10 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ),
     (
         "cli",
-        &[&[
-            "types", "runtime", "config", "record", "wire", "net", "client", "balance", "storage", "adoption", "broker",
-        ]],
+        &[
+            &["types", "runtime", "config", "record", "wire", "net", "filter", "schema", "client", "balance"],
+            &["storage", "adoption", "broker"],
+        ],
     ),
 ];
 

@@ -21,6 +21,7 @@ pub mod process;
 pub mod python;
 pub mod random;
 pub mod raw;
+pub mod registry;
 pub mod requests;
 pub mod secured;
 pub mod transactions;

@@ -4,10 +4,10 @@
 //! * a group member commits an offset only after the records before it were written to standard output;
 //! * with `--exit`, each partition is read up to the end that it had at the start.
 
-use super::filter::Filter;
 use super::position::Position;
 use super::{ConnectionOptions, Failure, Format, PrintedRecord, usage, with_cluster};
 use crate::client::{Chunk, Cluster, Error, IfMissing, Member, MemberState, OffsetSpec, Partition, Reader};
+use crate::filter::Filter;
 use clap::Args;
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, BufWriter, Stdout, Write};

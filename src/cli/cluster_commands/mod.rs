@@ -12,7 +12,6 @@ mod consume;
 mod controllers;
 mod copy;
 mod create_topic;
-mod filter;
 mod format;
 pub(super) mod group;
 mod group_lag;

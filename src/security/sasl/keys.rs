@@ -8,18 +8,15 @@
 //! Source: `RefreshingHttpsJwks`.
 
 use super::jws::{Claims, Jwk, SignedToken, Unverified, parse_keys};
-use crate::config::{KeySource, Store};
-use crate::security::key_store::read_trusted;
+use crate::config::KeySource;
+use crate::security::http::http_client;
 use arc_swap::ArcSwap;
-use rustls::crypto::aws_lc_rs;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
-use ureq::Agent;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 /// The minimum time between two fetches for unknown keys, and after a failed one.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -123,7 +120,8 @@ fn fetch(source: &KeySource) -> Result<Vec<Jwk>, String> {
     let text = match source {
         KeySource::File(path) => std::fs::read_to_string(path).map_err(|error| error.to_string())?,
         KeySource::Url { url, truststore } => {
-            let response = agent(truststore.as_ref())?.get(url).call().map_err(|error| error.to_string());
+            let client = http_client(truststore.as_ref(), FETCH_TIME_MAX).map_err(|error| error.to_string())?;
+            let response = client.get(url).call().map_err(|error| error.to_string());
             response?
                 .body_mut()
                 .with_config()
@@ -135,25 +133,12 @@ fn fetch(source: &KeySource) -> Result<Vec<Jwk>, String> {
     parse_keys(&text).map_err(|error| format!("it is not a JWKS: {error}"))
 }
 
-/// An HTTP client that trusts the certificates in `truststore`, or else those that the system trusts.
-fn agent(truststore: Option<&Store>) -> Result<Agent, String> {
-    let roots = match truststore {
-        Some(store) => read_trusted(store).map_err(|error| error.to_string())?.certificates,
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    let roots = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::Specific(Arc::new(roots)))
-        .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()))
-        .build();
-    Ok(Agent::config_builder().timeout_global(Some(FETCH_TIME_MAX)).tls_config(tls).build().into())
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::jws::tests::{secret_key, token};
     use super::*;
-    use crate::config::Password;
+    use crate::config::{Password, Store};
+    use rustls::crypto::aws_lc_rs;
     use rustls::pki_types::PrivateKeyDer;
     use rustls::{ServerConfig, ServerConnection, StreamOwned};
     use std::io::{Read, Write};

@@ -1,4 +1,4 @@
-//! The conditions of `--where`.
+//! Conditions on records, for `klamm consume --where` and the console.
 //!
 //! | condition | matches a record if |
 //! |---|---|
@@ -17,7 +17,10 @@ use std::cmp::Ordering;
 
 /// A condition.
 #[derive(Clone, Debug)]
-pub(super) enum Filter {
+pub struct Filter(Condition);
+
+#[derive(Clone, Debug)]
+enum Condition {
     /// `expected` is the result of the test for matching records: `false` negates it.
     Field {
         field: Field,
@@ -32,7 +35,7 @@ pub(super) enum Filter {
 
 /// An operator that compares a JSON node with a constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Operator {
+enum Operator {
     Equal,
     Unequal,
     AtMost,
@@ -68,14 +71,14 @@ impl Operator {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Field {
+enum Field {
     Key,
     Value,
     Header(String),
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Test {
+enum Test {
     Equals(Vec<u8>),
     Matches(Regex),
 }
@@ -85,7 +88,7 @@ impl Filter {
     ///
     /// # Errors
     /// The syntax, the regular expression or the JSONPath is invalid.
-    pub(super) fn parse(text: &str) -> Result<Filter, String> {
+    pub fn parse(text: &str) -> Result<Filter, String> {
         if text.starts_with('$') {
             return Filter::parse_path(text);
         }
@@ -112,7 +115,7 @@ impl Filter {
             }
             _ => Test::Equals(wanted.as_bytes().to_vec()),
         };
-        Ok(Filter::Field { field, test, expected })
+        Ok(Filter(Condition::Field { field, test, expected }))
     }
 
     fn parse_path(text: &str) -> Result<Filter, String> {
@@ -123,26 +126,26 @@ impl Filter {
         let signs = OPERATORS.iter().filter_map(|(sign, operator)| Some((text.rfind(sign)?, *sign, *operator)));
         let last = signs.max_by_key(|(at, sign, _)| (at + sign.len(), sign.len()));
         match (read(text), last) {
-            (Ok(path), _) => Ok(Filter::Path { path, comparison: None }),
+            (Ok(path), _) => Ok(Filter(Condition::Path { path, comparison: None })),
             (Err(error), None) => Err(error),
             (Err(_), Some((at, sign, operator))) => {
                 let wanted = text[at + sign.len()..].trim();
                 // Text that is not valid JSON is a string without quotes.
                 let wanted = serde_json::from_str(wanted).unwrap_or_else(|_| wanted.into());
-                Ok(Filter::Path { path: read(&text[..at])?, comparison: Some((operator, wanted)) })
+                Ok(Filter(Condition::Path { path: read(&text[..at])?, comparison: Some((operator, wanted)) }))
             }
         }
     }
 
     /// Whether a record matches.
-    pub(super) fn matches(&self, record: &RecordView<'_>) -> bool {
-        match self {
-            Filter::Path { path, comparison } => {
+    pub fn matches(&self, record: &RecordView<'_>) -> bool {
+        match &self.0 {
+            Condition::Path { path, comparison } => {
                 let value = record.value.and_then(|value| serde_json::from_slice::<Value>(value).ok());
                 let holds = |node: &Value| comparison.as_ref().is_none_or(|(sign, wanted)| sign.holds(node, wanted));
                 value.is_some_and(|value| path.query(&value).iter().any(|node| holds(node)))
             }
-            Filter::Field { field, test, expected } => {
+            Condition::Field { field, test, expected } => {
                 let holds = |found: Option<&[u8]>| match (found, test) {
                     (None, _) => false,
                     (Some(found), Test::Equals(wanted)) => found == wanted,

@@ -1,0 +1,169 @@
+//! Avro's binary encoding to JSON.
+//!
+//! Invariant: nothing is allocated for an announced length. Every item adds to the JSON, whose limit therefore ends every loop.
+
+use super::logical::{Decimal, TimeUnit};
+use super::schema::{Named, Schema, Type};
+use crate::schema::json::{DEPTH_MAX, JsonText, too_deep};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+
+const TRUNCATED: &str = "it ends too early";
+
+pub(in crate::schema) fn decode(schema: &Schema, data: &[u8]) -> Result<String, String> {
+    let mut decoder = Decoder { schema, rest: data, out: JsonText::for_data(data) };
+    if let Type::Bytes(decimal) = schema.root {
+        // Confluent's serializers write a schema of only bytes without their length.
+        decoder.bytes(data.len(), decimal)?;
+    } else {
+        decoder.value(&schema.root, 0)?;
+    }
+    match decoder.rest.len() {
+        0 => decoder.out.finish(),
+        left => Err(format!("{left} bytes are left after the last field")),
+    }
+}
+
+struct Decoder<'a> {
+    schema: &'a Schema,
+    rest: &'a [u8],
+    out: JsonText,
+}
+
+impl<'a> Decoder<'a> {
+    fn value(&mut self, kind: &Type, depth: usize) -> Result<(), String> {
+        if depth > DEPTH_MAX {
+            return Err(too_deep());
+        }
+        match kind {
+            Type::Null => self.out.raw("null"),
+            Type::Boolean => match self.array()? {
+                [0] => self.out.raw("false"),
+                [1] => self.out.raw("true"),
+                [other] => Err(format!("{other} is not a boolean")),
+            },
+            Type::Int(unit) | Type::Long(unit) => self.number(*unit),
+            Type::Float => match f32::from_le_bytes(self.array()?) {
+                number if number.is_finite() => self.out.value(&number),
+                number => self.out.value(name_of_special(number.into())),
+            },
+            Type::Double => match f64::from_le_bytes(self.array()?) {
+                number if number.is_finite() => self.out.value(&number),
+                number => self.out.value(name_of_special(number)),
+            },
+            Type::Bytes(decimal) => self.index().and_then(|length| self.bytes(length, *decimal)),
+            Type::String => self.string(),
+            Type::Array(items) => self.blocks(["[", "]"], |decoder| decoder.value(items, depth + 1)),
+            Type::Map(values) => self.blocks(["{", "}"], |decoder| {
+                decoder.string()?;
+                decoder.out.raw(":")?;
+                decoder.value(values, depth + 1)
+            }),
+            Type::Union(branches) => {
+                let index = self.index()?;
+                self.value(branches.get(index).ok_or_else(|| format!("a union has no branch {index}"))?, depth)
+            }
+            Type::Named(index) => self.named(*index, depth),
+        }
+    }
+
+    fn named(&mut self, index: usize, depth: usize) -> Result<(), String> {
+        let (name, definition) = &self.schema.named[index];
+        match definition {
+            Named::Record(fields) => {
+                self.out.raw("{")?;
+                for (at, field) in fields.iter().enumerate() {
+                    self.out.raw(if at == 0 { "" } else { "," })?;
+                    self.out.value(&field.name)?;
+                    self.out.raw(":")?;
+                    self.value(&field.kind, depth + 1)?;
+                }
+                self.out.raw("}")
+            }
+            Named::Enum(symbols) => {
+                let index = self.index()?;
+                self.out.value(symbols.get(index).ok_or_else(|| format!("{name} has no symbol {index}"))?)
+            }
+            Named::Fixed(size, decimal) => self.bytes(*size, *decimal),
+        }
+    }
+
+    /// An array or a map: blocks of items up to an empty one.
+    fn blocks(
+        &mut self,
+        [open, close]: [&str; 2],
+        mut item: impl FnMut(&mut Self) -> Result<(), String>,
+    ) -> Result<(), String> {
+        self.out.raw(open)?;
+        let mut separator = "";
+        loop {
+            let count = self.long()?;
+            if count == 0 {
+                return self.out.raw(close);
+            }
+            if count < 0 {
+                // The size of the block in bytes.
+                self.long()?;
+            }
+            for _ in 0..count.unsigned_abs() {
+                self.out.raw(std::mem::replace(&mut separator, ","))?;
+                item(self)?;
+            }
+        }
+    }
+
+    fn number(&mut self, unit: Option<TimeUnit>) -> Result<(), String> {
+        let number = self.long()?;
+        match unit.and_then(|unit| unit.format(number)) {
+            Some(time) => self.out.value(&time),
+            None => self.out.value(&number),
+        }
+    }
+
+    fn string(&mut self) -> Result<(), String> {
+        let length = self.index()?;
+        let text = std::str::from_utf8(self.take(length)?).map_err(|_| "a string is not UTF-8")?;
+        self.out.value(text)
+    }
+
+    fn bytes(&mut self, length: usize, decimal: Option<Decimal>) -> Result<(), String> {
+        let bytes = self.take(length)?;
+        match decimal.and_then(|decimal| decimal.format(bytes)) {
+            Some(number) => self.out.raw(&number),
+            None => self.out.value(&BASE64_STANDARD.encode(bytes)),
+        }
+    }
+
+    /// A length, or the index of a branch or symbol.
+    fn index(&mut self) -> Result<usize, String> {
+        usize::try_from(self.long()?).map_err(|_| "a length or index is negative".into())
+    }
+
+    fn long(&mut self) -> Result<i64, String> {
+        let mut zigzag = 0u64;
+        for shift in (0..64).step_by(7) {
+            let [byte] = self.array()?;
+            zigzag |= u64::from(byte & 0x7f) << shift;
+            if byte & 0x80 == 0 {
+                return Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
+            }
+        }
+        Err("a number is longer than ten bytes".into())
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
+        self.take(N)?.try_into().map_err(|_| TRUNCATED.into())
+    }
+
+    fn take(&mut self, length: usize) -> Result<&'a [u8], String> {
+        self.rest.split_off(..length).ok_or_else(|| TRUNCATED.into())
+    }
+}
+
+fn name_of_special(number: f64) -> &'static str {
+    match number {
+        f64::INFINITY => "Infinity",
+        f64::NEG_INFINITY => "-Infinity",
+        _ => "NaN",
+    }
+}

@@ -1,0 +1,20 @@
+//! Avro's binary encoding, to and from JSON.
+//!
+//! | Avro | JSON |
+//! |---|---|
+//! | union | the value of its branch. Input can also name the branch, as in `{"string": "a"}` |
+//! | bytes, fixed | base64 |
+//! | decimal | a number, or a string if it has more than 15 digits |
+//! | date, timestamp | a string in RFC 3339 from 1970 to 9999, otherwise the number |
+//! | float, double | a number, `"NaN"`, `"Infinity"` or `"-Infinity"` |
+//!
+//! The `apache-avro` crate is not used because its limits for untrusted data are global to the process, and Klamm is also a library.
+
+mod decode;
+mod encode;
+mod logical;
+mod schema;
+
+pub(super) use decode::decode;
+pub(super) use encode::encode;
+pub(super) use schema::Schema;

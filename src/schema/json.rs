@@ -1,0 +1,63 @@
+//! The JSON text of a decoded record, with limits: a few bytes of Avro or Protobuf can describe gigabytes of JSON.
+
+use serde::Serialize;
+use std::io::{self, Write};
+
+/// How deep records, arrays and maps may be nested.
+pub(super) const DEPTH_MAX: usize = 64;
+const BYTES_MIN: usize = 64 << 10;
+const BYTES_MAX: usize = 32 << 20;
+/// The JSON that each byte of a record may add.
+const GROWTH_MAX: usize = 256;
+
+pub(super) fn too_deep() -> String {
+    format!("it is nested deeper than {DEPTH_MAX} levels")
+}
+
+/// A buffer that rejects text beyond its limit.
+pub(super) struct JsonText {
+    bytes: Vec<u8>,
+    bytes_max: usize,
+}
+
+impl JsonText {
+    /// An empty buffer for the JSON of `data`.
+    pub(super) fn for_data(data: &[u8]) -> JsonText {
+        JsonText { bytes: Vec::new(), bytes_max: data.len().saturating_mul(GROWTH_MAX).clamp(BYTES_MIN, BYTES_MAX) }
+    }
+
+    /// Appends text that is JSON already.
+    pub(super) fn raw(&mut self, text: &str) -> Result<(), String> {
+        self.write_all(text.as_bytes()).map_err(|error| error.to_string())
+    }
+
+    /// Appends a string or a number.
+    pub(super) fn value(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), String> {
+        serde_json::to_writer(self, value).map_err(|error| error.to_string())
+    }
+
+    pub(super) fn finish(self) -> Result<String, String> {
+        String::from_utf8(self.bytes).map_err(|error| error.to_string())
+    }
+}
+
+impl Write for JsonText {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.bytes.len() + bytes.len() > self.bytes_max {
+            return Err(io::Error::other(format!("its JSON would be longer than {} bytes", self.bytes_max)));
+        }
+        self.bytes.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Checks that `data` is JSON, and returns it on one line. Numbers and the order of fields stay as they are.
+pub(super) fn on_one_line(data: &[u8]) -> Result<String, String> {
+    let text = std::str::from_utf8(data).map_err(|error| format!("it is not UTF-8: {error}"))?;
+    serde_json::from_str::<serde::de::IgnoredAny>(text).map_err(|error| format!("it is not JSON: {error}"))?;
+    // JSON has line breaks only between its tokens.
+    Ok(text.split(['\n', '\r']).map(|line| line.trim_matches([' ', '\t'])).collect())
+}

@@ -1,0 +1,124 @@
+//! Records in Confluent's format, converted to and from JSON with the schemas of a registry. `cli` and `admin` use it.
+//!
+//! Such a key or value is a zero byte, the id of its schema in four bytes, and data in Avro, Protobuf or JSON.
+//!
+//! Invariants:
+//! * no record causes a panic, and [`json`] limits the size and depth of its JSON;
+//! * the JSON of a decoded record is valid input for the [`Encoder`] of the same schema;
+//! * only [`api`] does I/O, and it blocks.
+
+mod api;
+mod avro;
+mod json;
+mod protobuf;
+mod registry;
+#[cfg(test)]
+mod tests;
+
+pub use api::RegistryConfig;
+pub use registry::{Encoder, Registry};
+
+use std::fmt;
+
+const MAGIC: u8 = 0;
+/// The magic byte and the id.
+const PREFIX_BYTES: usize = 5;
+
+/// The id of a schema in its registry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SchemaId(pub u32);
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The language of a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// Apache Avro.
+    Avro,
+    /// Protocol Buffers.
+    Protobuf,
+    /// JSON Schema.
+    Json,
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Format::Avro => "Avro",
+            Format::Protobuf => "Protobuf",
+            Format::Json => "JSON Schema",
+        })
+    }
+}
+
+/// A decoded key or value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decoded {
+    /// The schema that it was written with.
+    pub id: SchemaId,
+    /// The language of that schema.
+    pub format: Format,
+    /// The content on one line, with fields in the order of the schema.
+    pub json: String,
+}
+
+/// Selects a schema in a registry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Selector {
+    /// The schema with this id.
+    Id(SchemaId),
+    /// The latest version of this subject.
+    Subject(String),
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Selector::Id(id) => write!(f, "schema {id}"),
+            Selector::Subject(subject) => write!(f, "subject '{subject}'"),
+        }
+    }
+}
+
+/// Why a record could not be decoded or encoded. No text contains a password.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The registry's settings are invalid.
+    #[error("{0}")]
+    Config(String),
+    /// The registry cannot be reached, refuses the credentials, or fails.
+    #[error("could not read from the schema registry at {url}: {reason}")]
+    Unavailable {
+        /// The registry, without credentials.
+        url: String,
+        /// The cause, and the next step if there is one.
+        reason: String,
+    },
+    /// The registry does not have the schema, which this text names.
+    #[error("the schema registry has no {0}")]
+    NotFound(String),
+    /// The registry returned a schema that is invalid or not supported.
+    #[error("cannot use schema {0}: {1}")]
+    Schema(SchemaId, String),
+    /// The bytes do not start with a schema id.
+    #[error("the data is not in Confluent's format")]
+    NoSchemaId,
+    /// The bytes or the JSON do not match the schema, or exceed a limit.
+    #[error("the data does not match schema {0}: {1}")]
+    Data(SchemaId, String),
+}
+
+/// The schema id of a key or value in Confluent's format. Ids start at 1, so small numbers in eight bytes have none.
+pub fn schema_id(bytes: &[u8]) -> Option<SchemaId> {
+    let [MAGIC, id @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()? else { return None };
+    u32::try_from(i32::from_be_bytes(id)).ok().filter(|id| *id > 0).map(SchemaId)
+}
+
+/// Describes a key or value in Confluent's format without a registry: `Confluent format, schema 42`.
+pub fn label(bytes: &[u8]) -> Option<String> {
+    schema_id(bytes).map(|id| format!("Confluent format, schema {id}"))
+}

@@ -1,0 +1,245 @@
+//! Protobuf messages, to and from JSON.
+//!
+//! The JSON is Protobuf's canonical one, except that conditions on fields should work: fields have the names of the schema and appear with
+//! their default values, and 64-bit integers are numbers.
+//!
+//! Invariant: [`Guard`] checks each record before `prost-reflect` builds a tree of it.
+
+use super::json::{DEPTH_MAX, JsonText, too_deep};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use prost_reflect::prost::Message as _;
+use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
+use prost_reflect::prost_types::FileDescriptorProto;
+use prost_reflect::{Cardinality, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, SerializeOptions};
+use protox::Compiler;
+use protox::file::{File, FileResolver, GoogleFileResolver};
+use std::collections::{HashMap, HashSet};
+
+/// The file name of the schema itself, which the registry does not store.
+const ROOT: &str = "schema-of-the-record.proto";
+/// Each takes up to a kilobyte in memory, however short it is in the record.
+const MESSAGES_MAX: usize = 50_000;
+/// Fields and the numbers of packed fields. Each takes about 60 bytes in memory.
+const VALUES_MAX: usize = 1_000_000;
+
+/// Files that Confluent's registry has built in, so that schemas import them without a reference.
+const BUILT_IN: [(&str, &str); 7] = [
+    (
+        "confluent/meta.proto",
+        r#"package confluent; import "google/protobuf/descriptor.proto";
+        message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
+        extend google.protobuf.FileOptions { Meta file_meta = 1088; }
+        extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
+        extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
+        extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
+        extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }"#,
+    ),
+    (
+        "confluent/type/decimal.proto",
+        "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+    ),
+    ("google/type/date.proto", "package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }"),
+    ("google/type/decimal.proto", "package google.type; message Decimal { string value = 1; }"),
+    ("google/type/latlng.proto", "package google.type; message LatLng { double latitude = 1; double longitude = 2; }"),
+    (
+        "google/type/money.proto",
+        "package google.type; message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
+    ),
+    (
+        "google/type/timeofday.proto",
+        "package google.type;
+        message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
+    ),
+];
+
+/// A compiled `.proto` file.
+#[derive(Debug)]
+pub(super) struct Schema {
+    file: FileDescriptor,
+    /// Whether the entry types of maps are spelled out. Those that the compiler generates have no index in records.
+    declares_map_entries: bool,
+}
+
+/// A message type of a schema.
+#[derive(Debug)]
+pub(super) struct Message {
+    descriptor: MessageDescriptor,
+    /// Its index in the file, and those in the messages around it.
+    indexes: Vec<usize>,
+}
+
+impl Schema {
+    /// Compiles a schema. Imports come from `references`, never from files.
+    pub(super) fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
+        let mut files: HashMap<String, String> = references.iter().cloned().collect();
+        files.insert(ROOT.to_owned(), text.to_owned());
+        let mut compiler = Compiler::with_file_resolver(Imports(files));
+        compiler.open_file(ROOT).map_err(|error| error.to_string())?;
+        let file = compiler.descriptor_pool().get_file_by_name(ROOT).ok_or("it is empty")?;
+        Ok(Schema { file, declares_map_entries: text.contains("map_entry") || serialized(text).is_some() })
+    }
+
+    /// Decodes the indexes of a message type, and a message of that type.
+    pub(super) fn decode(&self, mut data: &[u8]) -> Result<String, String> {
+        let descriptor = self.read_type(&mut data).ok_or("the schema has no message with its index")?;
+        Guard::default().check(&descriptor, data, 0)?;
+        let message = DynamicMessage::decode(descriptor, data).map_err(|error| error.to_string())?;
+        let options = SerializeOptions::new()
+            .use_proto_field_name(true)
+            .skip_default_fields(false)
+            .stringify_64_bit_integers(false);
+        let mut out = JsonText::for_data(data);
+        let written = message.serialize_with_options(&mut serde_json::Serializer::new(&mut out), &options);
+        written.map_err(|error| error.to_string())?;
+        out.finish()
+    }
+
+    /// The message with this full or short name, or the first one.
+    pub(super) fn message(&self, name: Option<&str>) -> Result<Message, String> {
+        let mut all = Vec::new();
+        self.list_messages(self.file.messages().collect(), &[], &mut all);
+        let names: Vec<String> = all.iter().map(|message| message.descriptor.full_name().to_owned()).collect();
+        let is_wanted = |Message { descriptor, .. }: &Message| {
+            name.is_none_or(|name| descriptor.full_name() == name || descriptor.name() == name)
+        };
+        let missing = || format!("it has no message '{}', only: {}", name.unwrap_or_default(), names.join(", "));
+        all.into_iter().find(is_wanted).ok_or_else(missing)
+    }
+
+    /// Reads a count and that many indexes, all in zigzag encoding. A count of 0 means the first message.
+    fn read_type(&self, data: &mut &[u8]) -> Option<MessageDescriptor> {
+        let mut next = || usize::try_from(decode_varint(data).ok().filter(|zigzag| zigzag % 2 == 0)? / 2).ok();
+        let count = next()?;
+        let mut message = self.declared(self.file.messages()).nth(if count == 0 { 0 } else { next()? })?;
+        for _ in 1..count {
+            let child = self.declared(message.child_messages()).nth(next()?)?;
+            message = child;
+        }
+        Some(message)
+    }
+
+    fn declared(&self, messages: impl Iterator<Item = MessageDescriptor>) -> impl Iterator<Item = MessageDescriptor> {
+        messages.filter(|message| self.declares_map_entries || !message.is_map_entry())
+    }
+
+    fn list_messages(&self, messages: Vec<MessageDescriptor>, parents: &[usize], all: &mut Vec<Message>) {
+        for (index, descriptor) in self.declared(messages.into_iter()).enumerate() {
+            let (children, indexes) = (descriptor.child_messages().collect(), [parents, &[index]].concat());
+            all.push(Message { descriptor, indexes: indexes.clone() });
+            self.list_messages(children, &indexes, all);
+        }
+    }
+}
+
+impl Message {
+    pub(super) fn encode(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+        let mut parser = serde_json::Deserializer::from_slice(json);
+        let message = DynamicMessage::deserialize(self.descriptor.clone(), &mut parser);
+        let message = message.and_then(|message| parser.end().map(|()| message)).map_err(|error| error.to_string())?;
+        let indexes = if self.indexes == [0] { &[] } else { &self.indexes[..] };
+        for number in [indexes.len()].iter().chain(indexes) {
+            encode_varint(*number as u64 * 2, out);
+        }
+        message.encode(out).map_err(|error| error.to_string())
+    }
+}
+
+/// The texts of a schema and its references, by file name.
+struct Imports(HashMap<String, String>);
+
+impl FileResolver for Imports {
+    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
+        if let Ok(file) = GoogleFileResolver::new().open_file(name) {
+            return Ok(file);
+        }
+        let Some(text) = self.0.get(name) else {
+            let built_in = BUILT_IN.iter().find(|(known, _)| *known == name);
+            let (_, text) = built_in.ok_or_else(|| protox::Error::file_not_found(name))?;
+            return File::from_source(name, &format!("syntax = \"proto3\"; {text}"));
+        };
+        match serialized(text) {
+            Some(file) => Ok(File::from_file_descriptor_proto(FileDescriptorProto { name: Some(name.into()), ..file })),
+            None => File::from_source(name, text),
+        }
+    }
+}
+
+/// Some clients register a serialized descriptor in base64 instead of text, and some registries return it unchanged.
+fn serialized(text: &str) -> Option<FileDescriptorProto> {
+    FileDescriptorProto::decode(&BASE64_STANDARD.decode(text).ok()?[..]).ok()
+}
+
+/// Counts what a record contains.
+#[derive(Default)]
+struct Guard {
+    messages: usize,
+    values: usize,
+}
+
+impl Guard {
+    fn check(&mut self, descriptor: &MessageDescriptor, mut data: &[u8], depth: usize) -> Result<(), String> {
+        self.fields(descriptor, &mut data, depth)
+    }
+
+    /// Reads fields up to the end of `data` or of a group.
+    fn fields(&mut self, descriptor: &MessageDescriptor, data: &mut &[u8], depth: usize) -> Result<(), String> {
+        self.messages += 1;
+        if depth > DEPTH_MAX {
+            return Err(too_deep());
+        }
+        let is_any = descriptor.full_name() == "google.protobuf.Any";
+        let (mut type_url, mut packed): (&[u8], &[u8]) = (&[], &[]);
+        let mut single_messages = HashSet::new();
+        while !data.is_empty() {
+            let (number, wire_type) = decode_key(data).map_err(|error| error.to_string())?;
+            let field = descriptor.get_field(number).map(|field| (field.kind(), field.cardinality()));
+            let field =
+                field.or_else(|| descriptor.get_extension(number).map(|field| (field.kind(), field.cardinality())));
+            // No serializer does this. Merging could give the content of an Any another type than the one it was checked with.
+            if let Some((Kind::Message(_), Cardinality::Optional | Cardinality::Required)) = field
+                && wire_type != WireType::EndGroup
+                && !single_messages.insert(number)
+            {
+                return Err(format!("field {number} of {} appears twice", descriptor.name()));
+            }
+            let kind = field.map(|(kind, _)| kind);
+            let bytes = read_value(wire_type, data).ok_or("it ends too early")?;
+            self.values += 1;
+            match (wire_type, kind) {
+                (WireType::EndGroup, _) => break,
+                (WireType::StartGroup, Some(Kind::Message(inner))) => self.fields(&inner, data, depth + 1)?,
+                (WireType::StartGroup, _) => self.fields(descriptor, data, depth + 1)?,
+                (WireType::LengthDelimited, Some(Kind::Message(inner))) => self.check(&inner, bytes, depth + 1)?,
+                (WireType::LengthDelimited, Some(Kind::String)) if is_any => type_url = bytes,
+                (WireType::LengthDelimited, Some(Kind::Bytes)) if is_any => packed = bytes,
+                (WireType::LengthDelimited, Some(Kind::String | Kind::Bytes) | None) => {}
+                (WireType::LengthDelimited, Some(_)) => self.values += bytes.len(),
+                (WireType::Varint | WireType::ThirtyTwoBit | WireType::SixtyFourBit, _) => {}
+            }
+            if self.messages > MESSAGES_MAX || self.values > VALUES_MAX {
+                return Err(format!("it has more than {MESSAGES_MAX} messages or {VALUES_MAX} values"));
+            }
+        }
+        if !is_any {
+            return Ok(());
+        }
+        // The content of an Any is decoded when it is written as JSON.
+        let url = String::from_utf8_lossy(type_url);
+        let name = url.rsplit('/').next().unwrap_or_default();
+        let inner = descriptor.parent_pool().get_message_by_name(name);
+        self.check(&inner.ok_or_else(|| format!("the schema lacks the type '{name}' of an Any"))?, packed, depth + 1)
+    }
+}
+
+/// Reads the value of a field, and returns its bytes unless it is a varint or a group.
+fn read_value<'a>(wire_type: WireType, data: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = match wire_type {
+        WireType::Varint => decode_varint(data).ok().map(|_| 0)?,
+        WireType::StartGroup | WireType::EndGroup => 0,
+        WireType::ThirtyTwoBit => 4,
+        WireType::SixtyFourBit => 8,
+        WireType::LengthDelimited => usize::try_from(decode_varint(data).ok()?).ok()?,
+    };
+    data.split_off(..length)
+}

@@ -1,0 +1,192 @@
+//! Decodes and encodes records with the schemas of a registry, and caches the schemas.
+//!
+//! Invariants:
+//! * the cache holds at most [`SCHEMAS_MAX`] schemas with [`TEXT_BYTES_MAX`] of text, and evicts the oldest first;
+//! * a failure is repeated from the cache for [`PAUSE`]: a registry that is down costs one timeout, not one for each record;
+//! * records with arbitrary ids cause at most [`FAILURES_MAX`] failed requests in each [`PAUSE`].
+
+use super::api::{Api, RegistryConfig, Source};
+use super::{Decoded, Error, Format, MAGIC, PREFIX_BYTES, SchemaId, Selector, avro, json, protobuf, schema_id};
+use indexmap::IndexMap;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const SCHEMAS_MAX: usize = 1000;
+const TEXT_BYTES_MAX: usize = 16 << 20;
+const PAUSE: Duration = Duration::from_secs(10);
+const FAILURES_MAX: usize = 100;
+
+/// A schema registry. Its methods block while they wait for the registry.
+#[derive(Debug)]
+pub struct Registry {
+    api: Api,
+    cache: Mutex<Cache>,
+}
+
+/// Converts JSON to keys or values with one schema.
+#[derive(Debug)]
+pub struct Encoder {
+    id: SchemaId,
+    target: Target,
+}
+
+#[derive(Debug)]
+enum Target {
+    Avro(avro::Schema),
+    Protobuf(protobuf::Message),
+    Json,
+}
+
+#[derive(Debug)]
+enum Schema {
+    Avro(avro::Schema),
+    Protobuf(protobuf::Schema),
+    Json,
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    /// With the length of their text.
+    schemas: IndexMap<SchemaId, (Arc<Schema>, usize)>,
+    failures: HashMap<SchemaId, (Instant, Error)>,
+}
+
+impl Registry {
+    /// Creates a client, without a request.
+    ///
+    /// # Errors
+    /// The URL is invalid, or the trust store cannot be read.
+    pub fn new(config: &RegistryConfig) -> Result<Registry, Error> {
+        Ok(Registry { api: Api::new(config)?, cache: Mutex::default() })
+    }
+
+    /// Decodes a key or value in Confluent's format.
+    ///
+    /// # Errors
+    /// The bytes are in another format, their schema is not available, or they do not match it.
+    pub fn decode(&self, bytes: &[u8]) -> Result<Decoded, Error> {
+        let id = schema_id(bytes).ok_or(Error::NoSchemaId)?;
+        let data = &bytes[PREFIX_BYTES..];
+        let (format, json) = match &*self.schema(id)? {
+            Schema::Avro(schema) => (Format::Avro, avro::decode(schema, data)),
+            Schema::Protobuf(schema) => (Format::Protobuf, schema.decode(data)),
+            Schema::Json => (Format::Json, json::on_one_line(data)),
+        };
+        Ok(Decoded { id, format, json: json.map_err(|reason| Error::Data(id, reason))? })
+    }
+
+    /// The encoder for a schema. `message` selects a message of a Protobuf schema other than the first.
+    ///
+    /// # Errors
+    /// The schema is not available, or has no such message.
+    pub fn encoder(&self, selector: &Selector, message: Option<&str>) -> Result<Encoder, Error> {
+        let source = self.api.source(selector)?;
+        let unusable = |reason| Error::Schema(source.id, reason);
+        let target = match (compile(&source)?, message) {
+            (Schema::Protobuf(schema), _) => Target::Protobuf(schema.message(message).map_err(unusable)?),
+            (Schema::Avro(schema), None) => Target::Avro(schema),
+            (Schema::Json, None) => Target::Json,
+            (Schema::Avro(_) | Schema::Json, Some(_)) => {
+                return Err(unusable(format!("it is {}, and only Protobuf schemas have messages", source.format)));
+            }
+        };
+        Ok(Encoder { id: source.id, target })
+    }
+
+    fn schema(&self, id: SchemaId) -> Result<Arc<Schema>, Error> {
+        if let Some(cached) = self.cache.lock().get(id, Instant::now()) {
+            return cached;
+        }
+        let loaded = self.api.source(&Selector::Id(id)).and_then(|source| {
+            let text_bytes = source.text.len() + source.references.iter().map(|(_, text)| text.len()).sum::<usize>();
+            Ok((Arc::new(compile(&source)?), text_bytes))
+        });
+        let mut cache = self.cache.lock();
+        match &loaded {
+            Ok(entry) => cache.insert(id, entry.clone()),
+            Err(error) => drop(cache.failures.insert(id, (Instant::now(), error.clone()))),
+        }
+        loaded.map(|(schema, _)| schema)
+    }
+}
+
+impl Encoder {
+    /// Encodes a JSON document in Confluent's format. A JSON Schema is not validated, which is the default of Confluent's Java serializer.
+    ///
+    /// # Errors
+    /// The text is not JSON, or does not match the schema.
+    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, Error> {
+        let mut bytes = [&[MAGIC][..], &self.id.0.to_be_bytes()].concat();
+        let encoded = match &self.target {
+            Target::Avro(schema) => avro::encode(schema, json, &mut bytes),
+            Target::Protobuf(message) => message.encode(json, &mut bytes),
+            Target::Json => json::on_one_line(json).map(|text| bytes.extend_from_slice(text.as_bytes())),
+        };
+        encoded.map(|()| bytes).map_err(|reason| Error::Data(self.id, reason))
+    }
+}
+
+impl Cache {
+    /// `None` if the registry must be asked.
+    fn get(&mut self, id: SchemaId, now: Instant) -> Option<Result<Arc<Schema>, Error>> {
+        if let Some((schema, _)) = self.schemas.get(&id) {
+            return Some(Ok(schema.clone()));
+        }
+        self.failures.retain(|_, (at, _)| now.saturating_duration_since(*at) < PAUSE);
+        let outage = || self.failures.values().find(|(_, error)| matches!(error, Error::Unavailable { .. }));
+        if let Some((_, error)) = self.failures.get(&id).or_else(outage) {
+            return Some(Err(error.clone()));
+        }
+        let reason = || format!("it was not requested, because {FAILURES_MAX} other ids have just failed");
+        (self.failures.len() >= FAILURES_MAX).then(|| Err(Error::Schema(id, reason())))
+    }
+
+    fn insert(&mut self, id: SchemaId, entry: (Arc<Schema>, usize)) {
+        self.schemas.insert(id, entry);
+        while self.schemas.len() > SCHEMAS_MAX
+            || self.schemas.values().map(|(_, text_bytes)| text_bytes).sum::<usize>() > TEXT_BYTES_MAX
+        {
+            self.schemas.shift_remove_index(0);
+        }
+    }
+}
+
+fn compile(source: &Source) -> Result<Schema, Error> {
+    let schema = match source.format {
+        Format::Avro => avro::Schema::parse(&source.text, &source.references).map(Schema::Avro),
+        Format::Protobuf => protobuf::Schema::parse(&source.text, &source.references).map(Schema::Protobuf),
+        Format::Json => Ok(Schema::Json),
+    };
+    schema.map_err(|reason| Error::Schema(source.id, reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cache_evicts_the_oldest_schemas_by_number_and_by_size() {
+        let mut cache = Cache::default();
+        for id in 1..=SCHEMAS_MAX as u32 + 1 {
+            cache.insert(SchemaId(id), (Arc::new(Schema::Json), 1));
+        }
+        assert!(cache.get(SchemaId(1), Instant::now()).is_none() && cache.get(SchemaId(2), Instant::now()).is_some());
+        cache.insert(SchemaId(5000), (Arc::new(Schema::Json), TEXT_BYTES_MAX - 1));
+        assert_eq!(cache.schemas.len(), 2);
+    }
+
+    #[test]
+    fn failures_expire_and_are_limited() {
+        let (mut cache, now) = (Cache::default(), Instant::now());
+        cache.failures.insert(SchemaId(1), (now, Error::NotFound("schema 1".into())));
+        assert!(matches!(cache.get(SchemaId(1), now), Some(Err(Error::NotFound(_)))));
+        assert!(cache.get(SchemaId(2), now).is_none());
+        cache.failures.extend((1..=FAILURES_MAX as u32).map(|id| (SchemaId(id), (now, Error::NoSchemaId))));
+        assert!(matches!(cache.get(SchemaId(5000), now), Some(Err(Error::Schema(..)))));
+        assert!(cache.get(SchemaId(1), now + PAUSE).is_none());
+        cache.failures.insert(SchemaId(1), (now, Error::Unavailable { url: String::new(), reason: String::new() }));
+        assert!(matches!(cache.get(SchemaId(2), now), Some(Err(Error::Unavailable { .. }))));
+    }
+}

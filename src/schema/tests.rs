@@ -1,0 +1,207 @@
+//! The codecs, without a registry. `tests/schemas.rs` has the registries and a real client.
+
+use super::*;
+use proptest::prelude::*;
+
+fn avro_schema(text: &str) -> avro::Schema {
+    avro::Schema::parse(text, &[]).unwrap()
+}
+
+fn avro_bytes(schema: &str, json: &str) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    avro::encode(&avro_schema(schema), json.as_bytes(), &mut bytes).map(|()| bytes)
+}
+
+fn record_of(kind: &str) -> String {
+    format!(r#"{{"type":"record","name":"R","namespace":"n","fields":[{{"name":"a","type":{kind}}}]}}"#)
+}
+
+const DECIMAL: &str = r#"{"type":"bytes","logicalType":"decimal","precision":38,"scale":2}"#;
+const TREE: &str = r#"{"type":"record","name":"Tree","fields":[
+    {"name":"name","type":["null","string","double"]}, {"name":"children","type":{"type":"array","items":"Tree"}},
+    {"name":"prices","type":{"type":"map","values":{"type":"bytes","logicalType":"decimal","precision":9}}},
+    {"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}}]}"#;
+
+#[test]
+fn only_a_zero_byte_with_a_positive_id_is_confluents_format() {
+    assert_eq!(label(b"\0\0\0\0\x2a\x02").as_deref(), Some("Confluent format, schema 42"));
+    for other in [&b""[..], b"\0\0\0\x2a", b"\x01\0\0\0\x2a", b"\0\xff\0\0\0", &7_i64.to_be_bytes()] {
+        assert_eq!(schema_id(other), None, "{other:?}");
+    }
+}
+
+#[test]
+fn avro_values_have_the_bytes_of_the_specification() {
+    let fixed_decimal = r#"{"type":"fixed","name":"F","size":3,"logicalType":"decimal","precision":5,"scale":3}"#;
+    for (kind, json, bytes) in [
+        (r#""long""#, "-64", &b"\x7f"[..]),
+        (r#""long""#, "-9223372036854775808", b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"),
+        (r#""int""#, "64", b"\x80\x01"),
+        (r#""string""#, r#""foo""#, b"\x06foo"),
+        (r#""bytes""#, r#""/wA=""#, b"\x04\xff\0"),
+        (r#""float""#, "0.1", b"\xcd\xcc\xcc\x3d"),
+        (r#""double""#, r#""-Infinity""#, b"\0\0\0\0\0\0\xf0\xff"),
+        (r#"{"type":"array","items":"long"}"#, "[3,27]", b"\x04\x06\x36\0"),
+        (r#"{"type":"map","values":"boolean"}"#, "{}", b"\0"),
+        (r#"["null","string"]"#, r#""a""#, b"\x02\x02a"),
+        (r#"["null","n.R"]"#, r#"{"a":null}"#, b"\x02\0"),
+        (DECIMAL, "1.28", b"\x04\0\x80"),
+        (DECIMAL, "-0.01", b"\x02\xff"),
+        (DECIMAL, "0.00", b"\x02\0"),
+        (DECIMAL, r#""184467440737095516.16""#, b"\x12\x01\0\0\0\0\0\0\0\0"),
+        (fixed_decimal, "-0.002", b"\xff\xff\xfe"),
+        (r#"{"type":"int","logicalType":"date"}"#, r#""1970-01-02""#, b"\x02"),
+        (r#"{"type":"int","logicalType":"date"}"#, "-1", b"\x01"),
+        (r#"{"type":"long","logicalType":"timestamp-micros"}"#, r#""1970-01-01T00:00:00.000002Z""#, b"\x04"),
+    ] {
+        let (schema, json) = (record_of(kind), format!(r#"{{"a":{json}}}"#));
+        assert_eq!(avro_bytes(&schema, &json).as_deref(), Ok(bytes), "{kind} {json}");
+        assert_eq!(avro::decode(&avro_schema(&schema), bytes), Ok(json));
+    }
+    let blocks_with_sizes = b"\x01\x02\x06\x02\x36\0";
+    assert_eq!(avro::decode(&avro_schema(r#"{"type":"array","items":"int"}"#), blocks_with_sizes).unwrap(), "[3,27]");
+    assert_eq!(avro_bytes(r#""bytes""#, r#""/wA=""#).unwrap(), b"\xff\0", "without a length, as Confluent writes it");
+}
+
+#[test]
+fn avro_input_can_name_branches_and_omit_defaults() {
+    assert_eq!(avro_bytes(r#"["int","long"]"#, r#"{"long": 1}"#).unwrap(), b"\x02\x02");
+    let defaults = record_of(r#""bytes","default":"\u00ff"},{"name":"b","type":["null","int"],"default":null"#);
+    assert_eq!(avro_bytes(&defaults, "{}").unwrap(), b"\x02\xff\0");
+}
+
+#[test]
+fn avro_errors_name_the_field() {
+    let optional_list = r#"["null",{"type":"array","items":"int"}]"#;
+    for (kind, json, expected) in [
+        (optional_list, r#"{"a":[1,"2"]}"#, r#"$.a[1]: expected an int, found "2""#),
+        (r#""int""#, r#"{"a":2147483648}"#, "$.a: expected an int, found 2147483648"),
+        (r#"["null","int","string"]"#, r#"{"a":true}"#, "$.a: expected null or int or string, found true"),
+        (r#""int""#, "{}", "$.a: the field is missing and has no default"),
+        (r#""int""#, r#"{"a":1,"colour":2}"#, "$: unknown field 'colour'"),
+        (DECIMAL, r#"{"a":1.005}"#, "$.a: expected a decimal with at most 38 digits, 2 after the point"),
+        (DECIMAL, r#"{"a":123456789012345.67}"#, "$.a: expected a string for a decimal with more than 15 digits"),
+        (r#""int""#, "{", "it is not JSON"),
+    ] {
+        let error = avro_bytes(&record_of(kind), json).unwrap_err();
+        assert!(error.starts_with(expected), "{error}");
+    }
+}
+
+#[test]
+fn hostile_avro_is_refused_without_large_allocations() {
+    let huge = b"\xfe\xff\xff\xff\xff\xff\xff\xff\x7f";
+    for (schema, bytes, expected) in [
+        (r#""string""#.to_owned(), huge.to_vec(), "ends too early"),
+        (r#"{"type":"array","items":"null"}"#.to_owned(), huge.to_vec(), "longer than 65536 bytes"),
+        (r#"{"type":"fixed","name":"F","size":9000000000000}"#.to_owned(), vec![0], "ends too early"),
+        (record_of(r#"["null","R"]"#), vec![2; 100_000], "nested deeper"),
+        (record_of(r#""R""#), vec![], "nested deeper"),
+        (r#""long""#.to_owned(), vec![0xff; 11], "longer than ten bytes"),
+        (r#""long""#.to_owned(), vec![0; 3], "2 bytes are left"),
+    ] {
+        let error = avro::decode(&avro_schema(&schema), &bytes).unwrap_err();
+        assert!(error.contains(expected), "{schema}: {error}");
+    }
+    assert!(avro_bytes(&record_of(r#""R","default":{}"#), "{}").unwrap_err().contains("nested deeper"));
+    for invalid in ["", "7", "[[]]", r#""Other""#, r#"{"type":"record"}"#, r#"{"type":"array"}"#] {
+        assert!(avro::Schema::parse(invalid, &[]).is_err(), "{invalid}");
+    }
+}
+
+const PROTO: &str = r#"syntax = "proto3";
+    package shop;
+    import "google/protobuf/any.proto";
+    import "google/type/date.proto";
+    import "confluent/meta.proto";
+    message Node {
+      map<string, int32> counts = 1;
+      message Leaf { sint64 big_number = 1 [(confluent.field_meta) = { doc: "d" }]; google.type.Date day = 2; }
+      repeated Node children = 2;
+      google.protobuf.Any any = 3;
+      repeated int32 numbers = 4;
+    }"#;
+
+fn protobuf_schema() -> protobuf::Schema {
+    protobuf::Schema::parse(PROTO, &[]).unwrap()
+}
+
+/// A field with a length.
+fn field(number: u8, content: &[u8]) -> Vec<u8> {
+    let mut bytes = vec![(number << 3) | 2];
+    prost_reflect::prost::encoding::encode_varint(content.len() as u64, &mut bytes);
+    [&bytes, content].concat()
+}
+
+#[test]
+fn protobuf_records_start_with_the_indexes_of_their_type() {
+    let schema = protobuf_schema();
+    let encode = |message, json: &str| {
+        let mut bytes = Vec::new();
+        schema.message(message).unwrap().encode(json.as_bytes(), &mut bytes).map(|()| bytes)
+    };
+    assert_eq!(encode(None, r#"{"numbers":[1]}"#).unwrap(), b"\0\x22\x01\x01");
+    assert_eq!(schema.decode(b"\0").unwrap(), r#"{"counts":{},"children":[],"numbers":[]}"#);
+    let leaf = encode(Some("shop.Node.Leaf"), r#"{"bigNumber":"-1"}"#).unwrap();
+    assert_eq!(leaf, b"\x04\0\0\x08\x01", "the generated type of the map has no index");
+    assert_eq!(schema.decode(&leaf).unwrap(), r#"{"big_number":-1}"#);
+    assert!(encode(None, r#"{"colour":1}"#).unwrap_err().contains("colour"));
+    assert!(schema.message(Some("Tree")).unwrap_err().ends_with("only: shop.Node, shop.Node.Leaf"));
+}
+
+#[test]
+fn maps_that_a_registry_spells_out_have_an_index() {
+    let text = r#"syntax = "proto3"; message A { repeated BEntry b = 1;
+        message BEntry { option map_entry = true; string key = 1; int32 value = 2; } message C { int32 c = 1; } }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    assert_eq!(schema.decode(b"\x04\0\x02\x08\x07").unwrap(), r#"{"c":7}"#);
+    assert_eq!(schema.decode(b"\0\x0a\x05\x0a\x01k\x10\x01").unwrap(), r#"{"b":{"k":1}}"#);
+}
+
+#[test]
+fn hostile_protobuf_is_refused_before_it_is_decoded() {
+    let in_any = |inner: &[u8]| field(3, &[field(1, b"x/shop.Node"), field(2, inner)].concat());
+    assert!(protobuf_schema().decode(&[&[0][..], &in_any(&field(4, &[5]))].concat()).unwrap().contains("[5]"));
+    for (message, expected) in [
+        ((0..1000).fold(Vec::new(), |inner, _| field(2, &inner)), "nested deeper"),
+        ((0..1000).fold(Vec::new(), |inner, _| in_any(&inner)), "nested deeper"),
+        (vec![0x7b; 100_000], "nested deeper"),
+        (field(2, &[]).repeat(60_000), "more than 50000 messages"),
+        (field(4, &vec![0; 2_000_000]), "1000000 values"),
+        ([in_any(&[]), in_any(&[])].concat(), "appears twice"),
+        (b"\x12\xff\xff\xff\xff\x7f".to_vec(), "ends too early"),
+    ] {
+        let error = protobuf_schema().decode(&[&[0][..], &message].concat()).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    assert!(protobuf_schema().decode(b"\xfe\xff\xff\xff\x0f\0").unwrap_err().contains("no message"));
+    let error = protobuf::Schema::parse(r#"import "Cargo.toml";"#, &[]).unwrap_err();
+    assert!(error.contains("not found"), "imports never read files: {error}");
+}
+
+#[test]
+fn json_is_checked_and_put_on_one_line() {
+    assert_eq!(json::on_one_line(b"{\r\n  \"z\": 1.10,\n  \"a\": \" \"\n}").unwrap(), r#"{"z": 1.10,"a": " "}"#);
+    assert!(json::on_one_line(b"{").is_err() && json::on_one_line(b"\"\xff\"").is_err());
+    assert!(json::on_one_line(&vec![b'['; 1_000_000]).is_err());
+}
+
+proptest! {
+    #[test]
+    fn any_bytes_decode_to_json_or_to_an_error(bytes in prop::collection::vec(prop_oneof![0..6_u8, any::<u8>()], 0..24)) {
+        static SCHEMA: std::sync::LazyLock<protobuf::Schema> = std::sync::LazyLock::new(protobuf_schema);
+        for json in [avro::decode(&avro_schema(TREE), &bytes), SCHEMA.decode(&bytes)].into_iter().flatten() {
+            prop_assert!(serde_json::from_str::<serde_json::Value>(&json).is_ok(), "{json}");
+        }
+    }
+
+    #[test]
+    fn decimals_keep_every_digit(cents in any::<i64>()) {
+        let text = format!("{}{}.{:02}", if cents < 0 { "-" } else { "" }, cents.unsigned_abs() / 100, cents.unsigned_abs() % 100);
+        let bytes = avro_bytes(DECIMAL, &format!("\"{text}\"")).unwrap();
+        prop_assert!(cents.to_be_bytes().ends_with(&bytes));
+        let json = avro::decode(&avro_schema(DECIMAL), &bytes).unwrap();
+        prop_assert_eq!(json.trim_matches('"'), text);
+        prop_assert_eq!(avro_bytes(DECIMAL, &json).unwrap(), bytes);
+    }
+}
