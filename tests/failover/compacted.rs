@@ -1,9 +1,8 @@
 //! Followers of a topic whose log has gaps.
 
-use std::fs;
-
 use crate::ONE_AT_A_TIME;
 use crate::cluster::{Cluster, Layout, TIMEOUT};
+use crate::ledger::batches;
 use crate::network::address;
 use crate::nodes::Program::Klamm;
 use crate::nodes::{klamm, klamm_command};
@@ -20,19 +19,20 @@ fn a_follower_recovers_from_a_kill_after_copying_a_log_that_is_no_longer_compact
     let configure = |settings: &[&str]| {
         klamm(1, &[&["config", "set", "topic", &name], settings].concat()).expect_success("klamm config set");
     };
-    let produce = |key: &str| {
+    let produce = |key: &str, acks: &str| {
         let mut produce = klamm_command();
-        produce.args(["produce", &name, "-p", "0", "-K", ":", "-b", &format!("{}:9092", address(1))]);
+        produce.args(["produce", &name, "-p", "0", "-K", ":", "-X", acks, "-b", &format!("{}:9092", address(1))]);
         run(&mut produce, format!("{key}:x\n").as_bytes(), TIMEOUT).expect_success("klamm produce");
     };
     configure(&["cleanup.policy=compact", "segment.ms=1"]);
     cluster.node(3).stop();
-    ["first", "replaced", "replaced", "last"].into_iter().for_each(produce);
-    let checkpoint = cluster.node(1).data().join("cleaner-offset-checkpoint");
-    let cleaned = || fs::read_to_string(&checkpoint).ok()?.split_whitespace().last()?.parse::<i64>().ok();
-    cluster.wait_until("the leader has compacted the log", |_| {
-        produce("last");
-        cleaned() >= Some(3)
+    // The last batch of an idempotent producer would leave no gap.
+    ["first", "replaced", "replaced"].into_iter().for_each(|key| produce(key, "acks=1"));
+    let log = cluster.node(1).data().join(format!("{name}-0"));
+    cluster.wait_until("the leader's log has a gap", |_| {
+        produce("last", "acks=1");
+        let batches = batches(&log);
+        batches.contains_key(&0) && !batches.contains_key(&1)
     });
     configure(&["cleanup.policy=delete", "segment.ms=600000"]);
 
@@ -42,5 +42,5 @@ fn a_follower_recovers_from_a_kill_after_copying_a_log_that_is_no_longer_compact
     cluster.wait_until_settled();
     // Only the new process can have acknowledged this record.
     cluster.node(2).stop();
-    produce("after");
+    produce("after", "acks=all");
 }

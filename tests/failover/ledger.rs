@@ -48,7 +48,7 @@ pub fn check(clients: Worker, cluster: &mut Cluster) {
 }
 
 /// The batches of a log by their offsets.
-fn batches(folder: &Path) -> BTreeMap<i64, Vec<u8>> {
+pub fn batches(folder: &Path) -> BTreeMap<i64, Vec<u8>> {
     let files = std::fs::read_dir(folder).expect("the node has the log");
     let segments =
         files.flatten().map(|file| file.path()).filter(|path| path.extension().is_some_and(|ending| ending == "log"));
