@@ -54,6 +54,8 @@ pub mod security;
 #[doc(hidden)]
 pub mod server;
 #[doc(hidden)]
+pub mod share;
+#[doc(hidden)]
 pub mod storage;
 #[doc(hidden)]
 pub mod types;

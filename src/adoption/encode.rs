@@ -6,7 +6,9 @@ use crate::metadata::SnapshotWriter;
 use crate::metadata::records::{
     FeatureLevelRecord, LeaderRecoveryState, MetadataRecord, PartitionRecord, RegisterBrokerRecord,
 };
-use crate::metadata::{ClusterImage, ControlRecord, METADATA_VERSION, METADATA_VERSION_MIN, SUPPORTED_FEATURES};
+use crate::metadata::{
+    ClusterImage, ControlRecord, METADATA_VERSION, METADATA_VERSION_MIN, SHARE_VERSION, SUPPORTED_FEATURES,
+};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, TimestampMs, TopicId};
 use kafka_protocol::messages::SnapshotHeaderRecord;
 use std::collections::BTreeMap;
@@ -96,6 +98,8 @@ fn levels(image: &ClusterImage) -> impl Iterator<Item = MetadataRecord> {
     let mut levels: BTreeMap<_, _> = supported.map(|feature| (feature.name, feature.initial)).collect();
     levels.extend(image.features.iter().map(|(name, level)| (name.as_str(), *level)));
     levels.insert(METADATA_VERSION, METADATA_VERSION_MIN);
+    // Kafka 4.3 and older do not start with a higher level.
+    levels.entry(SHARE_VERSION).and_modify(|level| *level = (*level).min(1));
     let records =
         levels.into_iter().map(|(name, level)| FeatureLevelRecord { name: name.into(), feature_level: level });
     records.map(MetadataRecord::FeatureLevel)

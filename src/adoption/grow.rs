@@ -96,7 +96,7 @@ fn obstacles(
     if refusal_of_features(new.image()).is_some() {
         found.push(format!(
             "controller {id} was formatted with features that Klamm does not have: {AGAIN}, with --feature metadata.version=30 \
-             --feature share.version=0 --feature streams.version=0"
+             --feature streams.version=0"
         ));
     }
     if !new.image().brokers.is_empty() {

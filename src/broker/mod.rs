@@ -161,6 +161,8 @@ impl Broker {
                 transactions.host().await;
             }
         }
+        let (shares, share_states) = (services.shares.clone(), services.shares.states().local().clone());
+        share_states.host();
         apply_quotas(&quotas, authority.image()).await;
         let server = Server::new(services.clone(), broker_config, stop.clone());
         let maintenance = Arc::new(Maintenance::new(partitions.clone()));
@@ -204,6 +206,9 @@ impl Broker {
         broker.supervisor.run(transactions.clone().follow(broker.metadata.subscribe()));
         broker.supervisor.run(transactions.clone().expire());
         broker.supervisor.run(transactions.expire_unused_ids());
+        broker.supervisor.run(share_states.clone().follow(broker.metadata.subscribe()));
+        broker.supervisor.run(share_states.prune());
+        broker.supervisor.run(shares.follow(broker.metadata.subscribe()));
         broker.supervisor.run(housekeeping::delete_due(maintenance.clone()));
         broker.supervisor.run(housekeeping::clean_logs(maintenance.clone()));
         broker.supervisor.run(housekeeping::flush_due(maintenance.clone()));
@@ -450,10 +455,15 @@ fn controller(config: &Arc<BrokerConfig>, authority: impl Into<Authority>, clock
         replication_factor: i16::try_from(config.topics.replication_factor).unwrap_or(i16::MAX),
     };
     let (for_lists, for_groups, for_broker) = (config.clone(), config.clone(), config.clone());
+    let for_dead_letters = config.clone();
     let rules = ConfigRules {
         local: config.node_id,
         topic: Arc::new(config::check_topic_configs),
         group: Arc::new(move |configs| config::check_group_configs(configs, &for_groups)),
+        dead_letter_topic: Arc::new(move |name, configs, dynamic| {
+            let current = for_dead_letters.with_dynamic(dynamic).map_err(|error| error.to_string())?;
+            current.check_dead_letter_topic(name, configs)
+        }),
         list_default: Arc::new(move |name, dynamic| config::topic_list_default(name, dynamic, &for_lists)),
         broker: Arc::new(move |level, before, after| for_broker.check_dynamic(level, before, after)),
     };

@@ -13,6 +13,7 @@ mod logs;
 mod network;
 mod node;
 mod security;
+mod share_groups;
 mod tls;
 
 use super::setting::{Family, Setting};
@@ -30,6 +31,7 @@ static SERVED: &[&[Setting]] = &[
     network::SETTINGS,
     node::SETTINGS,
     security::SETTINGS,
+    share_groups::SETTINGS,
     tls::SETTINGS,
 ];
 

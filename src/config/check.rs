@@ -2,6 +2,7 @@
 //!
 //! Invariants: limits and messages are those of `org.apache.kafka.common.config.ConfigDef`.
 
+use super::first_offset::FirstOffset;
 use super::value::Value;
 
 /// The allowed values of a setting (`ConfigDef.Validator`).
@@ -25,6 +26,8 @@ pub enum Check {
     NotEmpty,
     /// `*`, or a list of PARTITION:BROKER.
     ThrottledReplicas,
+    /// `earliest`, `latest`, or `by_duration:` and an ISO 8601 duration.
+    FirstOffset,
 }
 
 impl Check {
@@ -55,6 +58,14 @@ impl Check {
             Check::NotEmpty => {
                 each_text(value, |text| if text.is_empty() { Err("String must be non-empty".into()) } else { Ok(()) })
             }
+            Check::FirstOffset => each_text(value, |text| {
+                FirstOffset::parse(text).map(drop).ok_or_else(|| {
+                    format!(
+                        "Invalid value `{text}` for configuration {name}. The value must be either 'earliest', 'latest' or of \
+                         the format 'by_duration:<PnDTnHnMn.nS.>'."
+                    )
+                })
+            }),
             Check::ThrottledReplicas => match value {
                 Value::List(items) => test_replicas(name, items),
                 Value::Boolean(_) | Value::Number(_) | Value::Fraction(_) | Value::Text(_) => Ok(()),

@@ -157,7 +157,7 @@ const TOPIC_START: &str = "
 
 Set them when you create a topic, or later with AlterConfigs or IncrementalAlterConfigs. The broker's setting is the default.
 
-| name | type | broker's setting | values | description |
+| name | type | default, or the broker's setting with it | values | description |
 |---|---|---|---|---|
 ";
 
@@ -165,10 +165,10 @@ const GROUP_START: &str = "
 ## Group settings
 
 Set them with IncrementalAlterConfigs on a GROUP resource, even before the group exists:
-`klamm config set group billing consumer.session.timeout.ms=60000`. The broker's setting is the default, and its `group.consumer.min.*`
-and `group.consumer.max.*` limit the values.
+`klamm config set group billing consumer.session.timeout.ms=60000`. The broker's settings with `min` and `max` in their names limit
+the values. [queues.md](queues.md) explains those of share groups.
 
-| name | type | broker's setting | values | description |
+| name | type | default, or the broker's setting with it | values | description |
 |---|---|---|---|---|
 ";
 
@@ -231,7 +231,8 @@ fn inherited_settings(document: &mut String, start: &str, settings: &[Setting]) 
             Disposition::InCluster => " Applies in a cluster.",
             Disposition::Ignored | Disposition::Refused => continue,
         };
-        let default = setting.broker_name.map_or_else(|| "–".into(), code);
+        let default =
+            setting.broker_name.or(setting.default).filter(|text| !text.is_empty()).map_or_else(|| "–".into(), code);
         let (kind, values) = (setting.kind.name(), values(setting.check));
         row(document, &[&code(setting.name), kind, &default, &values, &format!("{}{note}", setting.documentation)]);
     }
@@ -299,6 +300,7 @@ fn values(check: Check) -> String {
         Check::PositiveOrUnlimited => "1 …, -1".into(),
         Check::OneOf(texts) | Check::OneOfAnyCase(texts) => texts.join(", "),
         Check::NotEmpty => "not empty".into(),
+        Check::FirstOffset => "latest, earliest, by_duration:…".into(),
         Check::ThrottledReplicas => "PARTITION:BROKER, or *".into(),
     }
 }

@@ -31,6 +31,8 @@ pub struct GroupsConfig {
     pub topic_replication_factor: i16,
     /// Settings of the consumer protocol.
     pub consumer: ConsumerGroupsConfig,
+    /// Settings of share groups.
+    pub share: ShareGroupsConfig,
 }
 
 /// Settings of groups with the consumer protocol (KIP-848).
@@ -46,6 +48,29 @@ pub struct ConsumerGroupsConfig {
     pub assignors: Vec<String>,
     /// `group.consumer.migration.policy`.
     pub migration: MigrationPolicy,
+}
+
+/// Settings of share groups (KIP-932) that single groups cannot change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareGroupsConfig {
+    /// `group.share.max.size`: members.
+    pub size_max: u32,
+    /// `group.share.max.share.sessions`.
+    pub sessions_max: u32,
+    /// `share.coordinator.snapshot.update.records.per.snapshot`.
+    pub updates_per_snapshot: u32,
+    /// `share.coordinator.write.timeout.ms`: how long a response waits until its records are committed.
+    pub write_timeout: Duration,
+    /// `share.coordinator.state.topic.prune.interval.ms`.
+    pub prune_interval: Duration,
+    /// `share.coordinator.state.topic.num.partitions`.
+    pub topic_partitions: u32,
+    /// `share.coordinator.state.topic.segment.bytes`.
+    pub topic_segment_bytes: u32,
+    /// `share.coordinator.state.topic.replication.factor`; applies in a cluster.
+    pub topic_replication_factor: i16,
+    /// `share.coordinator.state.topic.min.isr`; applies in a cluster.
+    pub topic_insync_replicas_min: u32,
 }
 
 /// Whether groups can change their protocol while they have members.
@@ -117,6 +142,17 @@ impl GroupsConfig {
                 size_max: settings.count("group.consumer.max.size"),
                 assignors: assignors(settings)?,
                 migration: MigrationPolicy::named(settings.text("group.consumer.migration.policy").unwrap_or_default()),
+            },
+            share: ShareGroupsConfig {
+                size_max: settings.count("group.share.max.size"),
+                sessions_max: settings.count("group.share.max.share.sessions"),
+                updates_per_snapshot: settings.count("share.coordinator.snapshot.update.records.per.snapshot"),
+                write_timeout: settings.duration("share.coordinator.write.timeout.ms"),
+                prune_interval: settings.duration("share.coordinator.state.topic.prune.interval.ms"),
+                topic_partitions: settings.count("share.coordinator.state.topic.num.partitions"),
+                topic_segment_bytes: settings.count("share.coordinator.state.topic.segment.bytes"),
+                topic_replication_factor: settings.short("share.coordinator.state.topic.replication.factor"),
+                topic_insync_replicas_min: settings.count("share.coordinator.state.topic.min.isr"),
             },
         })
     }

@@ -28,6 +28,7 @@ mod dynamic_settings;
 mod environment;
 mod error;
 mod file;
+mod first_offset;
 mod flags;
 mod group_table;
 mod groups;
@@ -54,6 +55,7 @@ mod sasl_config;
 mod security;
 mod setting;
 mod settings;
+mod share_settings;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -87,11 +89,12 @@ pub use dynamic::{DynamicRefusal, broker_list_default};
 pub use dynamic_settings::{DynamicLevel, DynamicSettings};
 pub use environment::Environment;
 pub use error::{Error, Given, Place, Warning};
+pub use first_offset::FirstOffset;
 pub use flags::Flags;
 pub use group_table::{
     SETTINGS as GROUP_SETTINGS, check as check_group_configs, check_anywhere as check_group_config_anywhere,
 };
-pub use groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy};
+pub use groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig};
 pub use import::{Imported, import_file, import_properties};
 pub use jaas::{LoginModule, parse as parse_login_module};
 pub use listener::{HostPort, Listener, Protocol};
@@ -104,6 +107,9 @@ pub use references::Providers;
 pub use roles::ControllerConfig;
 pub use sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
 pub use setting::{Disposition, InvalidConfig, Setting, Update, Visibility};
+pub use share_settings::{
+    Backoff, DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
+};
 pub use text::read as read_text;
 pub use throttles::Throttled;
 pub use tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};

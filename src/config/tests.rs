@@ -15,6 +15,14 @@ use super::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// Settings of brokers and topics that Kafka has added since 4.3, which the golden files describe.
+const AFTER_KAFKA_4_3: &[&str] = &[
+    "errors.deadletterqueue.auto.create.topics.enable",
+    "errors.deadletterqueue.group.enable",
+    "errors.deadletterqueue.topic.name.prefix",
+    "group.share.max.release.backoff.ms",
+];
+
 const SHOWN_FILE: &str = include_str!("../../config/klamm.toml");
 
 fn from_file(text: &str) -> Result<BrokerConfig, String> {

@@ -3,13 +3,17 @@
 //! Invariants:
 //! * names, allowed values and the broker settings behind them are those of Apache Kafka 4.3 (`LogConfig`,
 //!   `ServerTopicConfigSynonyms`);
-//! * each setting that takes effect has a broker setting of the same type, whose value is its default.
+//! * each setting of the log has a broker setting of the same type, whose value is its default.
 
 use super::broker_table::inherited;
 use super::check::Check;
-use super::setting::Setting;
+use super::setting::{Setting, Update};
+use super::value::Kind;
 use super::without_effect;
 use std::sync::LazyLock;
+
+/// The setting that makes a topic a dead-letter topic (KIP-1191).
+pub(super) const TAKES_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 
 /// The settings that take effect, each with the broker's.
 const SERVED: &[(&str, &str)] = &[
@@ -49,6 +53,13 @@ pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
             _ => setting,
         }
     });
+    let dead_letters = Setting::new(
+        TAKES_DEAD_LETTERS,
+        Kind::Boolean,
+        Some("false"),
+        "Whether share groups may write their dead letters to this topic.",
+    );
+    let served = served.chain([dead_letters.updated(Update::ClusterWide)]);
     let mut all: Vec<Setting> = served.chain(without_effect::rows("topic")).collect();
     all.sort_by_key(|setting| setting.name);
     all

@@ -4,7 +4,7 @@
 
 use super::{Decision, Error};
 use crate::metadata::records::{NewLeader, PartitionChangeRecord, ProducerIdsRecord};
-use crate::metadata::{Broker, ClusterImage, Endpoint, SUPPORTED_FEATURES, SupportedFeature};
+use crate::metadata::{Broker, ClusterImage, Endpoint, RECORD_SELECTION, SUPPORTED_FEATURES, SupportedFeature};
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, ProducerId};
 use std::ops::Range;
 use uuid::Uuid;
@@ -35,7 +35,7 @@ pub(super) fn decide_registration(image: &ClusterImage, registration: &BrokerReg
     let registered = image.brokers.get(&id);
     let epoch = registered.filter(|broker| broker.incarnation == incarnation).map(|broker| broker.epoch);
     let epoch = epoch.unwrap_or(BrokerEpoch(image.position.offset.0));
-    let features = SUPPORTED_FEATURES.iter().map(SupportedFeature::from).collect();
+    let features = SUPPORTED_FEATURES.iter().chain([&RECORD_SELECTION]).map(SupportedFeature::from).collect();
     let cordoned_log_dirs = None;
     let (fenced, in_controlled_shutdown) = (false, false);
     let broker = Broker {

@@ -4,7 +4,7 @@
 //! its creation. The checks and their messages are those of Kafka's `ConfigurationControlManager`, `ControllerApis` and
 //! `ConfigAdminManager`.
 
-use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError};
+use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, share_settings};
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings, broker_list_default, check_client_metrics};
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
 use crate::metadata::{ClusterImage, ELR_VERSION};
@@ -114,6 +114,12 @@ fn decide_change(
     }
     check(image, &change.of, &configs, rules)?;
     check_min_insync_replicas(image, &change.of, &before, &configs)?;
+    if let ConfiguredResource::Group(_) = change.of {
+        let dynamic = dynamic_settings(image, rules.local);
+        let check_topic =
+            |name: &str| (rules.dead_letter_topic)(name, image.topic(name).map(|topic| &topic.configs), &dynamic);
+        share_settings::check(image, &before, &configs, check_topic).map_err(TopicError::InvalidConfig)?;
+    }
     Ok(difference(&change.of, &before, &configs))
 }
 

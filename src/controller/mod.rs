@@ -22,6 +22,7 @@ mod partitions;
 mod placement;
 mod quotas;
 mod scram;
+mod share_settings;
 mod takeover;
 mod topic;
 
@@ -68,6 +69,11 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 /// Checks the settings of a topic or a group. The error is a message for the client.
 pub type ConfigCheck = dyn Fn(&BTreeMap<String, String>) -> Result<(), String> + Send + Sync;
 
+/// Checks a dead-letter topic by its name and its settings, if it exists, with these dynamic broker settings. The error is a message for
+/// the client.
+pub type DeadLetterCheck =
+    dyn Fn(&str, Option<&BTreeMap<String, String>>, &DynamicSettings) -> Result<(), String> + Send + Sync;
+
 /// The default of a topic setting of type LIST, with these dynamic broker settings; `None` for settings of other types.
 pub type ListDefault = dyn Fn(&str, &DynamicSettings) -> Option<String> + Send + Sync;
 
@@ -84,6 +90,8 @@ pub struct ConfigRules {
     pub topic: Arc<ConfigCheck>,
     /// Checks the settings of a group.
     pub group: Arc<ConfigCheck>,
+    /// Checks whether share groups may write dead letters to a topic.
+    pub dead_letter_topic: Arc<DeadLetterCheck>,
     /// The default of a topic setting of type LIST.
     pub list_default: Arc<ListDefault>,
     /// Checks dynamic broker settings.

@@ -328,6 +328,7 @@ fn config_rules() -> ConfigRules {
         local: BrokerId(1),
         topic: Arc::new(no_foo),
         group: Arc::new(no_foo),
+        dead_letter_topic: Arc::new(|_, _, _| Ok(())),
         list_default: Arc::new(list_default),
         broker: Arc::new(broker),
     }

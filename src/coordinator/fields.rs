@@ -88,6 +88,12 @@ impl<'a> Fields<'a> {
         }
     }
 
+    /// Begins to read a value whose only version is 0, which is flexible.
+    pub(super) fn flexible(mut value: &'a [u8]) -> Result<Fields<'a>, MalformedRecord> {
+        let version = value.try_get_i16()?;
+        Fields::of(value, version, 0, 0)
+    }
+
     pub(super) fn text(&mut self) -> Result<&'a str, MalformedRecord> {
         self.nullable_text()?.ok_or(MalformedRecord("a text field is null"))
     }

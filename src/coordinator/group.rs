@@ -1,8 +1,9 @@
-//! A group of either protocol: classic, or consumer (KIP-848).
+//! A group of any kind: classic, consumer (KIP-848) or share (KIP-932).
 //!
-//! An empty group, or one that only has offsets, can change its protocol: the first member that joins decides.
+//! An empty group, or one that only has offsets, can change between the classic and the consumer protocol: the first member that joins
+//! decides. A share group has no committed offsets, and keeps its id until it is deleted.
 //!
-//! Invariant: code that treats the two kinds alike calls [`Group`], which is the only place that distinguishes them.
+//! Invariant: code that treats the kinds alike calls [`Group`], which is the only place that distinguishes them.
 //!
 //! Source: the interface `Group`.
 
@@ -10,6 +11,7 @@ use super::classic_group::{CONSUMERS, ClassicGroup, GroupState};
 use super::consumer_group::ConsumerGroup;
 use super::error::GroupError;
 use super::schema::Record;
+use super::share_group::{SHARE, ShareGroup};
 use crate::types::{GroupId, TimestampMs};
 use tokio::time::Instant;
 
@@ -20,6 +22,8 @@ pub enum GroupKind {
     Classic,
     /// The coordinator assigns partitions.
     Consumer,
+    /// Members share partitions, and acknowledge single records.
+    Share,
 }
 
 impl GroupKind {
@@ -28,6 +32,7 @@ impl GroupKind {
         match self {
             GroupKind::Classic => "classic",
             GroupKind::Consumer => "consumer",
+            GroupKind::Share => "share",
         }
     }
 }
@@ -36,6 +41,7 @@ impl GroupKind {
 pub(super) enum Group {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
+    Share(ShareGroup),
 }
 
 impl Group {
@@ -43,6 +49,7 @@ impl Group {
         match self {
             Group::Classic(_) => GroupKind::Classic,
             Group::Consumer(_) => GroupKind::Consumer,
+            Group::Share(_) => GroupKind::Share,
         }
     }
 
@@ -51,6 +58,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.state().name(),
             Group::Consumer(group) => group.state(),
+            Group::Share(group) => group.state(),
         }
     }
 
@@ -59,6 +67,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.protocol_type().unwrap_or_default(),
             Group::Consumer(_) => CONSUMERS,
+            Group::Share(_) => SHARE,
         }
     }
 
@@ -67,6 +76,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.state() == GroupState::Empty,
             Group::Consumer(group) => group.is_empty(),
+            Group::Share(group) => group.is_empty(),
         }
     }
 
@@ -75,6 +85,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.is_deletable(),
             Group::Consumer(group) => group.is_empty(),
+            Group::Share(_) => false,
         }
     }
 
@@ -82,6 +93,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.member_count(),
             Group::Consumer(group) => group.member_count(),
+            Group::Share(group) => group.member_count(),
         }
     }
 
@@ -90,6 +102,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.subscribes_to(topic),
             Group::Consumer(group) => group.subscribes_to(topic),
+            Group::Share(_) => false,
         }
     }
 
@@ -98,6 +111,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.check_offsets_deletable(),
             Group::Consumer(_) => Ok(()),
+            Group::Share(_) => Err(GroupError::UnknownGroup),
         }
     }
 
@@ -106,6 +120,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.unused_since(committed_at),
             Group::Consumer(_) => Some(committed_at),
+            Group::Share(_) => None,
         }
     }
 
@@ -114,6 +129,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.due(),
             Group::Consumer(group) => group.due(),
+            Group::Share(group) => group.due(),
         }
     }
 
@@ -122,6 +138,7 @@ impl Group {
         match self {
             Group::Classic(_) => vec![Record::Group { group: id.clone(), stored: None }],
             Group::Consumer(group) => Record::of_consumer_group(id, group.tombstones()),
+            Group::Share(_) => Record::of_share_group(id, ShareGroup::tombstones()),
         }
     }
 }

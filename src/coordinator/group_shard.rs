@@ -21,6 +21,8 @@ use super::pending::PendingOffsets;
 use super::result::CoordinatorResult;
 use super::schema::{CommittedOffset, Record};
 use super::shard::{JavaHash, Now, Shard, Unavailable};
+use super::share_group::SHARE_ASSIGNOR;
+use super::share_group::record::ShareGroupRecord;
 use super::unreplicated_offsets::UnreplicatedOffsets;
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -31,6 +33,7 @@ use tokio::time::Instant;
 
 mod commits;
 mod members;
+mod share_groups;
 
 /// The internal topic that stores groups and committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -96,8 +99,16 @@ pub struct DescribedGroup {
     pub protocol_type: String,
     /// The name of the assignor; empty unless the group is stable.
     pub protocol: String,
-    /// All members.
+    /// All members, unless it is a share group.
     pub members: Vec<DescribedMember>,
+}
+
+impl Entry {
+    /// Ends the group's reminder if its time has come. Returns whether the group is due.
+    fn take_reminder(&mut self, now: Instant) -> bool {
+        self.reminder = self.reminder.filter(|reminder| *reminder > now);
+        self.reminder.is_none() && self.group.due().is_some_and(|due| due <= now)
+    }
 }
 
 impl JavaHash for GroupId {
@@ -132,6 +143,10 @@ impl Shard for Groups {
                 self.remove_group(&group, GroupKind::Consumer, now);
             }
             (Record::Consumer { group, record }, _) => self.apply_to_consumer_group(group, record, now),
+            (Record::Share { group, record: ShareGroupRecord::Group(None) }, _) => {
+                self.remove_group(&group, GroupKind::Share, now);
+            }
+            (Record::Share { group, record }, _) => self.apply_to_share_group(&group, record, now),
         }
     }
 
@@ -197,15 +212,15 @@ impl Groups {
         self.groups.entry(id.clone()).or_insert_with(new)
     }
 
-    /// The classic group with this id. Creates it, or replaces a consumer group.
+    /// The classic group with this id. Creates it, or replaces a group of another kind.
     fn put_classic_group(&mut self, id: &GroupId, now: Now) -> &mut ClassicGroup {
         let group = &mut self.entry(id, now).group;
-        if let Group::Consumer(_) = group {
+        if group.kind() != GroupKind::Classic {
             *group = Group::Classic(ClassicGroup::new(id.clone(), now.time));
         }
         match group {
             Group::Classic(group) => group,
-            Group::Consumer(_) => unreachable!("it was just replaced"),
+            Group::Consumer(_) | Group::Share(_) => unreachable!("it was just replaced"),
         }
     }
 
@@ -213,7 +228,7 @@ impl Groups {
     fn apply_to_consumer_group(&mut self, id: GroupId, record: ConsumerGroupRecord, now: Now) {
         if !record.is_tombstone() {
             let group = &mut self.entry(&id, now).group;
-            if let Group::Classic(_) = group {
+            if group.kind() != GroupKind::Consumer {
                 *group = Group::Consumer(ConsumerGroup::new(id.clone()));
             }
         }
@@ -288,16 +303,13 @@ impl Groups {
         consumer_cx: &ConsumerGroupContext<'_>,
         cx: &mut ClassicGroupContext<'_>,
     ) -> GroupResult<()> {
-        let now = cx.now.instant;
         let Some(entry) = self.groups.get_mut(id) else { return cx.finish(()) };
-        if entry.reminder.is_some_and(|reminder| reminder > now) {
-            return cx.finish(());
-        }
-        entry.reminder = None;
-        if entry.group.due().is_none_or(|due| due > now) {
+        if !entry.take_reminder(cx.now.instant) {
             return cx.finish(());
         }
         match &mut entry.group {
+            // It has just been created, and gets a new reminder.
+            Group::Share(_) => cx.finish(()),
             Group::Classic(group) => {
                 group.expire(grace_ends_at, cx);
                 cx.finish(())
@@ -313,14 +325,14 @@ impl Groups {
     pub(super) fn classic_group_mut(&mut self, id: &GroupId) -> Option<&mut ClassicGroup> {
         match &mut self.groups.get_mut(id)?.group {
             Group::Classic(group) => Some(group),
-            Group::Consumer(_) => None,
+            Group::Consumer(_) | Group::Share(_) => None,
         }
     }
 
     /// The consumer group with this id.
     pub(super) fn consumer_group(&self, id: &GroupId) -> Option<&ConsumerGroup> {
         match &self.groups.get(id)?.group {
-            Group::Classic(_) => None,
+            Group::Classic(_) | Group::Share(_) => None,
             Group::Consumer(group) => Some(group),
         }
     }
@@ -331,7 +343,8 @@ impl Groups {
     /// The group does not exist or has members.
     pub(super) fn delete_group(&self, id: &GroupId) -> Result<CoordinatorResult<Record, ()>, GroupError> {
         let entry = self.find(id)?;
-        if !entry.group.is_empty() {
+        // A share group was created since the caller checked the kind, and may have states.
+        if !entry.group.is_empty() || entry.group.kind() == GroupKind::Share {
             return Err(GroupError::NotEmpty);
         }
         let mut records = entry.offsets.tombstones(id, |_, _, _| true);
@@ -365,6 +378,7 @@ impl Groups {
             Group::Consumer(group) => {
                 (group.assignor(&cx.config.consumer.assignors), group.described_members(cx.image))
             }
+            Group::Share(_) => (SHARE_ASSIGNOR, Vec::new()),
         };
         Some(DescribedGroup {
             kind: group.kind(),

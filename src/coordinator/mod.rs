@@ -1,12 +1,14 @@
-//! The group coordinator, whose state is in the internal topic `__consumer_offsets`, and the [transaction coordinator](transaction).
+//! The group coordinator, whose state is in the internal topic `__consumer_offsets`, the [transaction coordinator](transaction), and
+//! the [share coordinator](share_state).
 //!
-//! A request runs in three steps, which `result.rs` describes: decide, append, apply. `runtime.rs` runs them for both coordinators.
+//! A request runs in three steps, which `result.rs` describes: decide, append, apply. `runtime.rs` runs them for all coordinators.
 //!
 //! Invariants:
 //! * A client sees nothing that is not replicated, neither replies nor offsets.
 //! * Waiting requests are futures. A thousand waiting members need no thread and no polling.
 //!
-//! A group uses the classic protocol (`classic_group/`) or the consumer protocol of KIP-848 (`consumer_group/`). `group.rs` holds either.
+//! A group uses the classic protocol (`classic_group/`), the consumer protocol of KIP-848 (`consumer_group/`) or the share protocol of
+//! KIP-932 (`share_group/`). `group.rs` holds any of them.
 //!
 //! Called by `handlers`, and by `broker`, which runs the tasks [`follow`](GroupCoordinator::follow),
 //! [`expire_groups`](GroupCoordinator::expire_groups) and [`expire_offsets`](GroupCoordinator::expire_offsets).
@@ -36,6 +38,9 @@ mod result;
 mod runtime;
 mod schema;
 mod shard;
+mod share_group;
+mod share_group_requests;
+pub mod share_state;
 #[cfg(test)]
 mod tests;
 pub mod transaction;
@@ -55,6 +60,8 @@ pub use offset_requests::Stability;
 pub use offsets::TopicOffsets;
 pub use schema::CommittedOffset;
 pub use shard::Unavailable;
+pub use share_group::{DescribedShareGroup, DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat, ShareSubscription};
+pub use share_group_requests::StateOutcomes;
 
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -69,6 +76,7 @@ use group_shard::{Groups, ShardContext};
 use journal::Writer;
 use result::CoordinatorResult;
 use runtime::{Done, Runtime, Slot};
+use share_state::StateStore;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -88,6 +96,8 @@ pub struct GroupCoordinator {
     unknown_members_rejoin: AtomicBool,
     /// The end of the metadata that [`follow`](GroupCoordinator::follow) has processed.
     followed: watch::Sender<Offset>,
+    /// Held while the states of a share group change; the hash of its id selects one.
+    share_turns: [tokio::sync::Mutex<()>; 32],
 }
 
 impl GroupCoordinator {
@@ -101,7 +111,15 @@ impl GroupCoordinator {
         let runtime = Arc::new(Runtime::new(clock, partitions, config.commit_timeout));
         let matching = BlockingPermits::new(1);
         let (unknown_members_rejoin, followed) = (AtomicBool::new(false), watch::Sender::new(Offset::ZERO));
-        GroupCoordinator { config, images, runtime, matching, unknown_members_rejoin, followed }
+        GroupCoordinator {
+            config,
+            images,
+            runtime,
+            matching,
+            unknown_members_rejoin,
+            followed,
+            share_turns: Default::default(),
+        }
     }
 
     /// From now on, members of groups that do not exist get an error that makes them join again. Kafka answers `GROUP_ID_NOT_FOUND`,
@@ -200,11 +218,14 @@ impl GroupCoordinator {
         Ok(self.runtime.slot(group)?.read(read)?)
     }
 
-    /// Deletes a group and its offsets.
+    /// Deletes a group with its offsets or, for a share group, with its states.
     ///
     /// # Errors
     /// The group does not exist or has members.
-    pub async fn delete_group(&self, group: &GroupId) -> Result<(), GroupError> {
+    pub async fn delete_group(&self, group: &GroupId, states: &StateStore) -> Result<(), GroupError> {
+        if self.read(group, |shard, _| shard.existing_share_group(group).is_ok())? {
+            return self.delete_share_group(group, states).await.map_err(|refusal| refusal.error);
+        }
         self.runtime.update_and_replicate(group, |shard, _| shard.delete_group(group)).await
     }
 

@@ -10,8 +10,8 @@
 //! | 2 | group | 3 | protocol type, generation (4), protocol or null, leader or null, time of the state (8), members (4, then each) |
 //!
 //! A member: id, instance id or null, client id, client host, rebalance and session timeout in milliseconds (4, 4), subscription,
-//! assignment. A record without a value is a tombstone. Values of all versions of Kafka 4.1 (0 to 4) can be read. Consumer groups have
-//! [records of their own](super::consumer_group::record). Records of other group types are skipped.
+//! assignment. A record without a value is a tombstone. Values of all versions of Kafka 4.1 (0 to 4) can be read. [Consumer
+//! groups](super::consumer_group::record) and [share groups](super::share_group::record) have records of their own. Records of other group types are skipped.
 //!
 //! Invariant: no input panics or allocates more than its own size.
 //!
@@ -20,6 +20,7 @@
 use super::consumer_group::record::ConsumerGroupRecord;
 use super::fields::{Fields, MalformedRecord, length, milliseconds, put_nullable_text, put_text};
 use super::shard::LogRecord;
+use super::share_group::record::ShareGroupRecord;
 use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};
 use bytes::{Buf, BufMut, Bytes};
 use std::sync::Arc;
@@ -51,6 +52,11 @@ pub(super) enum Record {
     Consumer {
         group: GroupId,
         record: ConsumerGroupRecord,
+    },
+    /// A part of a share group.
+    Share {
+        group: GroupId,
+        record: ShareGroupRecord,
     },
 }
 
@@ -112,6 +118,7 @@ impl LogRecord for Record {
                 put_text(&mut key, group.as_str());
             }
             Record::Consumer { group, record } => record.key(group, &mut key),
+            Record::Share { group, record } => record.key(group, &mut key),
         }
         key
     }
@@ -121,6 +128,7 @@ impl LogRecord for Record {
             Record::Offset { committed, .. } => committed.as_ref().map(offset_value),
             Record::Group { stored, .. } => stored.as_ref().map(group_value),
             Record::Consumer { record, .. } => record.value(),
+            Record::Share { record, .. } => record.value(),
         }
     }
 }
@@ -132,6 +140,11 @@ impl Record {
         records: impl IntoIterator<Item = ConsumerGroupRecord>,
     ) -> Vec<Record> {
         records.into_iter().map(|record| Record::Consumer { group: id.clone(), record }).collect()
+    }
+
+    /// Wraps the records of a share group.
+    pub(super) fn of_share_group(id: &GroupId, records: impl IntoIterator<Item = ShareGroupRecord>) -> Vec<Record> {
+        records.into_iter().map(|record| Record::Share { group: id.clone(), record }).collect()
     }
 
     /// Reads a record. Returns `None` if it belongs to an unknown type of group.
@@ -150,6 +163,9 @@ impl Record {
                 Ok(Some(Record::Group { group, stored: value.map(read_group).transpose()? }))
             }
             kind => {
+                if let Some((group, record)) = ShareGroupRecord::read(kind, key, value)? {
+                    return Ok(Some(Record::Share { group, record }));
+                }
                 let read = ConsumerGroupRecord::read(kind, key, value)?;
                 Ok(read.map(|(group, record)| Record::Consumer { group, record }))
             }

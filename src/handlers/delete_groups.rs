@@ -22,7 +22,7 @@ pub(super) async fn handle(services: &Services, call: &Call<'_>, request: Delete
     for name in request.groups_names.into_iter().filter(|name| named.insert(name.clone())) {
         let group = GroupId::from(name.as_str());
         let deleted = match call.authorize(Operation::Delete, Resource::Group(group.as_str())) {
-            Ok(()) => services.groups.delete_group(&group).await.map_err(group_error),
+            Ok(()) => services.groups.delete_group(&group, services.shares.states()).await.map_err(group_error),
             Err(code) => Err(code),
         };
         results.push(DeletableGroupResult::default().with_group_id(name).with_error_code(code_of(&deleted)));

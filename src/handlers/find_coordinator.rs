@@ -1,12 +1,12 @@
 //! FindCoordinator (key 10), versions 0–6.
 //!
-//! Returns the coordinator of a group or a transactional id. The first request creates the internal topic, and waits until it accepts
+//! Returns the coordinator of a group, a transactional id or a share partition. The first request creates the internal topic, and waits until it accepts
 //! records, so that clients do not have to retry.
 //!
 //! Versions:
 //! * 1: key type
 //! * 4: several keys (KIP-699)
-//! * 6: share groups, which are not supported
+//! * 6: the states of share partitions, for brokers (KIP-932)
 //!
 //! Source: `KafkaApis.handleFindCoordinatorRequest`.
 
@@ -15,6 +15,7 @@ use super::group::text;
 use super::{Call, Services};
 use crate::controller::{Created, Decided, Mode, NewTopic, TopicError};
 use crate::coordinator::OFFSETS_TOPIC;
+use crate::coordinator::share_state::{SHARE_STATE_TOPIC, ShareKey};
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::quota::MutationQuota;
 use crate::security::{Operation, Resource};
@@ -26,8 +27,12 @@ use kafka_protocol::protocol::StrBytes;
 use tracing::{info, warn};
 
 const VERSION_SEVERAL_KEYS: i16 = 4;
+const VERSION_SHARE: i16 = 6;
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
+/// The settings of topics whose last record for each key counts.
+const COMPACTED: &[(&str, &str)] = &[("cleanup.policy", "compact")];
 
 /// The id, host and port of a broker.
 type Found = (i32, String, u16);
@@ -94,6 +99,12 @@ async fn find(services: &Services, call: &Call<'_>, key_type: i8, key: &str) -> 
             create_transactions_topic(services, call).await?;
             (TRANSACTIONS_TOPIC, services.transactions.partition_of(&TransactionalId::from(key)))
         }
+        SHARE if call.version >= VERSION_SHARE => {
+            call.authorize(Operation::ClusterAction, Resource::Cluster)?;
+            let key = ShareKey::parse(key).ok_or(ErrorCode::InvalidRequest)?;
+            create_share_state_topic(services, call).await?;
+            (SHARE_STATE_TOPIC, services.shares.states().local().partition_of(&key))
+        }
         _ => return Err(ErrorCode::InvalidRequest),
     };
     let partition = partition.ok_or(ErrorCode::CoordinatorNotAvailable)?;
@@ -113,6 +124,7 @@ pub(super) async fn create_offsets_topic(services: &Services, call: &Call<'_>) -
         replicas: config.topic_replication_factor,
         segment_bytes: config.topic_segment_bytes,
         insync_replicas_min: None,
+        cleanup: COMPACTED,
     };
     if create(services, call, internal).await? {
         services.groups.host();
@@ -129,9 +141,28 @@ pub(super) async fn create_transactions_topic(services: &Services, call: &Call<'
         replicas: config.topic_replication_factor,
         segment_bytes: config.topic_segment_bytes,
         insync_replicas_min: Some(config.topic_insync_replicas_min),
+        cleanup: COMPACTED,
     };
     if create(services, call, internal).await? {
         services.transactions.host().await;
+    }
+    Ok(())
+}
+
+/// Creates `__share_group_state` if it does not exist.
+pub(super) async fn create_share_state_topic(services: &Services, call: &Call<'_>) -> Result<(), ErrorCode> {
+    let config = &services.config.groups.share;
+    let internal = Internal {
+        name: SHARE_STATE_TOPIC,
+        partitions: config.topic_partitions,
+        replicas: config.topic_replication_factor,
+        segment_bytes: config.topic_segment_bytes,
+        insync_replicas_min: Some(config.topic_insync_replicas_min),
+        // The share coordinator deletes the records that it no longer needs.
+        cleanup: &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")],
+    };
+    if create(services, call, internal).await? {
+        services.shares.states().local().host();
     }
     Ok(())
 }
@@ -141,6 +172,7 @@ struct Internal {
     name: &'static str,
     partitions: u32,
     segment_bytes: u32,
+    cleanup: &'static [(&'static str, &'static str)],
     /// Only used in a cluster.
     replicas: i16,
     insync_replicas_min: Option<u32>,
@@ -148,18 +180,15 @@ struct Internal {
 
 /// Creates an internal topic. Returns `false` if it already exists.
 async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Result<bool, ErrorCode> {
-    let Internal { name, partitions, segment_bytes, replicas, insync_replicas_min } = internal;
+    let Internal { name, partitions, segment_bytes, cleanup, replicas, insync_replicas_min } = internal;
     let has_others = services.controller.member().is_some();
     if services.image().topic(name).is_some() {
         return Ok(false);
     }
-    let settings = [
-        ("cleanup.policy", "compact".to_owned()),
-        ("compression.type", "producer".to_owned()),
-        ("segment.bytes", segment_bytes.to_string()),
-    ];
+    let settings = [("compression.type", "producer".to_owned()), ("segment.bytes", segment_bytes.to_string())];
+    let settings = cleanup.iter().map(|(name, value)| (*name, (*value).to_owned())).chain(settings);
     let of_cluster = insync_replicas_min.filter(|_| has_others);
-    let settings = settings.into_iter().chain(of_cluster.map(|count| ("min.insync.replicas", count.to_string())));
+    let settings = settings.chain(of_cluster.map(|count| ("min.insync.replicas", count.to_string())));
     // A broker with its own controller may be meant to stay alone, whatever its file says about replicas.
     let own_controller = services.config.controller.as_ref().filter(|own| own.bootstrap.is_empty());
     let nodes = own_controller.map(|own| own.voters.len().max(services.image().brokers.len()));

@@ -74,6 +74,7 @@ mod raft_voters;
 mod response;
 mod scram_credentials;
 mod services;
+mod share;
 mod sync_group;
 mod transactions;
 mod txn_offset_commit;
@@ -98,6 +99,7 @@ pub use faults::{Fault, Faults};
 pub use forward::{forward, is_forwarded};
 pub use produce_one::produce_one;
 pub use services::Services;
+pub use share::{SharePosition, share_positions};
 
 /// Why the broker closes a connection instead of responding.
 #[derive(Debug, thiserror::Error)]
@@ -116,10 +118,10 @@ pub enum RequestError {
     UnansweredError(i16),
 }
 
-/// Whether the response depends on other clients: JoinGroup and SyncGroup wait for the other members of the group, and Fetch waits for
-/// changes of the metadata if a controller handles it.
+/// Whether the response depends on other clients: JoinGroup and SyncGroup wait for the other members of the group, ShareFetch waits for
+/// records, and Fetch waits for changes of the metadata if a controller handles it.
 pub fn waits_for_others(api: ApiKey) -> bool {
-    matches!(api, ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::Fetch)
+    matches!(api, ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::ShareFetch | ApiKey::Fetch)
 }
 
 /// Handles every request except SASL, Produce, Envelope and the Fetch of a broker, which have entry points of their own. Returns how long the

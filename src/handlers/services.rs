@@ -9,12 +9,14 @@ use super::producer_ids::ProducerIds;
 use crate::config::{BrokerConfig, QuotasConfig};
 use crate::controller::{Controller, Mode, NewTopic};
 use crate::coordinator::GroupCoordinator;
+use crate::coordinator::share_state::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, MutationQuota, ReplicationTraffic, Windows};
 use crate::runtime::{BlockingPermits, Clock};
 use crate::security::Authorizer;
+use crate::share::SharePartitions;
 use crate::types::BrokerId;
 use crate::wire::api::NodeRole;
 use std::path::PathBuf;
@@ -37,6 +39,8 @@ pub struct Services {
     pub groups: Arc<GroupCoordinator>,
     /// The transactions that this broker coordinates.
     pub transactions: Arc<TransactionCoordinator>,
+    /// The share partitions that this broker leads, and the way to their stored states.
+    pub shares: Arc<SharePartitions>,
     /// Permits to recompress batches on blocking threads.
     pub recompression: BlockingPermits,
     /// Permits to read from the disk on blocking threads.
@@ -82,6 +86,10 @@ impl Services {
             groups.clone(),
             controller.member().cloned(),
         );
+        let states =
+            ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), controller.images());
+        let states = StateStore::new(Arc::new(states), controller.member().cloned());
+        let shares = Arc::new(SharePartitions::new(clock.clone(), partitions.clone(), controller.clone(), states));
         let authorizer = Authorizer::new(config.authorizer.as_ref(), controller.images());
         Services {
             clock,
@@ -89,6 +97,7 @@ impl Services {
             controller,
             groups,
             transactions: Arc::new(transactions),
+            shares,
             recompression: recompression_permits(),
             cold_reads: BlockingPermits::new(COLD_READS_AT_ONCE_MAX),
             append_speed: AppendSpeed::new(),

@@ -11,6 +11,7 @@ use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::{MembershipConfig, RepeatedErrors, refusal};
 use crate::client::text;
 use crate::metadata::{Broker, Published};
+use crate::metadata::{CLUSTER_FEATURES, RECORD_SELECTION};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -202,7 +203,7 @@ impl Lifecycle {
                 .with_port(endpoint.port)
                 .with_security_protocol(endpoint.protocol.code())
         });
-        let features = crate::metadata::CLUSTER_FEATURES.iter().map(|feature| {
+        let features = CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION]).map(|feature| {
             Feature::default()
                 .with_name(text(feature.name))
                 .with_min_supported_version(*feature.levels.start())

@@ -78,7 +78,7 @@ mod tests {
         assert_eq!(of_features(&image), None);
         image.features.extend([("share.version".into(), 1), ("streams.version".into(), 1)]);
         let refusal = of_features(&image).unwrap();
-        assert!(refusal.ends_with("downgrade --feature share.version=0 --feature streams.version=0"), "{refusal}");
+        assert!(refusal.ends_with("downgrade --feature streams.version=0"), "{refusal}");
         image.features = [("metadata.version".to_owned(), 99)].into();
         assert!(
             of_features(&image).unwrap().starts_with("metadata.version is at level 99, but this version supports ")

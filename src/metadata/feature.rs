@@ -6,6 +6,7 @@
 //! * `transaction.version` determines the transaction protocol. At 2, each transaction has its own epoch (KIP-890). Older clients use
 //!   the old protocol, which works at every level.
 //! * `group.version` 1 enables groups with the consumer protocol (KIP-848).
+//! * `share.version` 1 enables share groups (KIP-932), 2 their dead letters (KIP-1191).
 //! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 and 4.2, which are the same for
 //!   Klamm: the additions of 4.2 belong to other features. `docs/decisions/0008-features.md` explains why this feature is finalized and
 //!   others are not.
@@ -58,6 +59,14 @@ pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
 /// The feature of lists of voters in the metadata log (KIP-853), with its level there. It is not among the finalized features.
 pub const KRAFT_VERSION: (&str, i16) = ("kraft.version", 1);
 
+/// The feature of share groups.
+pub const SHARE_VERSION: &str = "share.version";
+/// The level of [`SHARE_VERSION`] with dead letters. Kafka 4.3 does not support it.
+pub const SHARE_VERSION_DEAD_LETTERS: i16 = 2;
+/// A feature that Klamm's brokers name when they register, and that is never finalized: their share groups support delays and order per
+/// key.
+pub const RECORD_SELECTION: Feature = Feature { name: "klamm.share.selection.version", levels: 0..=1, initial: 0 };
+
 /// The features that a single broker supports.
 pub const SUPPORTED_FEATURES: &[Feature] = &[
     Feature { name: "group.version", levels: 0..=1, initial: 1 },
@@ -66,6 +75,7 @@ pub const SUPPORTED_FEATURES: &[Feature] = &[
         levels: METADATA_VERSION_4_1..=METADATA_VERSION_4_2,
         initial: METADATA_VERSION_4_2,
     },
+    Feature { name: SHARE_VERSION, levels: 0..=2, initial: 2 },
     Feature { name: "transaction.version", levels: 0..=2, initial: 2 },
 ];
 
@@ -76,5 +86,6 @@ pub const CLUSTER_FEATURES: &[Feature] = &[
     Feature { name: "group.version", levels: 0..=1, initial: 0 },
     Feature { name: KRAFT_VERSION.0, levels: 0..=1, initial: 0 },
     Feature { name: METADATA_VERSION, levels: METADATA_VERSION_4_1..=METADATA_VERSION_4_3, initial: 0 },
+    Feature { name: SHARE_VERSION, levels: 0..=2, initial: 0 },
     Feature { name: "transaction.version", levels: 0..=2, initial: 0 },
 ];

@@ -27,6 +27,13 @@ pub struct Topic {
     pub configs: BTreeMap<String, String>,
 }
 
+impl Broker {
+    /// Whether the broker supports this level of a feature.
+    pub fn supports(&self, feature: &str, level: i16) -> bool {
+        self.features.iter().any(|known| known.name == feature && (known.min_level..=known.max_level).contains(&level))
+    }
+}
+
 impl Topic {
     /// The partition with this number, if it exists.
     pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionRegistration> {

@@ -40,7 +40,7 @@ impl Partition {
     ///
     /// # Errors
     /// The log is offline now. The cause was logged.
-    pub(super) fn sync(self: &Arc<Self>) -> Result<(), storage::Error> {
+    pub fn sync(self: &Arc<Self>) -> Result<(), storage::Error> {
         if self.log.synced() >= self.log.positions().log_end.offset {
             return Ok(());
         }

@@ -86,6 +86,17 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: &[(&str, Option<&[u8]>)],
     ) -> &mut Self {
+        self.append_with_raw_headers(timestamp, key, value, headers)
+    }
+
+    /// Adds a record whose header names need not be UTF-8.
+    pub fn append_with_raw_headers(
+        &mut self,
+        timestamp: TimestampMs,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[(impl AsRef<[u8]>, Option<&[u8]>)],
+    ) -> &mut Self {
         if self.info.record_count == 0 {
             self.info.base_timestamp = timestamp;
         }

@@ -149,9 +149,9 @@ pub struct Headers<'a> {
 
 impl<'a> Headers<'a> {
     /// Encodes headers into `out`, and borrows them from there.
-    pub(super) fn written(headers: &[(&str, Option<&[u8]>)], out: &'a mut Vec<u8>) -> Headers<'a> {
+    pub(super) fn written(headers: &[(impl AsRef<[u8]>, Option<&[u8]>)], out: &'a mut Vec<u8>) -> Headers<'a> {
         for (key, value) in headers {
-            put_nullable(out, Some(key.as_bytes()));
+            put_nullable(out, Some(key.as_ref()));
             put_nullable(out, *value);
         }
         Headers { rest: out, count: u32::try_from(headers.len()).expect("a record has fewer than 2^32 headers") }

@@ -153,6 +153,10 @@ impl Connection {
                 break end;
             }
         };
+        // A stop of the broker is not the fault of the records, so it does not count as a failed delivery.
+        if !matches!(end, CloseReason::Stopped) {
+            self.services.shares.disconnect(self.client.peer);
+        }
         // Responses to earlier requests are still sent, if the client reads them.
         let cold_reads = &self.services.cold_reads;
         let _ =

@@ -222,8 +222,20 @@ macro_rules! each_api {
             AssignReplicasToDirs = 73, AssignReplicasToDirsRequest: 0..=0, only_controller, async cluster_members::assign_replicas_to_dirs;
             ListConfigResources = 74, ListConfigResourcesRequest: 0..=1, broker, sync list_config_resources::handle;
             DescribeTopicPartitions = 75, DescribeTopicPartitionsRequest: 0..=0, broker, sync describe_topic_partitions::handle;
+            ShareGroupHeartbeat = 76, ShareGroupHeartbeatRequest: 1..=1, broker, async share::share_group_heartbeat::handle;
+            ShareGroupDescribe = 77, ShareGroupDescribeRequest: 1..=1, broker, sync share::share_group_describe::handle;
+            ShareFetch = 78, ShareFetchRequest: 1..=2, broker, async share::share_fetch::handle;
+            ShareAcknowledge = 79, ShareAcknowledgeRequest: 1..=2, broker, async share::share_acknowledge::handle;
             AddRaftVoter = 80, AddRaftVoterRequest: 0..=1, controller, async raft_voters::add;
             RemoveRaftVoter = 81, RemoveRaftVoterRequest: 0..=0, controller, async raft_voters::remove;
+            InitializeShareGroupState = 83, InitializeShareGroupStateRequest: 0..=0, broker, async share::share_group_state::initialize;
+            ReadShareGroupState = 84, ReadShareGroupStateRequest: 0..=0, broker, async share::share_group_state::read;
+            WriteShareGroupState = 85, WriteShareGroupStateRequest: 0..=1, broker, async share::share_group_state::write;
+            DeleteShareGroupState = 86, DeleteShareGroupStateRequest: 0..=0, broker, async share::share_group_state::delete;
+            ReadShareGroupStateSummary = 87, ReadShareGroupStateSummaryRequest: 0..=1, broker, async share::share_group_state::read_summary;
+            DescribeShareGroupOffsets = 90, DescribeShareGroupOffsetsRequest: 0..=1, broker, async share::describe_share_group_offsets::handle;
+            AlterShareGroupOffsets = 91, AlterShareGroupOffsetsRequest: 0..=0, broker, async share::alter_share_group_offsets::handle;
+            DeleteShareGroupOffsets = 92, DeleteShareGroupOffsetsRequest: 0..=0, broker, async share::delete_share_group_offsets::handle;
         }
     };
 }

@@ -14,6 +14,7 @@ pub mod api;
 pub mod api_versions;
 mod assignment;
 mod cursor;
+pub mod dead_letter_headers;
 mod definitions;
 pub mod error;
 pub mod fetch;
@@ -27,6 +28,7 @@ mod primitive;
 pub mod produce;
 pub mod produce_one;
 mod shape;
+pub mod share_status;
 
 pub use api::{Api, ApiKey, ServedRequest, api_table};
 pub use assignment::assigned_partitions;

@@ -214,7 +214,13 @@ pub(super) async fn delete(State(state): State<Arc<AdminState>>, Form(params): F
         if params.name.trim() != params.id.trim() {
             return Err(Problem::bad(format!("The name does not match. Type {} to confirm.", params.id)));
         }
-        running.parts.services.groups.delete_group(&GroupId::from(params.id.as_str())).await.map_err(refused)?;
+        running
+            .parts
+            .services
+            .groups
+            .delete_group(&GroupId::from(params.id.as_str()), running.parts.services.shares.states())
+            .await
+            .map_err(refused)?;
         info!(group = params.id, "group deleted from the console");
         Ok("groups".to_owned())
     };

@@ -1,6 +1,6 @@
 //! That DescribeConfigs shows what a running Apache Kafka shows.
 
-use super::{configs, from_overrides};
+use super::{AFTER_KAFKA_4_3, configs, from_overrides};
 use crate::config::*;
 use std::collections::BTreeMap;
 
@@ -56,7 +56,8 @@ fn describe_configs_returns_the_same_as_kafka() {
         let mut shown = BTreeMap::new();
         for (resource, entries) in &ours {
             assert!(entries.is_sorted_by_key(|entry| entry.name));
-            shown.extend(entries.iter().map(|entry| (format!("{resource}\t{}", entry.name), row(resource, entry))));
+            let entries = entries.iter().filter(|entry| !AFTER_KAFKA_4_3.contains(&entry.name));
+            shown.extend(entries.map(|entry| (format!("{resource}\t{}", entry.name), row(resource, entry))));
         }
         for (key, row) in &expected {
             if !OTHER_VALUES.iter().any(|name| *key == format!("BROKER\t{name}")) {

@@ -1,5 +1,6 @@
 //! Checks that the tables contain all of Kafka's settings, and how Klamm treats their values.
 
+use super::AFTER_KAFKA_4_3;
 use crate::config::*;
 
 const KAFKA_SETTINGS: &str = include_str!("../../../tests/golden/kafka-4.3-settings.tsv");
@@ -69,7 +70,12 @@ fn the_tables_contain_all_of_kafkas_settings() {
     for setting in ours {
         let is_removed = setting.documentation.starts_with("Removed in Kafka 4.0")
             || ["allow.everyone.if.no.acl.found", "super.users"].contains(&setting.name);
-        assert!(is_removed || setting.visibility == Visibility::Internal, "{} is not Kafka's", setting.name);
+        let is_newer = AFTER_KAFKA_4_3.contains(&setting.name);
+        assert!(
+            is_removed || is_newer || setting.visibility == Visibility::Internal,
+            "{} is not Kafka's",
+            setting.name
+        );
     }
 }
 
@@ -91,6 +97,7 @@ fn bounds(check: Check) -> String {
         Check::PositiveOrUnlimited => "-1 or [1,...]".into(),
         Check::OneOf(texts) => format!("[{}]", texts.join(", ")),
         Check::OneOfAnyCase(texts) => format!("(case insensitive) [{}]", texts.join(", ")),
+        Check::FirstOffset => "[earliest, latest, by_duration:PnDTnHnMn.nS]".into(),
         Check::NotEmpty => "non-empty string".into(),
         Check::ThrottledReplicas => "[partitionId]:[brokerId],[partitionId]:[brokerId],...".into(),
     }

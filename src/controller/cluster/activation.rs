@@ -7,11 +7,16 @@
 
 use crate::controller::{Controller, Error, MIN_INSYNC_REPLICAS, check_finalized};
 use crate::metadata::records::{ConfigRecord, FeatureLevelRecord, MetadataRecord, resource_type};
-use crate::metadata::{CLUSTER_FEATURES, ELR_VERSION, METADATA_VERSION, METADATA_VERSION_4_3};
+use crate::metadata::{CLUSTER_FEATURES, ELR_VERSION, METADATA_VERSION, METADATA_VERSION_4_3, SHARE_VERSION};
 
 /// The features of a new cluster, with their levels in Kafka 4.3.
-const INITIAL_LEVELS: [(&str, i16); 4] =
-    [(METADATA_VERSION, METADATA_VERSION_4_3), (ELR_VERSION, 1), ("group.version", 1), ("transaction.version", 2)];
+const INITIAL_LEVELS: [(&str, i16); 5] = [
+    (METADATA_VERSION, METADATA_VERSION_4_3),
+    (ELR_VERSION, 1),
+    ("group.version", 1),
+    (SHARE_VERSION, 1),
+    ("transaction.version", 2),
+];
 
 impl Controller {
     /// Writes the first records of a new cluster.

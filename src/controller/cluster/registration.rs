@@ -11,6 +11,7 @@ use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::refusal::Refusal;
 use crate::controller::Decision;
+use crate::controller::share_settings;
 use crate::metadata::records::{
     MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord,
 };
@@ -57,8 +58,9 @@ pub(super) fn decide_broker(
         log_dirs: request.log_dirs.clone(),
         cordoned_log_dirs: known.and_then(|broker| broker.cordoned_log_dirs.clone()),
     };
-    let epoch = record.broker_epoch;
-    if known == Some(&Broker::from(&record)) {
+    let (epoch, broker) = (record.broker_epoch, Broker::from(&record));
+    share_settings::check_broker(image, &broker).map_err(|text| Refusal::new(ErrorCode::UnsupportedVersion, text))?;
+    if known == Some(&broker) {
         return Ok((Vec::new(), epoch));
     }
     let mut changes = Changes::new(image, settings);

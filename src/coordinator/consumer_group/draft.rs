@@ -146,7 +146,7 @@ impl<'a> Draft<'a> {
 }
 
 /// A hash of topics and their numbers of partitions; 0 if there are none.
-pub(super) fn hash_of(topics: &BTreeMap<TopicId, i32>) -> i64 {
+pub(in crate::coordinator) fn hash_of(topics: &BTreeMap<TopicId, i32>) -> i64 {
     if topics.is_empty() {
         return 0;
     }

@@ -63,7 +63,7 @@ impl HeartbeatRequest {
     }
 }
 
-/// The reply to a [`HeartbeatRequest`].
+/// The reply to the heartbeat of a consumer group or a share group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeartbeatReply {
     /// The member id.
@@ -76,7 +76,7 @@ pub struct HeartbeatReply {
     pub assignment: Option<BTreeMap<TopicId, BTreeSet<PartitionIndex>>>,
 }
 
-/// Why a request of a consumer group member was refused.
+/// Why a request to a consumer group or a share group was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct ConsumerGroupError {

@@ -35,6 +35,7 @@ pub use message::{ConsumerGroupError, HeartbeatAction, HeartbeatReply, Heartbeat
 
 pub(super) use commit::Admitted;
 pub(super) use convert::upgrade;
+pub(super) use draft::hash_of;
 pub(super) use member::AssignmentAck;
 pub(super) use message::ConsumerGroupContext;
 

@@ -165,19 +165,9 @@ impl ConsumerGroupRecord {
             }
             ConsumerGroupRecord::Topics(_) => value.extend([1, 0]),
             ConsumerGroupRecord::Member(_, subscription) => put_subscription(&mut value, subscription.as_deref()?),
-            ConsumerGroupRecord::TargetEpoch(target) => {
-                let TargetMetadata { epoch, made_at } = (*target)?;
-                value.put_i32(epoch.0);
-                put_number_unless_zero(&mut value, made_at.0);
-            }
+            ConsumerGroupRecord::TargetEpoch(target) => put_target_epoch(&mut value, (*target)?),
             ConsumerGroupRecord::Target(_, partitions) => {
-                let partitions = partitions.as_deref()?;
-                put_compact_count(&mut value, partitions.len());
-                for (topic, partitions) in partitions {
-                    value.put_slice(topic.0.as_bytes());
-                    put_numbers(&mut value, partitions.iter().map(|index| index.0));
-                    value.put_u8(0);
-                }
+                put_partitions(&mut value, partitions.as_deref()?);
                 value.put_u8(0);
             }
             ConsumerGroupRecord::Current(_, current) => {
@@ -230,7 +220,21 @@ fn put_number_unless_zero(out: &mut Vec<u8>, number: i64) {
     put_tagged_field(out, 0, (number != 0).then_some(&bytes));
 }
 
-fn put_numbers(out: &mut Vec<u8>, numbers: impl ExactSizeIterator<Item = i32>) {
+pub(in crate::coordinator) fn put_target_epoch(out: &mut Vec<u8>, TargetMetadata { epoch, made_at }: TargetMetadata) {
+    out.put_i32(epoch.0);
+    put_number_unless_zero(out, made_at.0);
+}
+
+pub(in crate::coordinator) fn put_partitions(out: &mut Vec<u8>, partitions: &Partitions) {
+    put_compact_count(out, partitions.len());
+    for (topic, partitions) in partitions {
+        out.put_slice(topic.0.as_bytes());
+        put_numbers(out, partitions.iter().map(|index| index.0));
+        out.put_u8(0);
+    }
+}
+
+pub(in crate::coordinator) fn put_numbers(out: &mut Vec<u8>, numbers: impl ExactSizeIterator<Item = i32>) {
     put_compact_count(out, numbers.len());
     numbers.for_each(|number| out.put_i32(number));
 }
@@ -272,11 +276,6 @@ fn put_subscription(out: &mut Vec<u8>, subscription: &Subscription) {
     put_tagged_field(out, 0, classic.as_deref());
 }
 
-fn fields(mut value: &[u8]) -> Result<Fields<'_>, MalformedRecord> {
-    let version = value.try_get_i16()?;
-    Fields::of(value, version, VALUE, VALUE)
-}
-
 fn read_tagged_number(fields: &mut Fields<'_>) -> Result<i64, MalformedRecord> {
     let mut number = 0;
     fields.tagged_fields(|tag, mut bytes| {
@@ -289,31 +288,36 @@ fn read_tagged_number(fields: &mut Fields<'_>) -> Result<i64, MalformedRecord> {
 }
 
 fn read_group(value: &[u8]) -> Result<GroupMetadata, MalformedRecord> {
-    let mut fields = fields(value)?;
+    let mut fields = Fields::flexible(value)?;
     let epoch = MemberEpoch(fields.bytes.try_get_i32()?);
     Ok(GroupMetadata { epoch, topics_hash: read_tagged_number(&mut fields)? })
 }
 
-fn read_target_epoch(value: &[u8]) -> Result<TargetMetadata, MalformedRecord> {
-    let mut fields = fields(value)?;
+pub(in crate::coordinator) fn read_target_epoch(value: &[u8]) -> Result<TargetMetadata, MalformedRecord> {
+    let mut fields = Fields::flexible(value)?;
     let epoch = MemberEpoch(fields.bytes.try_get_i32()?);
     Ok(TargetMetadata { epoch, made_at: TimestampMs(read_tagged_number(&mut fields)?) })
 }
 
-fn read_target(value: &[u8]) -> Result<Arc<Partitions>, MalformedRecord> {
-    let mut fields = fields(value)?;
+pub(in crate::coordinator) fn read_target(value: &[u8]) -> Result<Arc<Partitions>, MalformedRecord> {
+    let mut fields = Fields::flexible(value)?;
+    let target = read_partitions(&mut fields)?;
+    fields.skip_tagged_fields()?;
+    Ok(Arc::new(target))
+}
+
+pub(in crate::coordinator) fn read_partitions(fields: &mut Fields<'_>) -> Result<Partitions, MalformedRecord> {
     let mut target = Partitions::new();
     for _ in 0..fields.count()? {
         let topic = TopicId(fields.uuid()?);
         target.insert(topic, fields.numbers()?.into_iter().map(PartitionIndex).collect());
         fields.skip_tagged_fields()?;
     }
-    fields.skip_tagged_fields()?;
-    Ok(Arc::new(target))
+    Ok(target)
 }
 
 fn read_current(value: &[u8]) -> Result<CurrentAssignment, MalformedRecord> {
-    let mut fields = fields(value)?;
+    let mut fields = Fields::flexible(value)?;
     let epoch = MemberEpoch(fields.bytes.try_get_i32()?);
     let previous = MemberEpoch(fields.bytes.try_get_i32()?);
     let state = MemberState::from_code(fields.bytes.try_get_i8()?);
@@ -344,7 +348,7 @@ fn read_assigned(fields: &mut Fields<'_>, epoch: MemberEpoch) -> Result<Assigned
 }
 
 fn read_subscription(value: &[u8]) -> Result<Arc<Subscription>, MalformedRecord> {
-    let mut fields = fields(value)?;
+    let mut fields = Fields::flexible(value)?;
     let instance = fields.nullable_text()?.filter(|text| !text.is_empty()).map(Arc::from);
     let rack = fields.nullable_text()?.filter(|text| !text.is_empty()).map(Arc::from);
     let client_id = fields.text()?.into();
@@ -373,7 +377,7 @@ fn read_subscription(value: &[u8]) -> Result<Arc<Subscription>, MalformedRecord>
     }))
 }
 
-fn read_names(fields: &mut Fields<'_>) -> Result<BTreeSet<Arc<str>>, MalformedRecord> {
+pub(in crate::coordinator) fn read_names(fields: &mut Fields<'_>) -> Result<BTreeSet<Arc<str>>, MalformedRecord> {
     let mut names = BTreeSet::new();
     for _ in 0..fields.count()? {
         names.insert(fields.text()?.into());
@@ -398,7 +402,7 @@ fn read_classic(bytes: &[u8]) -> Result<Option<ClassicMember>, MalformedRecord> 
 }
 
 fn read_resolved(value: &[u8]) -> Result<ResolvedExpression, MalformedRecord> {
-    let mut fields = fields(value)?;
+    let mut fields = Fields::flexible(value)?;
     let topics = read_names(&mut fields)?;
     let version = fields.bytes.try_get_i64()?;
     let at = TimestampMs(fields.bytes.try_get_i64()?);

@@ -32,7 +32,7 @@ impl Groups {
             Some(Group::Consumer(group)) => group.admit_commit(claim)?,
             // A consumer that assigns its partitions itself, or an administrator.
             None if claim.generation.0 < 0 => Admitted::All,
-            None => return Err(GroupError::UnknownGroup),
+            Some(Group::Share(_)) | None => return Err(GroupError::UnknownGroup),
         };
         Ok(self.commit_admitted(id, commits, &admitted, cx))
     }
@@ -58,6 +58,7 @@ impl Groups {
                 Admitted::All
             }
             Some(Group::Consumer(group)) => group.admit_commit_in_transaction(claim).map_err(for_producer)?,
+            Some(Group::Share(_)) => return Err(GroupError::UnknownGroup),
             None => return Err(GroupError::IllegalGeneration),
         };
         let mut result = self.commit_admitted(id, commits, &admitted, cx);

@@ -45,7 +45,9 @@ impl Groups {
                 records.extend(Record::of_consumer_group(id, upgraded));
                 &new
             }
-            Some(Group::Classic(_)) => return Err(not_found(format!("Group {id} is not a consumer group."))),
+            Some(Group::Classic(_) | Group::Share(_)) => {
+                return Err(not_found(format!("Group {id} is not a consumer group.")));
+            }
             None if request.action == HeartbeatAction::Join => &new,
             None if matches!(request.action, HeartbeatAction::Stay(_)) => {
                 return Err(not_found(format!("Consumer group {id} not found.")));
@@ -148,7 +150,7 @@ impl Groups {
         // The group may have been deleted since it was created for this request.
         match &mut self.entry(id, cx.now).group {
             Group::Classic(group) => group.join(request, sender, cx),
-            Group::Consumer(_) => {
+            Group::Consumer(_) | Group::Share(_) => {
                 let refusal = JoinReply::refused(GroupError::InconsistentProtocol, request.member_id);
                 cx.replies.push(PendingReply::Join(sender, refusal));
             }
@@ -170,7 +172,9 @@ impl Groups {
                 let reply = group.sync_classic(&request, image).unwrap_or_else(SyncReply::refused);
                 cx.replies.push(PendingReply::Sync(sender, reply));
             }
-            None => cx.replies.push(PendingReply::Sync(sender, SyncReply::refused(GroupError::UnknownMember))),
+            Some(Group::Share(_)) | None => {
+                cx.replies.push(PendingReply::Sync(sender, SyncReply::refused(GroupError::UnknownMember)))
+            }
         }
         cx.finish(())
     }
@@ -185,6 +189,7 @@ impl Groups {
         match &mut self.groups.get_mut(id).ok_or(GroupError::UnknownMember)?.group {
             Group::Classic(group) => group.heartbeat(claim, consumer_cx.now),
             Group::Consumer(group) => group.heartbeat_classic(claim, consumer_cx),
+            Group::Share(_) => Err(GroupError::UnknownMember),
         }
     }
 

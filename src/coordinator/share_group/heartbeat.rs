@@ -1,0 +1,173 @@
+//! ShareGroupHeartbeat: members join, stay and leave, and get their partitions.
+//!
+//! Invariant: the group epoch increases when members, their subscriptions or the partitions that can be assigned change. The target
+//! assignment follows in the same operation.
+
+use super::record::{ShareAssignment, ShareGroupRecord, ShareSubscription};
+use super::{ShareGroup, ShareGroupContext, ShareMember, assignor};
+use crate::coordinator::consumer_group::assignor::Partitions;
+use crate::coordinator::consumer_group::record::{GroupMetadata, TargetMetadata};
+use crate::coordinator::consumer_group::{ConsumerGroupError, HeartbeatReply, hash_of};
+use crate::coordinator::error::GroupError;
+use crate::types::{MemberEpoch, MemberId, TopicId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A ShareGroupHeartbeat request.
+#[derive(Clone, Debug)]
+pub struct ShareHeartbeat {
+    /// The member id, which the client has chosen.
+    pub member_id: MemberId,
+    /// [`MemberEpoch::FIRST`] to join, [`MemberEpoch::LEFT`] to leave, otherwise the last epoch that the member has received.
+    pub epoch: MemberEpoch,
+    /// The client's rack; `None` if it has not changed.
+    pub rack: Option<Arc<str>>,
+    /// The names of the topics that the member subscribes to; `None` if they have not changed.
+    pub topics: Option<BTreeSet<Arc<str>>>,
+    /// The client id.
+    pub client_id: Arc<str>,
+    /// The client's address in Kafka's notation: `/127.0.0.1`.
+    pub client_host: Arc<str>,
+}
+
+/// The members after an operation, with their subscriptions.
+type Subscriptions<'a> = BTreeMap<&'a MemberId, &'a ShareSubscription>;
+
+impl ShareGroup {
+    /// Decides what a heartbeat changes.
+    ///
+    /// # Errors
+    /// The member is not, or no longer, in the group, or the group is full.
+    pub(in crate::coordinator) fn heartbeat(
+        &self,
+        request: &ShareHeartbeat,
+        cx: &ShareGroupContext<'_>,
+    ) -> Result<(Vec<ShareGroupRecord>, HeartbeatReply), ConsumerGroupError> {
+        let id = &request.member_id;
+        let member = self.admit(request, cx)?;
+        let reply = |epoch, interval, assignment| HeartbeatReply { member_id: id.clone(), epoch, interval, assignment };
+        if request.epoch == MemberEpoch::LEFT {
+            let records = self.remove_members(std::slice::from_ref(id), cx);
+            return Ok((records, reply(MemberEpoch::LEFT, std::time::Duration::ZERO, None)));
+        }
+        let before = member.map(|member| &*member.subscription);
+        let subscription = Arc::new(ShareSubscription {
+            rack: request.rack.clone().or_else(|| before?.rack.clone()),
+            client_id: request.client_id.clone(),
+            client_host: request.client_host.clone(),
+            topics: request.topics.clone().or_else(|| Some(before?.topics.clone())).unwrap_or_default(),
+        });
+        let mut records = Vec::new();
+        if before != Some(&subscription) {
+            records.push(ShareGroupRecord::Member(id.clone(), Some(subscription.clone())));
+        }
+        let mut members = self.subscriptions();
+        members.insert(id, &subscription);
+        let has_changed = before.is_none_or(|before| before.topics != subscription.topics);
+        let (epoch, mut targets) = match self.reassign(&members, has_changed, cx, &mut records) {
+            Some(reassigned) => reassigned,
+            None => (self.target_epoch, BTreeMap::new()),
+        };
+        let partitions = targets.remove(id).or_else(|| Some(member?.target.clone())).unwrap_or_default();
+        let current = member.and_then(|member| member.current.as_ref());
+        if current.is_none_or(|current| current.epoch != epoch || current.partitions != partitions) {
+            let assignment = ShareAssignment { epoch, previous: request.epoch, partitions: partitions.clone() };
+            records.push(ShareGroupRecord::Current(id.clone(), Some(assignment)));
+        }
+        // A member with the previous epoch has missed the response with its assignment.
+        let has_it = current.is_some_and(|current| current.epoch == request.epoch && current.partitions == partitions);
+        let assignment = (!has_it || request.topics.is_some()).then(|| Partitions::clone(&partitions));
+        Ok((records, reply(epoch, cx.settings.heartbeat_interval, assignment)))
+    }
+
+    /// The member that sent a heartbeat; `None` if it joins for the first time.
+    fn admit(
+        &self,
+        request: &ShareHeartbeat,
+        cx: &ShareGroupContext<'_>,
+    ) -> Result<Option<&ShareMember>, ConsumerGroupError> {
+        let refuse = |error, text| Err(ConsumerGroupError::new(error, text));
+        let (id, given) = (&request.member_id, request.epoch);
+        let Some(member) = self.members.get(id) else {
+            if given != MemberEpoch::FIRST {
+                return refuse(GroupError::UnknownMember, format!("Member {id} is not a member of group {}.", self.id));
+            }
+            if self.members.len() >= cx.size_max as usize {
+                let text = format!("The share group has reached its maximum capacity of {} members.", cx.size_max);
+                return refuse(GroupError::MaxSizeReached, text);
+            }
+            return Ok(None);
+        };
+        let Some(ShareAssignment { epoch, previous, .. }) = member.current else { return Ok(Some(member)) };
+        if [MemberEpoch::FIRST, MemberEpoch::LEFT, epoch, previous].contains(&given) {
+            return Ok(Some(member));
+        }
+        let (relation, detail) = match given > epoch {
+            true => ("greater", String::new()),
+            false => ("smaller", format!(", and it does not match the previous member epoch ({previous})")),
+        };
+        let text = format!(
+            "The share group member has a {relation} member epoch ({given}) than the one known by the group coordinator \
+             ({epoch}){detail}. The member must abandon all its partitions and rejoin."
+        );
+        refuse(GroupError::FencedMemberEpoch, text)
+    }
+
+    /// The records that remove members and give their partitions to the others.
+    pub(super) fn remove_members(&self, removed: &[MemberId], cx: &ShareGroupContext<'_>) -> Vec<ShareGroupRecord> {
+        let (mut records, mut members) = (Vec::new(), self.subscriptions());
+        for id in removed {
+            members.remove(id);
+            records.push(ShareGroupRecord::Current(id.clone(), None));
+            records.push(ShareGroupRecord::Target(id.clone(), None));
+            records.push(ShareGroupRecord::Member(id.clone(), None));
+        }
+        self.reassign(&members, true, cx, &mut records);
+        records
+    }
+
+    fn subscriptions(&self) -> Subscriptions<'_> {
+        self.members.iter().map(|(id, member)| (id, &*member.subscription)).collect()
+    }
+
+    /// Adds the records of a new epoch, if the members or the partitions have changed. Returns the epoch and the targets that change.
+    fn reassign(
+        &self,
+        members: &Subscriptions<'_>,
+        has_changed: bool,
+        cx: &ShareGroupContext<'_>,
+        records: &mut Vec<ShareGroupRecord>,
+    ) -> Option<(MemberEpoch, BTreeMap<MemberId, Arc<Partitions>>)> {
+        let name = |id: TopicId| cx.image.topic_by_id(id).map(|topic| topic.name.as_str());
+        let is_subscribed =
+            |id: TopicId| name(id).is_some_and(|name| members.values().any(|member| member.topics.contains(name)));
+        let assignable = || self.states.initialized.iter().filter(|(id, _)| is_subscribed(**id));
+        let count = |indexes: &BTreeSet<_>| i32::try_from(indexes.len()).unwrap_or(i32::MAX);
+        let topics_hash = hash_of(&assignable().map(|(id, (_, indexes))| (*id, count(indexes))).collect());
+        if !has_changed && topics_hash == self.metadata.topics_hash && self.target_epoch == self.metadata.epoch {
+            return None;
+        }
+        let epoch = self.metadata.epoch.next();
+        records.push(ShareGroupRecord::Group(Some(GroupMetadata { epoch, topics_hash })));
+        let none = Partitions::new();
+        let before: Vec<&Partitions> =
+            members.keys().map(|id| self.members.get(*id).map_or(&none, |member| &member.target)).collect();
+        let subscribers = |id| {
+            let subscribes = |member: &ShareSubscription| name(id).is_some_and(|name| member.topics.contains(name));
+            members.values().zip(0..).filter(|(member, _)| subscribes(member)).map(|(_, at)| at).collect()
+        };
+        let partitions = assignable().map(|(id, (_, indexes))| (*id, indexes.clone())).collect();
+        let mut targets = BTreeMap::new();
+        for ((id, before), after) in
+            members.keys().zip(&before).zip(assignor::assign(&partitions, &before, subscribers))
+        {
+            if **before != after || !self.members.contains_key(*id) {
+                let after = Arc::new(after);
+                records.push(ShareGroupRecord::Target((*id).clone(), Some(after.clone())));
+                targets.insert((*id).clone(), after);
+            }
+        }
+        records.push(ShareGroupRecord::TargetEpoch(Some(TargetMetadata { epoch, made_at: cx.now.time })));
+        Some((epoch, targets))
+    }
+}

@@ -1,0 +1,296 @@
+//! Requests to share groups (KIP-932): heartbeats, and changes of start offsets.
+//!
+//! Invariants:
+//! * the states of one group's partitions are changed by one request at a time. Otherwise a late initialization could reset a partition that
+//!   members already read;
+//! * a member that joins gets its partitions in the first response: their states are initialized while it waits.
+
+use super::consumer_group::assignor::Partitions;
+use super::consumer_group::{ConsumerGroupError, HeartbeatReply};
+use super::group_shard::Groups;
+use super::journal::Writer;
+use super::result::CoordinatorResult;
+use super::runtime::Done;
+use super::schema::Record;
+use super::share_group::record::ShareGroupRecord;
+use super::share_group::{DescribedShareGroup, ShareGroup, ShareGroupContext, ShareHeartbeat};
+use super::share_state::{ShareKey, StateError, StateStore};
+use super::{GroupCoordinator, GroupError, Unavailable};
+use crate::types::{GroupId, MemberEpoch, Offset, PartitionIndex, TopicId};
+use futures_util::{StreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::sync::MutexGuard;
+use tokio::time::Instant;
+use tracing::warn;
+
+/// The heartbeat interval of a member that waits for the states of its partitions.
+const INTERVAL_WHILE_INITIALIZING: Duration = Duration::from_millis(500);
+/// How many requests to share coordinators an operation has in flight.
+const CHANGES_AT_ONCE_MAX: usize = 16;
+
+/// The outcome for each partition of a request.
+pub type StateOutcomes = BTreeMap<(TopicId, PartitionIndex), Result<(), StateError>>;
+
+impl GroupCoordinator {
+    /// Handles a ShareGroupHeartbeat. `create_topic` creates `__share_group_state` if it is needed, and returns whether it exists.
+    ///
+    /// # Errors
+    /// The member is not, or no longer, in the group.
+    pub async fn share_group_heartbeat(
+        &self,
+        group: &GroupId,
+        request: ShareHeartbeat,
+        states: &StateStore,
+        create_topic: impl Future<Output = bool>,
+    ) -> Result<HeartbeatReply, ConsumerGroupError> {
+        let (mut reply, mut missing) = self.update_share_member(group, &request).await?;
+        if !missing.is_empty() && create_topic.await && self.initialize_missing(group, &request, states).await? {
+            let again = ShareHeartbeat { epoch: reply.epoch, ..request };
+            let (second, still_missing) = self.update_share_member(group, &again).await?;
+            (reply, missing) =
+                (HeartbeatReply { assignment: second.assignment.or(reply.assignment), ..second }, still_missing);
+        }
+        if !missing.is_empty() {
+            reply.interval = reply.interval.min(INTERVAL_WHILE_INITIALIZING);
+        }
+        Ok(reply)
+    }
+
+    /// Runs a heartbeat. Also returns the partitions of the member's topics that have no state.
+    async fn update_share_member(
+        &self,
+        group: &GroupId,
+        request: &ShareHeartbeat,
+    ) -> Result<(HeartbeatReply, Partitions), ConsumerGroupError> {
+        let slot = self.runtime.slot(group)?;
+        let image = self.images.load_full();
+        let settings = self.runtime.partitions().config().share_group(image.group_configs.get(group.as_str()));
+        let Done { value, end } = self.runtime.run(&slot, Some(group), |shard, log, now| {
+            let cx =
+                ShareGroupContext { now, image: &image, settings: &settings, size_max: self.config.share.size_max };
+            let (records, reply) = shard.share_group_heartbeat(group, request, &cx)?;
+            log.append_and_apply(shard, records, Writer::Coordinator)?;
+            let found = shard.share_group_mut(group).ok_or(GroupError::UnknownGroup)?;
+            found.renew_session(&request.member_id, &cx);
+            Ok::<_, ConsumerGroupError>((reply, found.uninitialized(&request.member_id, &image)))
+        })?;
+        self.runtime.wait_until_replicated(&slot, end).await?;
+        let is_member = request.epoch != MemberEpoch::FIRST;
+        value.map_err(|refusal| ConsumerGroupError {
+            error: if is_member { self.unknown_group(refusal.error) } else { refusal.error },
+            ..refusal
+        })
+    }
+
+    /// Initializes the states that a member's partitions lack. Returns whether the member may get more partitions now.
+    async fn initialize_missing(
+        &self,
+        group: &GroupId,
+        request: &ShareHeartbeat,
+        states: &StateStore,
+    ) -> Result<bool, ConsumerGroupError> {
+        // The heartbeat must be answered even if another request waits for a share coordinator.
+        let Ok(_turn) = tokio::time::timeout(INTERVAL_WHILE_INITIALIZING, self.turn_of(group)).await else {
+            return Ok(false);
+        };
+        let image = self.images.load_full();
+        let begun = self.change_share_group(group, |shard| {
+            let found = shard.existing_share_group(group)?;
+            let missing = found.uninitialized(&request.member_id, &image);
+            let (records, epoch) =
+                if missing.is_empty() { Default::default() } else { found.begin_initialization(&missing, &image) };
+            Ok((records, (missing, epoch)))
+        });
+        let (missing, epoch) = begun.await?;
+        let outcomes = self
+            .initialize_states(group, &missing, |key| async move { states.initialize(&key, epoch, None).await })
+            .await?;
+        if let Some(error) = outcomes.values().find_map(|outcome| outcome.err()) {
+            warn!(%group, %error, "could not initialize the state of a share group; its members try again");
+        }
+        Ok(true)
+    }
+
+    /// Sets the start offsets of a share group without members. Creates the group if it does not exist.
+    ///
+    /// # Errors
+    /// The group has members, or is of another kind.
+    pub async fn alter_share_offsets(
+        &self,
+        group: &GroupId,
+        starts: &BTreeMap<(TopicId, PartitionIndex), Offset>,
+        states: &StateStore,
+    ) -> Result<StateOutcomes, ConsumerGroupError> {
+        let _turn = self.turn_of(group).await;
+        let (image, partitions) = (self.images.load_full(), by_topic(starts.keys()));
+        let begun = self.change_share_group(group, |shard| {
+            let new = ShareGroup::new(group.clone());
+            Ok(without_members(shard.share_group(group)?.unwrap_or(&new))?.begin_reset(&partitions, &image))
+        });
+        let epoch = begun.await?;
+        let initialize = |key: ShareKey| async move {
+            let start = starts.get(&(key.topic, key.partition)).copied().filter(|start| start.0 >= 0);
+            states.initialize(&key, epoch, start).await
+        };
+        self.initialize_states(group, &partitions, initialize).await
+    }
+
+    /// Deletes the states of the chosen topics in a share group without members. Returns an outcome for the partitions that had one.
+    ///
+    /// # Errors
+    /// The group has members, does not exist, or is of another kind.
+    pub async fn delete_share_offsets(
+        &self,
+        group: &GroupId,
+        is_chosen: impl Fn(TopicId) -> bool,
+        states: &StateStore,
+    ) -> Result<StateOutcomes, ConsumerGroupError> {
+        let _turn = self.turn_of(group).await;
+        self.delete_states(group, is_chosen, states).await
+    }
+
+    /// Deletes a share group without members, with the states of its partitions.
+    pub(super) async fn delete_share_group(
+        &self,
+        group: &GroupId,
+        states: &StateStore,
+    ) -> Result<(), ConsumerGroupError> {
+        let _turn = self.turn_of(group).await;
+        if let Some(error) = self.delete_states(group, |_| true, states).await?.into_values().find_map(Result::err) {
+            warn!(%group, %error, "could not delete the state of a share group; delete the group again");
+            return Err(Unavailable::NotAvailable.into());
+        }
+        let delete = |shard: &Groups| {
+            without_members(shard.existing_share_group(group)?).map(|_| (ShareGroup::tombstones().into(), ()))
+        };
+        self.change_share_group(group, delete).await
+    }
+
+    /// Describes a share group.
+    ///
+    /// # Errors
+    /// The group does not exist or is of another kind, or this broker is not its coordinator.
+    pub fn describe_share_group(&self, group: &GroupId) -> Result<DescribedShareGroup, ConsumerGroupError> {
+        self.read(group, |shard, _| shard.existing_share_group(group).map(ShareGroup::describe))?
+    }
+
+    /// Removes the expired members of a share group. Returns false if the group is of another kind.
+    pub(super) fn expire_share_group(&self, group: &GroupId, grace_ends_at: Option<Instant>) -> bool {
+        let Ok(slot) = self.runtime.slot(group) else { return false };
+        if !slot.read(|shard, _| shard.existing_share_group(group).is_ok()).unwrap_or(false) {
+            return false;
+        }
+        let image = self.images.load_full();
+        let settings = self.runtime.partitions().config().share_group(image.group_configs.get(group.as_str()));
+        // If the append fails, the group is due again.
+        let _ = self.runtime.update(&slot, Some(group), |shard, now| {
+            let cx =
+                ShareGroupContext { now, image: &image, settings: &settings, size_max: self.config.share.size_max };
+            Ok::<_, Unavailable>(CoordinatorResult::new(
+                shard.expire_share_group(group, grace_ends_at, &cx).unwrap_or_default(),
+                (),
+            ))
+        });
+        true
+    }
+
+    async fn turn_of(&self, group: &GroupId) -> MutexGuard<'_, ()> {
+        self.share_turns[group.java_hash().unsigned_abs() as usize % self.share_turns.len()].lock().await
+    }
+
+    /// Appends and applies the records that `decide` returns, and waits until they are replicated.
+    async fn change_share_group<T>(
+        &self,
+        group: &GroupId,
+        decide: impl FnOnce(&Groups) -> Result<(Vec<ShareGroupRecord>, T), ConsumerGroupError>,
+    ) -> Result<T, ConsumerGroupError> {
+        let decide = |shard: &mut Groups, _| {
+            decide(shard).map(|(records, reply)| CoordinatorResult::new(Record::of_share_group(group, records), reply))
+        };
+        self.runtime.update_and_replicate(group, decide).await
+    }
+
+    /// Initializes the states of marked partitions, and stores which of them have one.
+    async fn initialize_states<F: Future<Output = Result<(), StateError>>>(
+        &self,
+        group: &GroupId,
+        partitions: &Partitions,
+        initialize: impl Fn(ShareKey) -> F,
+    ) -> Result<StateOutcomes, ConsumerGroupError> {
+        let outcomes = change_each(group, partitions, initialize).await;
+        let done = by_topic(outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).map(|(partition, _)| partition));
+        if !done.is_empty() {
+            let image = self.images.load_full();
+            let complete = |shard: &Groups| {
+                Ok((vec![shard.existing_share_group(group)?.complete_initialization(&done, &image)], ()))
+            };
+            self.change_share_group(group, complete).await?;
+        }
+        Ok(outcomes)
+    }
+
+    async fn delete_states(
+        &self,
+        group: &GroupId,
+        is_chosen: impl Fn(TopicId) -> bool,
+        states: &StateStore,
+    ) -> Result<StateOutcomes, ConsumerGroupError> {
+        let image = self.images.load_full();
+        let begun = self.change_share_group(group, |shard| {
+            let (record, partitions) =
+                without_members(shard.existing_share_group(group)?)?.begin_deletion(is_chosen, &image);
+            Ok((vec![record], partitions))
+        });
+        let partitions = begun.await?;
+        let outcomes = change_each(group, &partitions, |key| async move { states.delete(&key).await }).await;
+        let mut done: BTreeSet<TopicId> = partitions.into_keys().collect();
+        for ((topic, _), _) in outcomes.iter().filter(|(_, outcome)| outcome.is_err()) {
+            done.remove(topic);
+        }
+        self.change_share_group(group, |shard| {
+            Ok((vec![shard.existing_share_group(group)?.complete_deletion(&done)], ()))
+        })
+        .await?;
+        Ok(outcomes)
+    }
+}
+
+fn without_members(group: &ShareGroup) -> Result<&ShareGroup, ConsumerGroupError> {
+    match group.is_empty() {
+        true => Ok(group),
+        false => Err(ConsumerGroupError::new(GroupError::NotEmpty, "The group is not empty.".into())),
+    }
+}
+
+fn by_topic<'a>(partitions: impl Iterator<Item = &'a (TopicId, PartitionIndex)>) -> Partitions {
+    let mut topics = Partitions::new();
+    for (topic, index) in partitions {
+        topics.entry(*topic).or_default().insert(*index);
+    }
+    topics
+}
+
+/// Changes the state of each partition. Once a share coordinator is unavailable, the others are not tried: each would wait as long.
+async fn change_each<F: Future<Output = Result<(), StateError>>>(
+    group: &GroupId,
+    partitions: &Partitions,
+    change: impl Fn(ShareKey) -> F,
+) -> StateOutcomes {
+    let all: Vec<_> =
+        partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index))).collect();
+    let mut outcomes: StateOutcomes =
+        all.iter().map(|partition| (*partition, Err(Unavailable::NotAvailable.into()))).collect();
+    let change = |(topic, partition)| {
+        let changed = change(ShareKey { group: group.clone(), topic, partition });
+        async move { ((topic, partition), changed.await) }
+    };
+    let mut changes = stream::iter(all).map(change).buffer_unordered(CHANGES_AT_ONCE_MAX);
+    while let Some((partition, outcome)) = changes.next().await {
+        outcomes.insert(partition, outcome);
+        if matches!(outcome, Err(StateError::Unavailable(_))) {
+            break;
+        }
+    }
+    outcomes
+}

@@ -1,0 +1,132 @@
+//! Tests of the stored states: fencing, replay, snapshots.
+
+use super::schema::{StateContent, StateRecord};
+use super::shard::ShareStates;
+use super::*;
+use crate::coordinator::result::CoordinatorResult;
+use crate::coordinator::shard::{LogRecord, Now, Shard};
+use crate::types::{ClusterId, TimestampMs, TopicId};
+use proptest::prelude::*;
+use std::collections::BTreeMap;
+
+fn key() -> ShareKey {
+    ShareKey { group: "a:b".into(), topic: TopicId(uuid::Uuid::from_u128(7)), partition: PartitionIndex(3) }
+}
+
+fn now() -> Now {
+    Now { instant: tokio::time::Instant::now(), time: TimestampMs(5) }
+}
+
+fn change(leader_epoch: i32, start: i64, ranges: Vec<StateRange>) -> ShareState {
+    ShareState {
+        state_epoch: 1,
+        leader_epoch: LeaderEpoch(leader_epoch),
+        start: Some(Offset(start)),
+        finished: 0,
+        ranges,
+    }
+}
+
+/// A shard and its log.
+#[derive(Default)]
+struct World {
+    shard: ShareStates,
+    log: Vec<StateRecord>,
+}
+
+impl World {
+    fn initialized() -> World {
+        let mut world = World::default();
+        world.run(|shard| shard.initialize(&key(), 1, None, now())).unwrap();
+        world
+    }
+
+    fn run<T>(
+        &mut self,
+        decide: impl FnOnce(&ShareStates) -> Result<CoordinatorResult<StateRecord, T>, StateError>,
+    ) -> Result<T, StateError> {
+        let CoordinatorResult { records, reply, .. } = decide(&self.shard)?;
+        for record in records {
+            assert_eq!(
+                StateRecord::read(&record.key(), record.value().as_deref()).unwrap().map(|read| read.value()),
+                Some(record.value())
+            );
+            self.log.push(record.clone());
+            self.shard.apply(record, None, now());
+        }
+        Ok(reply)
+    }
+
+    fn write(&mut self, change: ShareState) -> Result<(), StateError> {
+        self.run(|shard| shard.write(&key(), change, 3, now()))
+    }
+}
+
+#[test]
+fn a_key_is_parsed_from_its_text() {
+    assert_eq!(ShareKey::parse(&key().to_string()), Some(key()));
+    for text in ["", "g", "g:3", "g:topic:3", ":AAAAAAAAAAAAAAAAAAAABw:3", "g:AAAAAAAAAAAAAAAAAAAABw:x"] {
+        assert_eq!(ShareKey::parse(text), None, "{text}");
+    }
+}
+
+#[test]
+fn old_leaders_and_old_states_are_fenced() {
+    assert_eq!(World::default().write(change(0, 0, Vec::new())), Err(StateError::Uninitialized));
+    let mut world = World::initialized();
+    world.write(change(0, 5, Vec::new())).unwrap();
+    assert_eq!(world.run(|shard| shard.read_as_leader(&key(), LeaderEpoch(2))).unwrap().start, Some(Offset(5)));
+    assert_eq!(world.write(change(1, 9, Vec::new())), Err(StateError::FencedLeaderEpoch));
+    assert_eq!(world.run(|shard| shard.read_as_leader(&key(), LeaderEpoch(1))), Err(StateError::FencedLeaderEpoch));
+    world.run(|shard| shard.initialize(&key(), 2, Some(Offset(1)), now())).unwrap();
+    assert_eq!(world.write(change(2, 9, Vec::new())), Err(StateError::FencedStateEpoch));
+    assert_eq!(world.run(|shard| shard.initialize(&key(), 1, None, now())), Err(StateError::FencedStateEpoch));
+    assert_eq!(world.shard.summary(&key()).unwrap().start, Some(Offset(1)));
+}
+
+#[test]
+fn pruning_deletes_the_states_of_deleted_topics() {
+    let records = World::initialized().shard.snapshots(&ClusterImage::new(ClusterId("c".into())), now());
+    assert_eq!(records, Some(vec![StateRecord { key: key(), content: StateContent::Deletion }]));
+}
+
+proptest! {
+    #[test]
+    fn the_last_snapshot_and_its_updates_restore_what_was_written(
+        writes in prop::collection::vec((0..10i64, 0..40i64, 0..8i64, prop::sample::select(vec![0i8, 2, 3, 4]), 1..4i16), 1..30),
+    ) {
+        let (mut world, mut expected, mut start) = (World::initialized(), BTreeMap::<i64, Delivery>::new(), 0);
+        for (written_start, first, more, code, count) in writes {
+            // A leader writes nothing for finished records.
+            if (first..=first + more).any(|offset| expected.get(&offset).is_some_and(|known| known.state.is_finished())) {
+                continue;
+            }
+            let (offsets, delivery) = state_range(first, first + more, code, count).unwrap();
+            for offset in first..=first + more {
+                expected.entry(offset).and_modify(|known| *known = delivery.max(*known)).or_insert(delivery);
+            }
+            start = start.max(written_start);
+            world.write(change(0, written_start, vec![(offsets, delivery)])).unwrap();
+        }
+        let last_snapshot = world.log.iter().rposition(|record| matches!(record.content, StateContent::Snapshot { .. })).unwrap();
+        prop_assert!(world.log.len() - last_snapshot <= 4);
+        let mut replayed = ShareStates::default();
+        for record in &world.log[last_snapshot..] {
+            replayed.apply(StateRecord::read(&record.key(), record.value().as_deref()).unwrap().unwrap(), None, now());
+        }
+        let state = replayed.read_as_leader(&key(), LeaderEpoch(0)).unwrap().reply;
+        let unless_finished = |delivery: &Delivery| (!delivery.state.is_finished()).then_some(*delivery);
+        let found = state.ranges.iter().flat_map(|(offsets, delivery)| (offsets.start.0..offsets.end.0).map(|at| (at, unless_finished(delivery))));
+        let expected = expected.range(start..).map(|(at, delivery)| (*at, unless_finished(delivery)));
+        prop_assert_eq!((state.start, found.collect::<Vec<_>>()), (Some(Offset(start)), expected.collect()));
+    }
+
+    #[test]
+    fn no_bytes_cause_a_panic(kind in 0..2u8, value in prop::collection::vec(prop_oneof![Just(0), any::<u8>()], 0..90)) {
+        let mut key = StateRecord { key: key(), content: StateContent::Deletion }.key();
+        key[1] = kind;
+        if let Ok(Some(record)) = StateRecord::read(&key, Some(&value)) {
+            World::initialized().shard.apply(record, None, now());
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The stored start offsets of a share group, and its lag. Asks share coordinators and leaders on other brokers.
+
+use crate::client::topic_name;
+use crate::coordinator::share_state::{ShareKey, StateError};
+use crate::handlers::Services;
+use crate::share::PartitionId;
+use crate::types::{GroupId, LeaderEpoch, Offset};
+use futures_util::{StreamExt, stream};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
+use std::time::Duration;
+
+const PARTITIONS_AT_ONCE_MAX: usize = 16;
+const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
+const LATEST: i64 = -1;
+const CONSUMER: BrokerId = BrokerId(-1);
+
+/// Where a share group is in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SharePosition {
+    /// The first offset that is not finished; `None` before the first fetch.
+    pub start: Option<Offset>,
+    /// The epoch of the last leader that has read the state.
+    pub leader_epoch: LeaderEpoch,
+    /// The records that are not finished; `None` without a start offset, or if the leader is unreachable.
+    pub lag: Option<i64>,
+}
+
+/// The position of a share group in each of these partitions.
+pub async fn share_positions(
+    services: &Services,
+    group: &GroupId,
+    partitions: Vec<PartitionId>,
+) -> Vec<Result<SharePosition, StateError>> {
+    stream::iter(partitions).map(|id| position(services, group, id)).buffered(PARTITIONS_AT_ONCE_MAX).collect().await
+}
+
+async fn position(services: &Services, group: &GroupId, id: PartitionId) -> Result<SharePosition, StateError> {
+    let key = ShareKey { group: group.clone(), topic: id.0, partition: id.1 };
+    let Some(state) = services.shares.states().summary(&key).await? else {
+        return Ok(SharePosition { start: None, leader_epoch: LeaderEpoch(0), lag: None });
+    };
+    let lag = match state.start {
+        Some(start) => high_watermark(services, id).await.map(|end| end.0 - start.0 - i64::from(state.finished.max(0))),
+        None => None,
+    };
+    Ok(SharePosition { start: state.start, leader_epoch: state.leader_epoch, lag })
+}
+
+async fn high_watermark(services: &Services, (topic, index): PartitionId) -> Option<Offset> {
+    let topic = services.image().topic_by_id(topic)?.clone();
+    if let Some(partition) =
+        services.partitions.find(topic.name.as_str(), index).ok().filter(|found| found.leadership().is_local)
+    {
+        return Some(partition.positions().high_watermark.offset);
+    }
+    let partition = ListOffsetsPartition::default().with_partition_index(index.0).with_timestamp(LATEST);
+    let wanted =
+        ListOffsetsTopic::default().with_name(topic_name(topic.name.as_str())).with_partitions(vec![partition]);
+    let request = ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(vec![wanted]);
+    let response = services
+        .controller
+        .member()?
+        .send_to_broker(topic.partition(index)?.leader?, BROKER_TIMEOUT, |_| request)
+        .await
+        .ok()?;
+    let found = response.topics.first()?.partitions.first()?;
+    (found.error_code == 0).then_some(Offset(found.offset))
+}

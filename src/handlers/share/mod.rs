@@ -1,0 +1,60 @@
+//! The APIs of share groups (KIP-932), and the conversions that they share.
+
+mod acknowledgements;
+pub(super) mod alter_share_group_offsets;
+pub(super) mod delete_share_group_offsets;
+pub(super) mod describe_share_group_offsets;
+mod lag;
+pub(super) mod share_acknowledge;
+pub(super) mod share_fetch;
+pub(super) mod share_group_describe;
+pub(super) mod share_group_heartbeat;
+pub(super) mod share_group_state;
+
+pub use lag::{SharePosition, share_positions};
+
+use super::Services;
+use super::errors::{ApiError, group_error, unavailable};
+use crate::coordinator::ConsumerGroupError;
+use crate::coordinator::share_state::StateError;
+use crate::metadata::SHARE_VERSION;
+use crate::wire::ErrorCode;
+use kafka_protocol::protocol::StrBytes;
+
+/// An error code, with a message if the code does not say everything.
+type Refusal = ApiError<Option<String>>;
+
+/// Checks that share groups are enabled. Downgrading the feature `share.version` to 0 turns them off.
+fn check_enabled(services: &Services) -> Result<(), Refusal> {
+    match services.image().features.get(SHARE_VERSION) {
+        Some(1..) => Ok(()),
+        _ => Err(plain(ErrorCode::UnsupportedVersion)),
+    }
+}
+
+fn plain(code: ErrorCode) -> Refusal {
+    (code, None)
+}
+
+fn group_refusal(ConsumerGroupError { error, text }: ConsumerGroupError) -> Refusal {
+    (group_error(error), Some(text))
+}
+
+fn state_error(error: StateError) -> ErrorCode {
+    match error {
+        StateError::Unavailable(error) => unavailable(error),
+        StateError::FencedLeaderEpoch => ErrorCode::FencedLeaderEpoch,
+        StateError::FencedStateEpoch => ErrorCode::FencedStateEpoch,
+        StateError::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
+        StateError::Uninitialized => ErrorCode::InvalidRequest,
+        StateError::Refused(_) => ErrorCode::UnknownServerError,
+    }
+}
+
+/// The code and the message of an outcome, for a response.
+fn code_and_message<T>(outcome: &Result<T, Refusal>) -> (i16, Option<StrBytes>) {
+    match outcome {
+        Ok(_) => (0, None),
+        Err((code, message)) => (code.code(), message.clone().map(StrBytes::from_string)),
+    }
+}

@@ -1,0 +1,153 @@
+//! Reads batches from the log for a share partition, and finds out what its window must know about them.
+//!
+//! Invariants:
+//! * worker threads read only from memory;
+//! * records are unpacked only for groups with delays or order per key.
+
+use super::ShareError;
+use super::window::{AcquiredRange, Candidate, length};
+use crate::config::RecordSelection;
+use crate::partition::{Bound, Partition, Read, ReadOutcome, Slice};
+use crate::record::{BatchView, Compacted, DECOMPRESSED_BYTES_MAX, Malformed, RecordAction, RecordView, compact};
+use crate::runtime::{BlockingPermits, Reach};
+use crate::types::{Offset, ProducerId, TimestampMs};
+use bytes::Bytes;
+use siphasher::sip::SipHasher13;
+use std::collections::HashSet;
+use std::ops::Range;
+
+/// The result of a read.
+#[derive(Debug)]
+pub(super) struct Batches {
+    /// Whole batches in ascending order.
+    pub all: Vec<Batch>,
+    /// The bytes of all of them.
+    pub bytes: Bytes,
+    /// Where the read had to end. If there are no batches, the log has none below this.
+    pub bound: Offset,
+}
+
+/// A batch of the log.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub offsets: Range<Offset>,
+    /// Its position in [`Batches::bytes`].
+    pub position: Range<usize>,
+    /// False for control batches, aborted ones, and those that compaction has emptied.
+    pub has_records: bool,
+    pub max_timestamp: TimestampMs,
+}
+
+/// Reads at least one batch from an offset, unless there is none below the bound.
+pub(super) async fn read(
+    partition: &Partition,
+    (from, bound): (Offset, Bound),
+    bytes_max: usize,
+    cold_reads: &BlockingPermits,
+) -> Result<Batches, ShareError> {
+    let attempt = |reach| try_read(partition, &Read { bound, reach, ..Read::own(from, bytes_max) });
+    match attempt(Reach::Memory)? {
+        Some(batches) => Ok(batches),
+        None => Ok(cold_reads
+            .take()
+            .await
+            .run_blocking(|| attempt(Reach::Disk))?
+            .expect("a read from the disk finds all data")),
+    }
+}
+
+/// Returns `None` if the data is not in memory, and the read must not block.
+fn try_read(partition: &Partition, read: &Read) -> Result<Option<Batches>, ShareError> {
+    let ReadOutcome::Records(found) = partition.read(read)? else { return Ok(None) };
+    let bytes = match found.slice {
+        Some(Slice::Memory(bytes)) => bytes,
+        Some(Slice::File(slice)) if read.reach == Reach::Memory && slice.present_bytes() < slice.length => {
+            return Ok(None);
+        }
+        Some(slice) => {
+            let mut bytes = Vec::new();
+            slice.read_into(&mut bytes).map_err(|error| ShareError::Unreadable(error.to_string()))?;
+            bytes.into()
+        }
+        None => Bytes::new(),
+    };
+    let all = split(&bytes, &found.aborted).map_err(|error| ShareError::Unreadable(error.to_string()))?;
+    Ok(Some(Batches { all, bytes, bound: found.positions.bound(read.bound).offset }))
+}
+
+/// `aborted` has the producers and first offsets of aborted transactions, in ascending order.
+fn split(bytes: &[u8], aborted: &[(ProducerId, Offset)]) -> Result<Vec<Batch>, Malformed> {
+    let (mut batches, mut at) = (Vec::new(), 0);
+    let (mut aborted, mut aborting) = (aborted.iter().peekable(), HashSet::new());
+    while at < bytes.len() {
+        let info = *BatchView::parse(&bytes[at..])?.info();
+        while let Some((producer, _)) = aborted.next_if(|(_, first)| *first <= info.last_offset()) {
+            aborting.insert(*producer);
+        }
+        if info.attributes.is_control() {
+            aborting.remove(&info.producer_id);
+        }
+        let is_aborted = info.attributes.is_transactional() && aborting.contains(&info.producer_id);
+        let position = at..at + info.size_bytes as usize;
+        at = position.end;
+        batches.push(Batch {
+            offsets: info.base_offset..info.next_offset(),
+            position,
+            has_records: info.record_count > 0 && !info.attributes.is_control() && !is_aborted,
+            max_timestamp: info.max_timestamp,
+        });
+    }
+    Ok(batches)
+}
+
+impl Batches {
+    /// A batch of these, to read its records.
+    pub(super) fn view(&self, batch: &Batch) -> BatchView<'_> {
+        BatchView::parse(&self.bytes[batch.position.clone()]).expect("the batch was parsed when it was read")
+    }
+
+    /// The keys and delivery times of a batch's records.
+    pub(super) fn candidates(&self, batch: &Batch, selection: &RecordSelection) -> Result<Vec<Candidate>, Malformed> {
+        let mut records = self.view(batch).records(DECOMPRESSED_BYTES_MAX)?;
+        let mut candidates = Vec::new();
+        while let Some(record) = records.next_record() {
+            let record = record?;
+            candidates.push(Candidate {
+                offset: batch.offsets.start.plus(record.offset_delta.into()),
+                key: record.key.filter(|_| selection.orders_by_key).map(|key| SipHasher13::new().hash(key)),
+                due: selection
+                    .time_header
+                    .as_deref()
+                    .and_then(|name| delivery_time(&record, name))
+                    .unwrap_or(TimestampMs(0)),
+            });
+        }
+        Ok(candidates)
+    }
+
+    /// A copy of a batch with only the acquired records, as compaction would leave it; `None` if that would save little.
+    pub(super) fn reduced(&self, batch: &Batch, acquired: &[AcquiredRange]) -> Option<Bytes> {
+        if 4 * acquired.iter().map(|range| length(&range.offsets)).sum::<i64>() > length(&batch.offsets) {
+            return None;
+        }
+        let view = self.view(batch);
+        let (mut records, mut actions) = (view.records(DECOMPRESSED_BYTES_MAX).ok()?, Vec::new());
+        let mut acquired = acquired.iter().peekable();
+        while let Some(record) = records.next_head() {
+            let offset = batch.offsets.start.plus(record.ok()?.offset_delta.into());
+            while acquired.next_if(|range| range.offsets.end <= offset).is_some() {}
+            let is_acquired = acquired.peek().is_some_and(|range| range.offsets.contains(&offset));
+            actions.push(if is_acquired { RecordAction::Retain } else { RecordAction::Remove });
+        }
+        match compact(&view, None, &actions).ok()? {
+            Compacted::Part(bytes, _) => Some(bytes.into()),
+            Compacted::Whole | Compacted::Nothing => None,
+        }
+    }
+}
+
+/// The time in a record's last header with this name, if it is a number.
+fn delivery_time(record: &RecordView<'_>, name: &str) -> Option<TimestampMs> {
+    let (_, value) = record.headers.filter(|(key, _)| *key == name.as_bytes()).last()?;
+    std::str::from_utf8(value?).ok()?.trim().parse().ok().map(TimestampMs)
+}

@@ -1,0 +1,25 @@
+//! The parts of the broker that share partitions use.
+
+use super::window::Now;
+use crate::controller::Controller;
+use crate::coordinator::share_state::StateStore;
+use crate::partition::PartitionManager;
+use crate::runtime::{BlockingPermits, Clock};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The parts of the broker that share partitions use.
+pub(super) struct ShareContext {
+    pub clock: Clock,
+    pub partitions: Arc<PartitionManager>,
+    pub controller: Arc<Controller>,
+    pub states: StateStore,
+    /// Permits to read from the disk on blocking threads.
+    pub cold_reads: BlockingPermits,
+}
+
+impl ShareContext {
+    pub(super) fn now(&self) -> Now {
+        Now { instant: Instant::now(), time: self.clock.now() }
+    }
+}

@@ -1,0 +1,248 @@
+//! Writes dead letters: a record in another topic for each record that a share group has given up (KIP-1191).
+//!
+//! Invariant: a call succeeds only when the dead letters are on all in-sync replicas. After a failure they may be written twice.
+//!
+//! Source: `ShareGroupDLQStateManager`.
+
+use super::context::ShareContext;
+use super::window::Failure;
+use super::{ShareError, batches};
+use crate::client::topic_name;
+use crate::config::{DeadLetterSettings, LogConfig};
+use crate::controller::{Mode, NewTopic};
+use crate::metadata::Topic;
+use crate::partition::{Acks, Bound, LeaderBatch, Partition, ReadError};
+use crate::quota::MutationQuota;
+use crate::record::{BatchBuilder, DECOMPRESSED_BYTES_MAX, RecordView, Rules, Strictness, validate_produced};
+use crate::types::{GroupId, Offset, PartitionIndex, TimestampMs, TopicPartition};
+use crate::wire::dead_letter_headers as header;
+use crate::wire::name_of;
+use bytes::Bytes;
+use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(10);
+/// A batch of dead letters ends before it exceeds this size, or that which the topic allows.
+const BATCH_BYTES_MAX: usize = 512 << 10;
+/// More than the header of a batch and the headers that a dead letter adds, without the names in them.
+const OVERHEAD_BYTES: usize = 512;
+
+/// Where records have failed.
+pub(super) struct Source<'a> {
+    pub group: &'a GroupId,
+    pub partition: &'a Arc<Partition>,
+}
+
+/// Writes one batch of dead letters for the first of these records. Returns the offset up to which the records have one.
+///
+/// # Errors
+/// The reason, for the operator.
+pub(super) async fn write(
+    cx: &ShareContext,
+    source: &Source<'_>,
+    settings: &DeadLetterSettings,
+    failed: &[(Range<Offset>, Failure)],
+) -> Result<Offset, String> {
+    let topic = find_topic(cx, source, &settings.topic).await?;
+    let config = LogConfig::resolve(&topic.configs, &cx.partitions.config()).map_err(|error| error.to_string())?;
+    let bytes_max = BATCH_BYTES_MAX.min(config.message_bytes_max as usize);
+    let pending =
+        failed.iter().flat_map(|(offsets, failure)| (offsets.start.0..offsets.end.0).map(|at| (Offset(at), *failure)));
+    let mut letters =
+        Letters { source, batch: BatchBuilder::new(Offset::ZERO), bytes_max, pending: pending.collect(), done: 0 };
+    if settings.copies_records {
+        letters.copy_records(cx).await.map_err(|error| error.to_string())?;
+    } else {
+        letters.add_without_records(Offset(i64::MAX), cx.clock.now());
+    }
+    let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+    let target = TopicPartition {
+        topic: topic.name.clone(),
+        partition: PartitionIndex(source.partition.topic_partition().partition.0 % count),
+    };
+    let appended = append(cx, &topic, &target, &config, letters.batch.build()).await;
+    appended.map_err(|error| format!("Could not write dead letters to {target}: {error}"))?;
+    Ok(letters.pending[letters.done - 1].0.plus(1))
+}
+
+/// The dead-letter topic, if it may be used. Creates it if the broker's settings allow that.
+async fn find_topic(cx: &ShareContext, source: &Source<'_>, name: &str) -> Result<Arc<Topic>, String> {
+    if source.partition.topic_partition().topic.as_str() == name {
+        return Err(format!(
+            "Cannot write dead letters to {name}: the group reads this topic, so each failure would cause another."
+        ));
+    }
+    let found = cx.controller.image().topic(name).cloned();
+    cx.partitions.config().check_dead_letter_topic(name, found.as_ref().map(|topic| &topic.configs))?;
+    if let Some(topic) = found {
+        return Ok(topic);
+    }
+    let configs = DeadLetterSettings::TOPIC_CONFIGS.map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
+    let new = NewTopic { name: name.to_owned(), configs: configs.into_iter().collect(), ..NewTopic::default() };
+    let failed = |error: &dyn std::fmt::Display| format!("Could not create {name}: {error}");
+    let created = cx
+        .controller
+        .create_topics(vec![new], Mode::Apply, &mut MutationQuota::unlimited())
+        .await
+        .map_err(|error| failed(&error))?;
+    cx.partitions.wait_applied(created.end).await;
+    let refusal = created.reply.into_iter().find_map(|(_, made)| made.err());
+    cx.controller
+        .image()
+        .topic(name)
+        .cloned()
+        .ok_or_else(|| refusal.map_or_else(|| failed(&"it was deleted"), |error| failed(&error)))
+}
+
+/// A batch of dead letters that is being built.
+struct Letters<'a> {
+    source: &'a Source<'a>,
+    batch: BatchBuilder,
+    bytes_max: usize,
+    /// The failed records in ascending order.
+    pending: Vec<(Offset, Failure)>,
+    /// How many of them are in the batch.
+    done: usize,
+}
+
+impl Letters<'_> {
+    fn next_offset(&self) -> Option<Offset> {
+        self.pending.get(self.done).map(|(offset, _)| *offset)
+    }
+
+    /// Adds copies of the records. A record that was deleted or is damaged gets a dead letter without its content.
+    async fn copy_records(&mut self, cx: &ShareContext) -> Result<(), ShareError> {
+        let now = cx.clock.now();
+        while let Some(from) = self.next_offset() {
+            let read = match batches::read(self.source.partition, (from, Bound::HighWatermark), 0, &cx.cold_reads).await
+            {
+                Err(ShareError::Read(ReadError::OutOfRange { log_start, .. })) => {
+                    self.add_without_records(log_start.max(from.plus(1)), now);
+                    continue;
+                }
+                read => read?,
+            };
+            let batch = read.all.first();
+            let view = batch.map(|batch| read.view(batch)).filter(|view| view.verify_crc());
+            if let Some((info, mut records)) =
+                view.and_then(|view| Some((*view.info(), view.records(DECOMPRESSED_BYTES_MAX).ok()?)))
+            {
+                while let Some(Ok(record)) = records.next_record() {
+                    let offset = info.base_offset.plus(record.offset_delta.into());
+                    self.add_without_records(offset, now);
+                    if self.next_offset() == Some(offset) {
+                        self.add(record.timestamp(&info), Some(&record));
+                    }
+                }
+            }
+            self.add_without_records(batch.map_or(from.plus(1), |batch| batch.offsets.end), now);
+        }
+        Ok(())
+    }
+
+    /// Adds dead letters with headers only, for the records below `end`.
+    fn add_without_records(&mut self, end: Offset, now: TimestampMs) {
+        while self.next_offset().is_some_and(|offset| offset < end) {
+            self.add(now, None);
+        }
+    }
+
+    /// Adds the next dead letter. If the batch is full, the other records are left for the next one.
+    fn add(&mut self, timestamp: TimestampMs, record: Option<&RecordView<'_>>) {
+        let (offset, Failure { deliveries, is_rejected }) = self.pending[self.done];
+        let TopicPartition { topic, partition } = self.source.partition.topic_partition();
+        let message =
+            if is_rejected { "Offset rejected by client." } else { "Offset delivery count exceeded the threshold." };
+        let own = [
+            (header::TOPIC, topic.to_string()),
+            (header::PARTITION, partition.to_string()),
+            (header::OFFSET, offset.to_string()),
+            (header::GROUP, self.source.group.to_string()),
+            (header::DELIVERY_COUNT, deliveries.to_string()),
+            (header::MESSAGE, message.to_owned()),
+        ];
+        let original = record.into_iter().flat_map(|record| record.headers);
+        let original = original.filter(|(name, _)| !name.starts_with(header::PREFIX.as_bytes()));
+        let headers: Vec<_> =
+            original.chain(own.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())))).collect();
+        let (key, value) = record.map_or((None, None), |record| (record.key, record.value));
+        let size = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) + 5;
+        let bytes = size(key)
+            + size(value)
+            + headers.iter().map(|(name, value)| size(Some(name)) + size(*value)).sum::<usize>();
+        if self.done > 0 && self.batch.records_bytes() + bytes + OVERHEAD_BYTES > self.bytes_max {
+            return self.pending.truncate(self.done);
+        }
+        self.batch.append_with_raw_headers(timestamp, key, value, &headers);
+        self.done += 1;
+    }
+}
+
+/// Appends a batch like a producer with `acks=all`.
+async fn append(
+    cx: &ShareContext,
+    topic: &Topic,
+    target: &TopicPartition,
+    config: &LogConfig,
+    batch: Bytes,
+) -> Result<(), String> {
+    let leader = topic
+        .partition(target.partition)
+        .and_then(|partition| partition.leader)
+        .ok_or("the partition has no leader")?;
+    if let Some(cluster) = cx.controller.member().filter(|cluster| cluster.membership().node_id != leader) {
+        let partition = PartitionProduceData::default().with_index(target.partition.0).with_records(Some(batch));
+        let data = TopicProduceData::default().with_partition_data(vec![partition]);
+        let request = |version| {
+            let data = if version >= 13 {
+                data.with_topic_id(topic.id.0)
+            } else {
+                data.with_name(topic_name(topic.name.as_str()))
+            };
+            let timeout_ms = i32::try_from(ACKNOWLEDGED_WITHIN.as_millis()).unwrap_or(i32::MAX);
+            ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms).with_topic_data(vec![data])
+        };
+        let response = cluster
+            .send_to_broker(leader, 2 * ACKNOWLEDGED_WITHIN, request)
+            .await
+            .map_err(|error| error.to_string())?;
+        let result = response
+            .responses
+            .iter()
+            .flat_map(|topic| &topic.partition_responses)
+            .next()
+            .ok_or("the response is empty")?;
+        return match result.error_code {
+            0 => Ok(()),
+            code => Err(format!(
+                "broker {leader} returned {} {}",
+                name_of(code),
+                result.error_message.as_deref().unwrap_or_default()
+            )),
+        };
+    }
+    let now = cx.clock.now();
+    let rules = Rules {
+        message_bytes_max: config.message_bytes_max,
+        timestamp_type: config.timestamp_type,
+        timestamp_before_max: config.timestamp_before_max,
+        timestamp_after_max: config.timestamp_after_max,
+        now,
+        strictness: Strictness::Header,
+        compacted: config.compaction.map(|_| target),
+    };
+    let info = validate_produced(&batch, &rules).map_err(|error| error.to_string())?;
+    let partition = cx.partitions.find(target.topic.as_str(), target.partition).map_err(|error| error.to_string())?;
+    let mut batches = [LeaderBatch::new(&batch[..], info)];
+    partition.append_as_leader(&mut batches, Acks::All, now).map_err(|error| error.to_string())?;
+    let acknowledged = partition.wait_until_acknowledged(
+        batches[0].info.next_offset(),
+        Acks::All,
+        Instant::now() + ACKNOWLEDGED_WITHIN,
+    );
+    acknowledged.await.map_err(|_| "its replicas did not confirm them".to_owned())
+}

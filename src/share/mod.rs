@@ -1,0 +1,293 @@
+//! Queues: delivers the records of the partitions that this broker leads to share groups, and tracks each record (KIP-932).
+//!
+//! A *share partition* is one partition as one share group sees it. `window/` is its state machine, and `share_partition/` connects it with
+//! the log, the share coordinator and waiting fetches. The group coordinator only decides which partitions a member fetches from.
+//!
+//! Invariants:
+//! * what a member is told about its acknowledgements is stored and replicated;
+//! * only the partition's leader writes the state. Reading it with a newer leader epoch fences the previous leader;
+//! * a share partition has a window only while its group has sessions on this broker, or while it has something left to write. So it
+//!   reads the state again after the offsets of the empty group were changed.
+//!
+//! Called by `handlers`, and by `broker`, which runs [`follow`](SharePartitions::follow). Source: `SharePartitionManager`.
+
+mod batches;
+mod context;
+mod dead_letters;
+mod error;
+mod fetch;
+mod sessions;
+mod share_partition;
+mod window;
+
+pub use error::ShareError;
+pub use fetch::FetchLimits;
+pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, SessionError, ShareConsumer};
+pub use share_partition::{AcquiredRecords, FetchBudget};
+pub use window::{AckError, AckType, Acknowledgement, AcquireMode, AcquiredRange};
+
+use crate::config::ShareGroupSettings;
+use crate::controller::Controller;
+use crate::coordinator::share_state::{ShareKey, StateStore};
+use crate::metadata::{ClusterImage, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
+use crate::partition::{Partition, PartitionManager, ReadError};
+use crate::runtime::{BlockingPermits, Clock};
+use crate::types::{GroupId, Offset, TopicPartition};
+use crate::wire::share_status::{ShareStatus, ShareTotals};
+use context::ShareContext;
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use sessions::Sessions;
+use share_partition::SharePartition;
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+const COLD_READS_AT_ONCE_MAX: usize = 2;
+/// How long the totals of a group are kept after its last session.
+const TOTALS_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The share partitions that this broker leads, and the sessions of their consumers.
+pub struct SharePartitions {
+    cx: Arc<ShareContext>,
+    sessions: Mutex<Sessions>,
+    groups: Mutex<HashMap<GroupId, GroupShares>>,
+    stopped: CancellationToken,
+}
+
+/// The share partitions of one group. Retired ones stay for their totals, until a successor replaces them.
+struct GroupShares {
+    settings: Arc<ShareGroupSettings>,
+    /// The position of the metadata with these settings.
+    settings_at: Offset,
+    shares: HashMap<PartitionId, Arc<SharePartition>>,
+    /// When the last session ended.
+    unused_since: Option<Instant>,
+}
+
+/// A share partition that this broker leads.
+#[derive(Clone, Debug)]
+pub struct LedSharePartition {
+    /// The group.
+    pub group: GroupId,
+    /// The partition.
+    pub partition: TopicPartition,
+    /// What has happened since this broker began to lead the partition.
+    pub totals: ShareTotals,
+    /// Its records; `None` while no member fetches from this broker.
+    pub status: Option<ShareStatus>,
+}
+
+impl SharePartitions {
+    /// Creates an instance without share partitions.
+    pub fn new(
+        clock: Clock,
+        partitions: Arc<PartitionManager>,
+        controller: Arc<Controller>,
+        states: StateStore,
+    ) -> SharePartitions {
+        let cold_reads = BlockingPermits::new(COLD_READS_AT_ONCE_MAX);
+        let cx = Arc::new(ShareContext { clock, partitions, controller, states, cold_reads });
+        SharePartitions { cx, sessions: Mutex::default(), groups: Mutex::default(), stopped: CancellationToken::new() }
+    }
+
+    /// The stored states of all share partitions in the cluster.
+    pub fn states(&self) -> &StateStore {
+        &self.cx.states
+    }
+
+    /// Opens a session on a connection.
+    ///
+    /// # Errors
+    /// The broker has too many sessions.
+    pub fn open_session(&self, consumer: &ShareConsumer, connection: SocketAddr) -> Result<(), SessionError> {
+        let count_max = self.cx.partitions.config().groups.share.sessions_max as usize;
+        self.sessions.lock().open(consumer, connection, count_max)
+    }
+
+    /// Checks the epoch of a request, and adds and removes partitions of its session. Returns the partitions in the order to fetch them.
+    ///
+    /// # Errors
+    /// The request does not fit the session.
+    pub fn update_session(
+        &self,
+        consumer: &ShareConsumer,
+        epoch: i32,
+        added: &[PartitionId],
+        removed: &[PartitionId],
+    ) -> Result<Vec<PartitionId>, SessionError> {
+        self.sessions.lock().update(consumer, epoch, added, removed)
+    }
+
+    /// Ends a session, and releases the records that its member holds. Returns when that is stored, or has failed once.
+    pub async fn close_session(&self, consumer: &ShareConsumer) {
+        let shares = self.end_session(consumer);
+        let versions = shares.iter().filter_map(|share| Some((share, share.change(|window, _| window.version())?)));
+        join_all(versions.map(|(share, version)| share.store(version))).await;
+    }
+
+    /// Ends the sessions of a connection that was closed.
+    pub fn disconnect(&self, connection: SocketAddr) {
+        let consumers = self.sessions.lock().of_connection(connection);
+        consumers.iter().for_each(|consumer| drop(self.end_session(consumer)));
+    }
+
+    fn end_session(&self, consumer: &ShareConsumer) -> Vec<Arc<SharePartition>> {
+        let shares = self.shares_of(&consumer.group);
+        shares
+            .iter()
+            .for_each(|share| share.change_and_store(|window, now| window.release_member(&consumer.member, now.time)));
+        let mut sessions = self.sessions.lock();
+        sessions.close(consumer);
+        if !sessions.has_group(&consumer.group)
+            && let Some(group) = self.groups.lock().get_mut(&consumer.group)
+        {
+            group.unused_since = Some(Instant::now());
+            group.shares.values().for_each(|share| share.suspend());
+        }
+        shares
+    }
+
+    /// Applies acknowledgements for a partition, and waits until they are stored.
+    ///
+    /// # Errors
+    /// The member does not hold the records. Or they could not be stored in time; then they may still take effect.
+    pub async fn acknowledge(
+        &self,
+        consumer: &ShareConsumer,
+        partition: &Partition,
+        acks: &[Acknowledgement],
+    ) -> Result<(), ShareError> {
+        if !partition.leadership().is_local {
+            return Err(ReadError::NotLeader.into());
+        }
+        let share = self.with_group(&consumer.group, |group| {
+            group.shares.get(&id_of(partition)).filter(|share| share.refresh(&group.settings)).cloned()
+        });
+        share.ok_or(ShareError::NotFetched)?.acknowledge(&consumer.member, acks).await
+    }
+
+    /// Extends the locks of a member by a time in which the broker does not read its requests.
+    pub fn extend_locks(&self, consumer: &ShareConsumer, by: Duration) {
+        for share in self.shares_of(&consumer.group) {
+            share.change(|window, _| window.extend_locks(&consumer.member, by));
+        }
+    }
+
+    /// How long a member of the group may hold a record.
+    pub fn lock_duration(&self, group: &GroupId) -> Duration {
+        self.with_group(group, |group| group.settings.lock_duration)
+    }
+
+    /// The number of sessions.
+    pub fn session_count(&self) -> usize {
+        self.sessions.lock().count()
+    }
+
+    /// The share partitions of a group, or of all groups, in no particular order.
+    pub fn led(&self, group: Option<&GroupId>) -> Vec<LedSharePartition> {
+        let all = || self.groups.lock().values().flat_map(|group| group.shares.values().cloned()).collect();
+        let describe = |share: &Arc<SharePartition>| LedSharePartition {
+            group: share.key.group.clone(),
+            partition: share.partition.topic_partition().clone(),
+            totals: share.totals(),
+            status: share.status(),
+        };
+        group.map_or_else(all, |group| self.shares_of(group)).iter().map(describe).collect()
+    }
+
+    /// Follows the metadata: applies new settings, and removes share partitions that this broker no longer leads. Runs until the sender of
+    /// `images` is dropped. When it is cancelled, all background work of share partitions ends.
+    pub async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
+        let _stop = self.stopped.clone().drop_guard();
+        loop {
+            let end = images.borrow_and_update().position.offset;
+            self.cx.partitions.wait_applied(end).await;
+            let image = self.cx.controller.image();
+            self.groups.lock().retain(|id, group| {
+                group.update_settings(self.settings(id, &image), &image);
+                let is_kept = group.unused_since.is_none_or(|since| since.elapsed() < TOTALS_KEPT_FOR);
+                group.shares.retain(|_, share| {
+                    share.refresh(&group.settings) || (is_kept && share.partition.leadership().is_local)
+                });
+                !group.shares.is_empty()
+            });
+            if tokio::time::timeout(TOTALS_KEPT_FOR, images.changed()).await.is_ok_and(|changed| changed.is_err()) {
+                return;
+            }
+        }
+    }
+
+    /// The share partitions for a fetch; `None` for partitions that this broker does not lead.
+    fn open(&self, id: &GroupId, partitions: &[Arc<Partition>]) -> Vec<Option<Arc<SharePartition>>> {
+        self.with_group(id, |group| {
+            group.unused_since = None;
+            let open = |partition: &Arc<Partition>| {
+                let known = group.shares.get(&id_of(partition));
+                if let Some(share) = known.filter(|share| share.refresh(&group.settings) && share.resume()) {
+                    return Some(share.clone());
+                }
+                if !partition.leadership().is_local {
+                    return None;
+                }
+                let (topic, index) = id_of(partition);
+                let named = (ShareKey { group: id.clone(), topic, partition: index }, partition.clone());
+                let inherited = (group.settings.clone(), known.map(|share| share.totals()).unwrap_or_default());
+                let share = SharePartition::start(&self.cx, named, inherited, self.stopped.child_token());
+                group.shares.insert((topic, index), share.clone());
+                Some(share)
+            };
+            partitions.iter().map(open).collect()
+        })
+    }
+
+    /// Calls `work` with the share partitions of a group and its current settings.
+    fn with_group<T>(&self, id: &GroupId, work: impl FnOnce(&mut GroupShares) -> T) -> T {
+        let mut groups = self.groups.lock();
+        let image = self.cx.controller.image();
+        let group = groups.entry(id.clone()).or_insert_with(|| GroupShares {
+            settings: Arc::new(self.settings(id, &image)),
+            settings_at: image.position.offset,
+            shares: HashMap::new(),
+            unused_since: None,
+        });
+        if group.settings_at != image.position.offset {
+            group.update_settings(self.settings(id, &image), &image);
+        }
+        let result = work(group);
+        if group.shares.is_empty() {
+            groups.remove(id);
+        }
+        result
+    }
+
+    fn shares_of(&self, group: &GroupId) -> Vec<Arc<SharePartition>> {
+        self.groups.lock().get(group).into_iter().flat_map(|group| group.shares.values().cloned()).collect()
+    }
+
+    /// The settings of a group. It has dead letters if no broker that may lead its partitions lacks them.
+    fn settings(&self, group: &GroupId, image: &ClusterImage) -> ShareGroupSettings {
+        let mut settings = self.cx.partitions.config().share_group(image.group_configs.get(group.as_str()));
+        let are_supported =
+            || image.brokers.values().all(|broker| broker.supports(SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS));
+        settings.dead_letters = settings.dead_letters.filter(|_| are_supported());
+        settings
+    }
+}
+
+impl GroupShares {
+    fn update_settings(&mut self, settings: ShareGroupSettings, image: &ClusterImage) {
+        self.settings_at = image.position.offset;
+        if *self.settings != settings {
+            self.settings = Arc::new(settings);
+        }
+    }
+}
+
+fn id_of(partition: &Partition) -> PartitionId {
+    (partition.topic_id(), partition.topic_partition().partition)
+}
