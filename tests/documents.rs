@@ -35,6 +35,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.boot",
     "klamm.format.version",
     "klamm.metadata",
+    "klamm.share.selection.version",
     "kraft.version",
     "log.converted",
     "max.poll.interval.ms",

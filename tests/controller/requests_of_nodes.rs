@@ -82,10 +82,11 @@ fn a_controller_describes_controllers_and_its_quorum() {
         "metadata.version",
         "eligible.leader.replicas.version",
         "group.version",
+        "share.version",
         "transaction.version",
         "kraft.version",
     ];
-    assert_eq!(levels.map(level), [Some(30), Some(1), Some(1), Some(2), Some(1)]);
+    assert_eq!(levels.map(level), [Some(30), Some(1), Some(1), Some(1), Some(2), Some(1)]);
 
     use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
     let topic = TopicData::default()
@@ -158,7 +159,9 @@ fn features_change_if_all_nodes_support_the_level() {
         ("metadata.version", 29, Some("Refusing to perform the requested downgrade")),
         ("eligible.leader.replicas.version", 0, None),
         ("eligible.leader.replicas.version", 1, None),
-        ("share.version", 1, Some("Local controller 100 does not support this feature.")),
+        ("share.version", 3, Some("Local controller 100 only supports versions 0-2")),
+        ("share.version", 0, None),
+        ("streams.version", 1, Some("Local controller 100 does not support this feature.")),
     ] {
         let update = FeatureUpdateKey::default()
             .with_feature(text(feature))

@@ -12,7 +12,7 @@ use crate::support::raw::decode_response;
 use crate::support::requests::metadata_request;
 
 /// The supported versions, as Apache Kafka 4.4 advertises them (key: lowest, highest).
-const SUPPORTED: [(i16, (i16, i16)); 61] = [
+const SUPPORTED: [(i16, (i16, i16)); 73] = [
     (0, (0, 13)),
     (1, (4, 18)),
     (2, (1, 11)),
@@ -72,8 +72,20 @@ const SUPPORTED: [(i16, (i16, i16)); 61] = [
     (69, (0, 1)),
     (74, (0, 1)),
     (75, (0, 0)),
+    (76, (1, 1)),
+    (77, (1, 1)),
+    (78, (1, 2)),
+    (79, (1, 2)),
     (80, (0, 1)),
     (81, (0, 0)),
+    (83, (0, 0)),
+    (84, (0, 0)),
+    (85, (0, 1)),
+    (86, (0, 0)),
+    (87, (0, 1)),
+    (90, (0, 1)),
+    (91, (0, 0)),
+    (92, (0, 0)),
 ];
 
 fn request() -> ApiVersionsRequest {

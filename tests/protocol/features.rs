@@ -52,8 +52,8 @@ fn kip_584_api_versions_returns_feature_levels_and_an_epoch_that_grows_with_the_
             assert_eq!((lowest, highest, finalized), (27, 29, 29), "the levels of Kafka 4.1 and 4.2");
             let response = api_versions(&mut client, version);
             // KAFKA-17492: below version 4, features with minimum level 0 are left out.
-            let levels = if version < 4 { 1 } else { 3 };
-            assert_eq!((response.supported_features.len(), response.finalized_features.len()), (levels, 3));
+            let levels = if version < 4 { 1 } else { 4 };
+            assert_eq!((response.supported_features.len(), response.finalized_features.len()), (levels, 4));
         }
         Topic::create(&mut client, 1, &[]);
         assert!(metadata_version(&mut client, version).3 > epoch, "version {version}");
@@ -109,7 +109,7 @@ fn kip_584_invalid_levels_are_rejected_with_kafkas_messages_at_every_version() {
         ("klamm.nothing", i16::MIN, UPGRADE, negative),
     ];
     if broker.is_klamm() {
-        cases.push(("share.version", 1, UPGRADE, &unsupported));
+        cases.push(("streams.version", 1, UPGRADE, &unsupported));
     }
     for version in 0..=2 {
         let unknown_types = [0, 4, -1].map(|kind| (METADATA_VERSION, finalized, kind, unknown_type));
@@ -141,7 +141,7 @@ fn kip_584_a_validation_returns_the_same_errors_and_changes_nothing() {
     for version in 1..=2 {
         for (name, wanted, code) in [
             (METADATA_VERSION, finalized, 0),
-            ("share.version", 0, 0),
+            ("streams.version", 0, 0),
             (METADATA_VERSION, finalized + 1, ResponseError::InvalidUpdateVersion.code()),
         ] {
             let request = UpdateFeaturesRequest::default()

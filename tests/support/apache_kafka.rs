@@ -29,12 +29,14 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const DATA: &str = "data";
 const SETTINGS: &str = "server.properties";
 /// Features that a new cluster enables by default and Klamm lacks, turned off.
-pub const FEATURES: &[&str] = &["metadata.version=30", "share.version=0", "streams.version=0"];
+pub const FEATURES: &[&str] = &["metadata.version=30", "streams.version=0"];
 /// Lets a single broker host the internal topics.
 pub const ALONE: &[&str] = &[
     "offsets.topic.replication.factor=1",
     "transaction.state.log.replication.factor=1",
     "transaction.state.log.min.isr=1",
+    "share.coordinator.state.topic.replication.factor=1",
+    "share.coordinator.state.topic.min.isr=1",
     "group.initial.rebalance.delay.ms=0",
 ];
 /// The cluster ID of all nodes.
