@@ -87,6 +87,19 @@ groups:
           description: >-
             Check that the group has members (kafka_consumergroup_members), and read their logs. More members help up to the number of
             partitions. Delete a group that is no longer used.
+      - alert: KlammDeadLettersHeld
+        expr: klamm_share_held > 0
+        for: 5m
+        annotations:
+          summary: "Share group {{ $labels.group }} cannot write dead letters for topic {{ $labels.topic }}"
+          description: >-
+            The records are kept, but they count against share.partition.max.record.locks, and will stop the group. The console and the
+            broker's log have the reason.
+      - alert: KlammQueueLosesRecords
+        expr: increase(klamm_share_deleted_total[10m]) > 0
+        annotations:
+          summary: "Retention deletes records of topic {{ $labels.topic }} before share group {{ $labels.group }} has finished them"
+          description: Raise retention.ms and retention.bytes of the topic, or add members to the group.
       - alert: KlammCertificateExpires
         expr: klamm_certificate_expiry_seconds - time() < 7 * 24 * 3600
         annotations:

@@ -86,6 +86,20 @@ tests:
         expr: count by (instance) (ALERTS{alertname="KlammNothingWritten", alertstate="firing"})
         exp_samples: [{labels: '{instance="stopped"}', value: 1}]
 
+  - name: queues that hold or lose records
+    interval: 1m
+    input_series:
+      - {series: 'klamm_share_held{group="stuck"}', values: "0 3x20"}
+      - {series: 'klamm_share_held{group="busy"}', values: "0 3 0 3 0 3 0 3 0 3 0 3"}
+      - {series: 'klamm_share_deleted_total{group="slow"}', values: "0+5x20"}
+      - {series: 'klamm_share_deleted_total{group="busy"}', values: "7x20"}
+    promql_expr_test:
+      - eval_time: 11m
+        expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="KlammDeadLettersHeld", group="stuck"}', value: 1}
+          - {labels: '{alertname="KlammQueueLosesRecords", group="slow"}', value: 1}
+
   - name: logins that fail
     interval: 1m
     input_series:

@@ -7,6 +7,7 @@ mod broker;
 mod groups;
 mod replicas;
 mod requests;
+mod share_groups;
 mod topics;
 
 use super::RunningBroker;
@@ -104,6 +105,7 @@ impl Collector for Metrics {
         requests::write(page, &self.running)?;
         topics::write(page, &self.running, &self.snapshot)?;
         groups::write(page, &self.running, &self.snapshot, names_partitions)?;
+        share_groups::write(page, &self.running)?;
         match names_partitions {
             true => topics::write_partitions(page, &self.snapshot),
             false => topics::write_sizes(page, &self.snapshot),
