@@ -6,6 +6,7 @@ mod support;
 mod beside_kafka;
 mod kills;
 mod own_controller;
+mod queues;
 mod requests_of_nodes;
 mod secured;
 mod several;

@@ -19,6 +19,7 @@ mod kills;
 mod many_partitions;
 mod pauses;
 mod producer;
+mod queues;
 mod recovery_time;
 mod retention;
 mod small_files;

@@ -17,6 +17,7 @@ mod failpoints;
 mod failures;
 mod image;
 mod power_cuts;
+mod queues;
 mod recorder;
 mod refusals;
 mod slow;

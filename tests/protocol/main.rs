@@ -38,6 +38,7 @@ mod quota_limits;
 mod quotas;
 mod recompression;
 mod scram_credentials;
+mod share_groups;
 mod topics;
 mod transactions;
 

@@ -187,9 +187,15 @@ impl Broker {
 
     /// Like [`Broker::start_again`], on the same port, so that connected clients can continue.
     pub fn start_again_in_place(&mut self) -> String {
+        self.start_again_in_place_with(&[])
+    }
+
+    /// Like [`Broker::start_again_in_place`], with these settings.
+    pub fn start_again_in_place_with(&mut self, overrides: &[&str]) -> String {
         let address = self.address.clone();
         let ours = self.ours_mut();
-        let (process, _, ready) = launch(&ours.directory, command_at(&address, &ours.directory.path().join(DATA), &[]));
+        let (process, _, ready) =
+            launch(&ours.directory, command_at(&address, &ours.directory.path().join(DATA), overrides));
         ours.process = process;
         ready
     }

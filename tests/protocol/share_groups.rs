@@ -1,0 +1,191 @@
+//! Share groups (KIP-932) where Klamm does more than Apache Kafka: fetches that wake, settings that are refused, dead letters that wait.
+
+use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest};
+use klamm::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use klamm::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest};
+use klamm::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
+
+use crate::support::batch::Batch;
+use crate::support::broker::Broker;
+use crate::support::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values};
+use crate::support::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request};
+use crate::support::wait_until;
+
+const SETTINGS: [&str; 2] =
+    ["group.share.min.record.lock.duration.ms=1000", "errors.deadletterqueue.topic.name.prefix=t"];
+const GROUP: &str = "workers";
+/// Longer than a client waits for a response, so a fetch that is not woken fails its test.
+const LONG_MS: i32 = 60_000;
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const TAKES_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+
+struct Fixture {
+    broker: Broker,
+    client: Client,
+    topic: Topic,
+}
+
+struct Member {
+    client: Client,
+    session: ShareSession,
+}
+
+impl Fixture {
+    fn start(settings: &[(&str, &str)]) -> Fixture {
+        let broker = Broker::start_ours(&SETTINGS);
+        let mut client = Client::connect(broker.address());
+        let topic = Topic::create(&mut client, 1, &[]);
+        create_group(&[broker.address().to_owned()], GROUP, &topic, settings);
+        Fixture { broker, client, topic }
+    }
+
+    fn member(&self) -> Member {
+        Member { client: Client::connect(self.broker.address()), session: ShareSession::new(GROUP, self.topic.id, [0]) }
+    }
+
+    fn produce(&mut self, batch: &Batch, base_offset: i64) {
+        produce_at(&mut self.client, &self.topic, 0, batch.build(), base_offset);
+    }
+
+    /// Changes a setting of the group. Returns the error message.
+    fn configure(&mut self, name: &str, value: &str) -> Option<String> {
+        let response = self.client.call(&settings_request(GROUP, &[(name, value)]), 1).responses.remove(0);
+        response.error_message.filter(|_| response.error_code != 0).map(|message| message.to_string())
+    }
+
+    fn status(&mut self) -> ShareStatus {
+        let group = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(GROUP)));
+        let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]);
+        let response = self.client.call(&request.with_unknown_tagged_field(STATUS_TAG, Default::default()), 1);
+        serde_json::from_slice(&response.groups[0].topics[0].partitions[0].unknown_tagged_fields[&STATUS_TAG]).unwrap()
+    }
+}
+
+impl Member {
+    fn fetch(&mut self, records: i32, wait_ms: i32) -> Vec<Acquired> {
+        acquired(&self.client.call(&self.session.fetch(records, wait_ms), VERSION)).unwrap()
+    }
+
+    /// Sends an acknowledgement, and fetches nothing.
+    fn acknowledge(&mut self, records: Acquired, kind: i8) {
+        self.session.acknowledge(records, kind);
+        assert_eq!(self.fetch(0, 0), []);
+    }
+
+    /// Returns what a fetch gets that waits while `event` happens.
+    fn fetch_during(&mut self, event: impl FnOnce()) -> Vec<Acquired> {
+        assert_eq!(self.fetch(9, 0), []);
+        self.client.send(&self.session.fetch(9, LONG_MS), VERSION);
+        event();
+        acquired(&self.client.receive::<ShareFetchRequest>(VERSION)).unwrap()
+    }
+}
+
+fn one(offset: i64, deliveries: i16) -> Acquired {
+    Acquired { partition: 0, first: offset, last: offset, deliveries }
+}
+
+#[test]
+fn kip_932_the_first_heartbeat_assigns_partitions() {
+    let Fixture { broker: _broker, mut client, topic } = Fixture::start(&[]);
+    let join = ShareGroupHeartbeatRequest::default().with_group_id(new_group(&mut client)).with_member_id(text("a"));
+    let response = client.call(&join.with_subscribed_topic_names(Some(vec![topic.name])), 1);
+    assert_eq!(response.assignment.unwrap().topic_partitions[0].partitions, [0]);
+}
+
+#[test]
+fn a_record_a_release_a_lost_connection_and_an_expired_lock_wake_a_waiting_fetch() {
+    let mut fixture = Fixture::start(&[]);
+    let (mut a, mut b, mut c) = (fixture.member(), fixture.member(), fixture.member());
+    assert_eq!(a.fetch_during(|| fixture.produce(&Batch::of(&["job"]), 0)), [one(0, 1)]);
+    assert_eq!(b.fetch_during(|| a.acknowledge(one(0, 1), RELEASE)), [one(0, 2)]);
+    assert_eq!(fixture.configure("share.record.lock.duration.ms", "1000"), None);
+    assert_eq!(c.fetch_during(|| drop(b)), [one(0, 3)]);
+    assert_eq!(a.fetch(9, LONG_MS), [one(0, 4)]);
+    c.session.acknowledge(one(0, 3), ACCEPT);
+    assert_eq!(acquired(&c.client.call(&c.session.fetch(0, 0), VERSION)), Err(121));
+}
+
+#[test]
+fn a_fetch_waits_for_its_minimum_of_bytes() {
+    let mut fixture = Fixture::start(&[]);
+    let mut member = fixture.member();
+    fixture.produce(&Batch::of(&["first"]), 0);
+    assert_eq!(member.fetch(9, LONG_MS), [one(0, 1)]);
+    fixture.produce(&Batch::of(&["small"]), 1);
+    member.client.send(&member.session.fetch(9, LONG_MS).with_min_bytes(1000), VERSION);
+    fixture.produce(&Batch::of(&[&"large".repeat(200)]), 2);
+    assert_eq!(
+        acquired(&member.client.receive::<ShareFetchRequest>(VERSION)),
+        Ok(vec![Acquired { last: 2, ..one(1, 1) }])
+    );
+}
+
+#[test]
+fn a_timer_wakes_a_fetch_for_a_delayed_record_and_an_acknowledgement_for_the_next_with_its_key() {
+    let mut fixture = Fixture::start(&SELECTING);
+    let (mut a, mut b, due) = (fixture.member(), fixture.member(), now_ms() + 300);
+    fixture.produce(&timed_batch(&[(1, i64::MAX), (2, due), (2, 0), (2, 0)]), 0);
+    assert_eq!(a.fetch(9, LONG_MS), [one(1, 1)]);
+    assert!(now_ms() >= due);
+    let status = fixture.status();
+    assert_eq!(
+        (status.lag, status.waiting, status.oldest, status.delay_exceeds_retention),
+        (4, 3, Some(Unfinished::Delayed), true)
+    );
+    assert_eq!(b.fetch_during(|| a.acknowledge(one(1, 1), ACCEPT)), [one(2, 1)]);
+    b.session.acknowledge(one(2, 1), REJECT);
+    assert_eq!(b.fetch(9, 0), [one(3, 1)], "acknowledgements apply before the fetch");
+}
+
+#[test]
+fn kip_1191_a_dead_letter_that_cannot_be_written_holds_its_record() {
+    let mut fixture = Fixture::start(&[("errors.deadletterqueue.copy.record.enable", "true")]);
+    let dead_letters = Topic::create(&mut fixture.client, 1, &[]);
+    let wrong = [
+        ("__x", "internal"),
+        ("dlq.x", "must start with 't'"),
+        ("typo", "does not exist"),
+        (&dead_letters.name, TAKES_DEAD_LETTERS),
+    ];
+    for (name, reason) in wrong {
+        assert!(fixture.configure(DEAD_LETTER_TOPIC, name).is_some_and(|message| message.contains(reason)), "{name}");
+    }
+    set(&mut fixture.client, &dead_letters, TAKES_DEAD_LETTERS, Some("true"));
+    assert_eq!(fixture.configure(DEAD_LETTER_TOPIC, &dead_letters.name), None);
+    set(&mut fixture.client, &dead_letters, TAKES_DEAD_LETTERS, None);
+
+    let mut member = fixture.member();
+    fixture.produce(&Batch::of(&["poison"]), 0);
+    assert_eq!(member.fetch(9, LONG_MS), [one(0, 1)]);
+    member.acknowledge(one(0, 1), REJECT);
+    wait_until("the reason is known", || {
+        fixture.status().dead_letter_error.is_some_and(|error| error.contains(TAKES_DEAD_LETTERS))
+    });
+    fixture.broker.kill();
+    fixture.broker.start_again_in_place_with(&SETTINGS);
+    fixture.client = Client::connect(fixture.broker.address());
+    let mut member = fixture.member();
+    assert_eq!(member.fetch(9, 0), []);
+    wait_until("the record is still held", || fixture.status().oldest == Some(Unfinished::DeadLetter));
+    set(&mut fixture.client, &dead_letters, TAKES_DEAD_LETTERS, Some("true"));
+    wait_until("the record is finished", || fixture.status().lag == 0);
+    assert_eq!(values(&fetch(&mut fixture.client, 12, &dead_letters, 0, 0)), ["poison"]);
+}
+
+#[test]
+fn a_group_whose_offsets_were_set_while_it_was_empty_reads_from_there() {
+    let mut fixture = Fixture::start(&[]);
+    let mut member = fixture.member();
+    fixture.produce(&Batch::of(&["job"]), 0);
+    assert_eq!(member.fetch(9, LONG_MS), [one(0, 1)]);
+    member.session.acknowledge(one(0, 1), ACCEPT);
+    assert_eq!(
+        acquired(&member.client.call(&member.session.fetch(0, 0).with_share_session_epoch(-1), VERSION)),
+        Ok(Vec::new())
+    );
+    create_group(&[fixture.broker.address().to_owned()], GROUP, &fixture.topic, &[]);
+    assert_eq!(fixture.member().fetch(9, LONG_MS), [one(0, 1)]);
+}
