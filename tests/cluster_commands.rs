@@ -402,11 +402,12 @@ fn the_examples_in_the_help_run() {
                     .stdout(Stdio::piped())
                     .stdin(Stdio::null());
                 shell.env("PATH", path).env("KLAMM_BROKERS", broker.address());
+                shell.env("XDG_CONFIG_HOME", folder.path()).env("KLAMM_ADMIN_LISTEN", "");
                 // The example gets its own process group, so that an endless one can be killed with all its children.
                 let mut child = shell.process_group(0).spawn().unwrap();
                 let follows = example.contains("tail -f")
                     || example.contains("--watch")
-                    || example.contains("klamm consume") && !example.contains("-e");
+                    || example.contains("klamm consume") && !example.contains("-e") && !example.contains("--last");
                 if follows {
                     let mut line = String::new();
                     let is_silent = example.starts_with("tail -f");

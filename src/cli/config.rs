@@ -39,8 +39,10 @@ enum Command {
         output: Option<PathBuf>,
     },
     /// Show the current settings of a topic, broker or group.
+    #[command(visible_alias = "get", alias = "describe")]
     Show(settings::Show),
     /// Change settings of a topic, broker or group at run time.
+    #[command(alias = "alter")]
     Set(settings::Set),
 }
 

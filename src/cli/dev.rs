@@ -2,9 +2,9 @@
 //!
 //! Invariant: standard output gets only the addresses of the broker and its console, and the path of its CA certificate.
 
-use super::FAILED;
 use super::logging::{log_to_stderr, report_exit};
 use super::serve::{Failure, catch_signals, raise_descriptor_limit, refuse, run_to_end, stop};
+use super::{FAILED, units};
 use crate::broker::{Broker, BuildError};
 use crate::config::Password;
 use clap::Args;
@@ -36,6 +36,9 @@ pub(super) struct Arguments {
     /// Set any broker setting by its name in server.properties [repeatable]
     #[arg(long = "override", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
+    /// Broker settings, as with --override; times and sizes can have units.
+    #[arg(value_name = "NAME=VALUE", value_parser = name_and_value)]
+    settings: Vec<String>,
     /// Print the addresses as one line of JSON.
     #[arg(long)]
     json: bool,
@@ -86,6 +89,10 @@ impl FromStr for Topic {
     }
 }
 
+fn name_and_value(text: &str) -> Result<String, &'static str> {
+    text.contains('=').then(|| text.to_owned()).ok_or("expected NAME=VALUE; to create a topic, use --topics")
+}
+
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
     if let Err(error) = log_to_stderr() {
         return refuse(&error);
@@ -113,8 +120,8 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     for User { name, password } in &arguments.sasl {
         builder = builder.user(name, &password.0);
     }
-    for setting in &arguments.overrides {
-        let (name, value) = setting.split_once('=').unwrap_or((setting, ""));
+    for setting in arguments.overrides.iter().chain(&arguments.settings).map(|setting| units::without_unit(setting)) {
+        let (name, value) = setting.split_once('=').unwrap_or((&setting, ""));
         builder = builder.setting(name, value);
     }
     for Topic { name, partitions } in &arguments.topics {

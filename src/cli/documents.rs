@@ -1,5 +1,6 @@
 //! `klamm completion` and `klamm man`: completion scripts and manual pages, generated from the command line's definition.
 
+use super::completion::with_names;
 use super::{CommandLine, FAILED};
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
@@ -9,7 +10,9 @@ use std::process::ExitCode;
 
 /// Arguments of `klamm completion`.
 #[derive(Args, Clone, Copy, Debug)]
-#[command(after_help = "Example:\n  source <(klamm completion bash)")]
+#[command(after_help = "In bash, zsh and fish, the script also completes the names of topics, groups and profiles.
+
+Example:\n  source <(klamm completion bash)")]
 pub(super) struct Completion {
     /// Shell that will run the script.
     shell: Shell,
@@ -28,7 +31,7 @@ pub(super) struct Manual {
 pub(super) fn complete(arguments: Completion) -> ExitCode {
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut CommandLine::command(), "klamm", &mut script);
-    exit_code(io::stdout().write_all(&script))
+    exit_code(io::stdout().write_all(with_names(arguments.shell, &String::from_utf8_lossy(&script)).as_bytes()))
 }
 
 /// Prints the page of `klamm`, or writes the pages of all commands.

@@ -43,12 +43,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         }
     };
     let runtime = Builder::new_current_thread().enable_all().build();
-    let response = runtime.and_then(|runtime| {
-        runtime.block_on(async {
-            let response = timeout(TIMEOUT, request_readiness(&address, has_tls)).await;
-            response.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-        })
-    });
+    let response = runtime.and_then(|runtime| runtime.block_on(get(&address, has_tls, "readyz", RESPONSE_BYTES_MAX)));
     match response {
         Ok((is_ready, sentence)) => {
             println!("{}", printable(sentence.trim_end()));
@@ -61,21 +56,28 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     }
 }
 
-/// Returns whether the broker is ready, and its explanation.
-async fn request_readiness(address: &HostPort, has_tls: bool) -> io::Result<(bool, String)> {
+/// Requests a page of the admin listener. Returns whether the status is 200, and the text.
+pub(super) async fn get(address: &HostPort, has_tls: bool, page: &str, bytes_max: u64) -> io::Result<(bool, String)> {
     let host = if address.host.is_empty() { "127.0.0.1" } else { &address.host };
-    let stream = TcpStream::connect((host, address.port)).await?;
-    if has_tls {
-        get_readyz(encrypt_unchecked(stream).await.map_err(io::Error::other)?).await
-    } else {
-        get_readyz(stream).await
-    }
+    let response = timeout(TIMEOUT, async {
+        let stream = TcpStream::connect((host, address.port)).await?;
+        if has_tls {
+            exchange(encrypt_unchecked(stream).await.map_err(io::Error::other)?, page, bytes_max).await
+        } else {
+            exchange(stream, page, bytes_max).await
+        }
+    });
+    response.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-async fn get_readyz(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<(bool, String)> {
-    stream.write_all(b"GET /readyz HTTP/1.0\r\nHost: klamm\r\n\r\n").await?;
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    page: &str,
+    bytes_max: u64,
+) -> io::Result<(bool, String)> {
+    stream.write_all(format!("GET /{page} HTTP/1.0\r\nHost: klamm\r\n\r\n").as_bytes()).await?;
     let mut response = Vec::new();
-    stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await?;
+    stream.take(bytes_max).read_to_end(&mut response).await?;
     let response = String::from_utf8_lossy(&response);
     let (head, sentence) = response.split_once("\r\n\r\n").ok_or(io::ErrorKind::InvalidData)?;
     Ok((head.split(' ').nth(1) == Some("200"), sentence.to_owned()))

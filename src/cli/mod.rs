@@ -9,6 +9,7 @@
 mod adopt;
 mod backup;
 mod cluster_commands;
+mod completion;
 mod config;
 mod dev;
 mod documents;
@@ -21,11 +22,14 @@ mod logging;
 mod reference;
 mod release;
 mod serve;
+mod units;
+mod word_order;
 
 pub use reference::command_line_document;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use std::ffi::OsString;
 use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
@@ -41,6 +45,7 @@ const USAGE: u8 = 2;
     version,
     args_conflicts_with_subcommands = true,
     after_help = "Without a command, klamm runs the broker: `klamm` is the same as `klamm serve`.
+The options -b, -X, --profile and -o of commands for clusters can also stand before the command.
 
 Exit codes:
   0  success
@@ -62,30 +67,42 @@ enum Command {
     /// Run a temporary broker for tests and development.
     Dev(dev::Arguments),
     /// Create, describe, alter, trim, copy and delete topics.
+    #[command(alias = "topics")]
     Topic(cluster_commands::ClusterCommand<cluster_commands::topic::Command>),
     /// Write records to a topic.
     Produce(cluster_commands::Produce),
     /// Read records from topics.
     Consume(cluster_commands::Consume),
-    /// List and inspect consumer groups, reset their offsets.
+    /// List and inspect consumer groups; reset, export and import their offsets.
+    #[command(alias = "groups")]
     Group(cluster_commands::ClusterCommand<cluster_commands::group::Command>),
     /// Show how far consumer groups are behind.
     Lag(cluster_commands::lag::Arguments),
     /// List and set client quotas.
+    #[command(alias = "quotas")]
     Quota(cluster_commands::ClusterCommand<cluster_commands::quota::Command>),
     /// List, create and delete access rules (ACLs).
+    #[command(alias = "acls")]
     Acl(cluster_commands::ClusterCommand<cluster_commands::acl::Command>),
     /// List users, set their passwords, delete them.
+    #[command(alias = "users")]
     User(cluster_commands::ClusterCommand<cluster_commands::user::Command>),
     /// Inspect and rebalance a cluster, change its controllers.
     Cluster(cluster_commands::cluster::Arguments),
     /// Inspect transactions, abort hanging ones.
+    #[command(aliases = ["txns", "transaction", "transactions"])]
     Txn(cluster_commands::ClusterCommand<cluster_commands::txn::Command>),
     /// Measure the throughput and latency of a cluster.
     Bench(cluster_commands::ClusterCommand<cluster_commands::bench::Command>),
+    /// Store the addresses and logins of several clusters, and switch between them.
+    #[command(alias = "profiles")]
+    Profile(cluster_commands::ClusterCommand<cluster_commands::profile::Command>),
+    /// Pack what a bug report needs into an archive, without secrets.
+    Debug(cluster_commands::debug::Arguments),
     /// Check whether a running broker is ready for requests.
     Health(health::Arguments),
     /// Check and import configuration files, show and change settings of a cluster.
+    #[command(alias = "configs")]
     Config(config::Arguments),
     /// Assign a new data directory to a cluster; a single broker does not need it.
     Format(format::Arguments),
@@ -105,7 +122,14 @@ enum Command {
 
 /// Runs the program. `started` is the time at which the process started.
 pub fn run(started: Instant) -> ExitCode {
-    let CommandLine { command, serve } = match CommandLine::try_parse() {
+    let (root, words): (_, Vec<OsString>) = (CommandLine::command(), std::env::args_os().collect());
+    let text = |at: usize| words.get(at).and_then(|word| word.to_str());
+    if text(1) == Some(completion::COMMAND) {
+        return completion::run(root, text(2).unwrap_or_default(), text(3));
+    }
+    let words = word_order::reorder(&root, words);
+    let parsed = root.try_get_matches_from(words).and_then(|matches| CommandLine::from_arg_matches(&matches));
+    let CommandLine { command, serve } = match parsed {
         Ok(command_line) => command_line,
         Err(error) => return explain(&error),
     };
@@ -123,6 +147,8 @@ pub fn run(started: Instant) -> ExitCode {
         Command::Cluster(arguments) => cluster_commands::cluster::run(&arguments),
         Command::Txn(arguments) => cluster_commands::txn::run(&arguments),
         Command::Bench(arguments) => cluster_commands::bench::run(&arguments),
+        Command::Profile(arguments) => cluster_commands::profile::run(&arguments),
+        Command::Debug(arguments) => cluster_commands::debug::run(&arguments),
         Command::Health(arguments) => health::run(&arguments),
         Command::Config(arguments) => config::run(&arguments),
         Command::Format(arguments) => format::run(&arguments),
@@ -164,7 +190,6 @@ fn printable(message: impl Display) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn the_command_line_is_well_formed() {

@@ -21,7 +21,8 @@ const CONNECTION: &str = "
 ## Connect to a cluster
 
 These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produce`, `consume`, `group`, `lag`, `quota`, `acl`, `user`,
-`cluster`, `txn`, `bench`, `config show` and `config set`. They share these options:
+`cluster`, `txn`, `bench`, `debug`, `config show` and `config set`. They share these options, which can stand before, between or after the
+names of commands:
 
 | option | |
 |---|---|
@@ -43,12 +44,74 @@ sasl.username=alice
 sasl.password=…
 ```
 
-`KLAMM_BROKERS` overrides this file, `-X` overrides both, and `-b` overrides everything.
+`KLAMM_BROKERS` overrides this file, then follow `--client-config`, `-X` and `-b`.
+
+## Profiles for several clusters
+
+A profile is such a file with a name, in `~/.config/klamm/profiles/`. The file above is the profile `default`; other profiles inherit
+nothing from it.
+
+```sh
+klamm profile set prod -b SASL_SSL://kafka.example.com:9093 sasl.mechanism=PLAIN sasl.username=alice sasl.password
+klamm --profile prod lag        # for one command; ignores KLAMM_BROKERS and KLAMM_SCHEMA_REGISTRY
+export KLAMM_PROFILE=prod       # for this shell
+klamm profile use prod          # for all shells, until `klamm profile use default`
+```
+
+## Settings with units
+
+Settings of topics, brokers, groups, quotas and clients are written as `NAME=VALUE`. The command converts a value with a unit to the
+number that Kafka's protocol needs, and suggests a name if the cluster rejects a misspelled one.
+
+| the name has | values |
+|---|---|
+| the ending `ms`, `seconds`, `minutes` or `hours` | `500ms`, `30s`, `15min`, `12h`, `7d`, `1h30min` |
+| `bytes` | `500MB` (powers of 1000), `2GiB` (powers of 1024) |
+| a rate in bytes, such as `consumer_byte_rate` | `10MB/s`, `8MiB/s` |
+| `retention` | also `forever` or `unlimited` |
+
+## Schemas: Avro, Protobuf, JSON Schema
+
+With the URL of a schema registry, `consume` prints keys and values in Confluent's format as JSON, and `produce --schema` encodes JSON. The
+registry can be Confluent's, Karapace or Apicurio (its URL ends with `/apis/ccompat/v6` or `v7`). Without one, a terminal shows `(Confluent
+format, schema 42)`.
+
+```sh
+export KLAMM_SCHEMA_REGISTRY=http://localhost:8081
+klamm consume orders --last 10 --where '$.total > 100'
+echo '{\"id\": 7, \"total\": 120.5}' | klamm produce orders --schema      # the latest schema of the subject orders-value
+klamm consume orders -e -J --raw | klamm produce copy -J                # the same bytes
+```
+
+```properties
+# In a profile or with -X:
+schema.registry.url=https://registry.example.com
+basic.auth.user.info=alice:…
+# or bearer.auth.token=…
+schema.registry.ssl.ca.location=/etc/klamm/authority.pem
+```
+
+| type | in JSON |
+|---|---|
+| Avro union | the value of its branch; input can also name the branch, as in `{\"string\": \"a\"}` |
+| Avro decimal | a number, or a string if it has more than 15 digits |
+| Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"`; before 1970, and optionally in input, a number |
+| bytes | base64 |
+| Protobuf message | the field names of the schema, with default values, and 64-bit integers as numbers |
+
+* `-J` prints a decoded key or value as JSON, and adds `value_schema_id` and `value_schema_type`, or the same for the key.
+* A record that does not match its schema is printed as it is, with a warning. So is one that is nested deeper than 64 levels, or whose JSON
+  would exceed 32 MiB or 256 times its size. If the registry does not respond within 5 seconds, the command exits with 1.
+* The commands do not register schemas, validate against a JSON Schema, read schema IDs from headers, or send a client certificate to the
+  registry.
 
 ## Output and exit codes
 
 Results go to standard output, messages to standard error. `-o json` prints a table as one JSON document. Commands that delete something
 show what they will delete, and ask for confirmation. `--yes` skips the question, `--dry-run` stops before it.
+
+A terminal gets more than a pipe: values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag in seconds, and one line that
+confirms each change. Pipes and JSON get exact numbers, and further columns only by options such as `--sizes` and `--seconds`.
 
 | exit code | meaning |
 |---|---|
@@ -114,10 +177,17 @@ fn section(document: &mut String, command: &Command, level: usize) {
     let usage = usage.trim_start_matches("Usage: ");
     let name = command.get_bin_name().unwrap_or_default();
     *document += &format!("\n{} {name}\n\n{}.\n", "#".repeat(level), escaped(&about(command)));
+    let aliases: Vec<String> = command.get_all_aliases().map(|alias| format!("`{alias}`")).collect();
+    if !aliases.is_empty() {
+        document.pop();
+        *document += &format!(" Also: {}.\n", aliases.join(", "));
+    }
     if !command.has_subcommands() {
         *document += &format!("\n```text\n{usage}\n```\n");
     }
-    let own = |arg: &&Arg| !arg.is_global_set() && !["help", "version"].contains(&arg.get_id().as_str());
+    let own = |arg: &&Arg| {
+        !arg.is_global_set() && !arg.is_hide_set() && !["help", "version"].contains(&arg.get_id().as_str())
+    };
     let rows: String = command.get_arguments().filter(own).map(row).collect();
     if !rows.is_empty() {
         *document += &format!("\n| argument | |\n|---|---|\n{rows}");
@@ -152,6 +222,9 @@ fn row(arg: &Arg) -> String {
         if !values.is_empty() {
             help += &format!(" [possible values: {}]", values.join(", "));
         }
+    }
+    for alias in arg.get_all_aliases().unwrap_or_default() {
+        help += &format!(" [alias: --{alias}]");
     }
     format!("| `{}` | {help} |\n", name.replace('|', "\\|"))
 }

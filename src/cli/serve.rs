@@ -7,7 +7,7 @@
 //! * if the broker fails while it is running, the process exits with its error.
 
 use super::logging::{log_to_stderr, report_exit};
-use super::{FAILED, USAGE, printable};
+use super::{FAILED, USAGE, printable, units};
 use crate::broker::{self, BoundListener, Broker};
 use crate::config::{BrokerConfig, Environment, Flags};
 use clap::Args;
@@ -74,7 +74,7 @@ impl Arguments {
             data_dir: self.data_dir.clone(),
             node_id: self.node_id.clone(),
             admin_listen: self.admin_listen.clone(),
-            overrides: self.overrides.iter().cloned().chain(voters).collect(),
+            overrides: self.overrides.iter().map(|setting| units::without_unit(setting)).chain(voters).collect(),
         }
     }
 }

@@ -6,7 +6,10 @@ use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartiti
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{GroupId, OffsetCommitRequest, OffsetFetchRequest};
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const VERSION_MANY_GROUPS: i16 = 8;
 
 /// The member and generation in whose name offsets are committed.
@@ -24,11 +27,23 @@ impl Committer<'_> {
 }
 
 impl Cluster {
-    /// Fetches all committed offsets of a group.
+    /// Fetches all committed offsets of a group. Waits for a coordinator that is starting or moving, for at most the client's timeout.
     ///
     /// # Errors
     /// The coordinator refuses the request or does not respond.
     pub async fn committed(&mut self, group: &str) -> Result<BTreeMap<Partition, i64>, Error> {
+        let deadline = Instant::now() + self.settings().timeout;
+        loop {
+            match self.fetch_committed(group).await {
+                Err(error @ Error::Refused(_)) if error.is_retriable() && Instant::now() < deadline => {
+                    sleep(RETRY_PAUSE).await
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn fetch_committed(&mut self, group: &str) -> Result<BTreeMap<Partition, i64>, Error> {
         let id = GroupId(text(group));
         let request = |version| match version {
             ..VERSION_MANY_GROUPS => OffsetFetchRequest::default().with_group_id(id).with_topics(None),

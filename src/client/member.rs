@@ -62,6 +62,11 @@ impl Member {
         Ok(Member { group, topics, id: StrBytes::default(), generation: -1, connection })
     }
 
+    /// Subscribes to other topics, from the next [`join`](Member::join) on.
+    pub fn subscribe(&mut self, topics: Vec<String>) {
+        self.topics = topics;
+    }
+
     /// Joins the group, or joins it again after a rebalance. Returns the assigned partitions.
     ///
     /// # Errors

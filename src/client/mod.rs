@@ -14,8 +14,10 @@ mod member;
 mod offsets;
 mod producer;
 mod reader;
+mod registry_settings;
 mod scram;
 mod settings;
+mod timestamps;
 mod tls;
 
 pub use cluster::{Cluster, Destination, IfMissing, address};

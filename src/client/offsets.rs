@@ -30,15 +30,7 @@ impl Cluster {
         isolation: Isolation,
     ) -> Result<HashMap<Partition, i64>, Error> {
         let places: Vec<(Partition, OffsetSpec)> = places.into_iter().collect();
-        let mut names: Vec<&str> = places.iter().map(|((topic, _), _)| topic.as_str()).collect();
-        names.sort_unstable();
-        names.dedup();
-        let mut leaders: HashMap<Partition, i32> = HashMap::new();
-        for topic in self.metadata(Some(names)).await?.topics {
-            let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
-            check(topic.error_code, None, format!("topic {name}"))?;
-            leaders.extend(topic.partitions.iter().map(|p| ((name.clone(), p.partition_index), p.leader_id.0)));
-        }
+        let leaders = self.leaders(places.iter().map(|(partition, _)| partition)).await?;
         let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<ListOffsetsPartition>>> = BTreeMap::new();
         for ((topic, partition), moment) in &places {
             let leader = leaders.get(&(topic.clone(), *partition)).copied().unwrap_or(-1);
@@ -80,5 +72,22 @@ impl Cluster {
             found.extend(Box::pin(self.offsets(ends.collect::<Vec<_>>(), isolation)).await?);
         }
         Ok(found)
+    }
+
+    /// The leaders of all partitions in the topics of `partitions`; −1 for none.
+    pub(super) async fn leaders(
+        &mut self,
+        partitions: impl Iterator<Item = &Partition>,
+    ) -> Result<HashMap<Partition, i32>, Error> {
+        let mut names: Vec<&str> = partitions.map(|(topic, _)| topic.as_str()).collect();
+        names.sort_unstable();
+        names.dedup();
+        let mut leaders: HashMap<Partition, i32> = HashMap::new();
+        for topic in self.metadata(Some(names)).await?.topics {
+            let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
+            check(topic.error_code, None, format!("topic {name}"))?;
+            leaders.extend(topic.partitions.iter().map(|p| ((name.clone(), p.partition_index), p.leader_id.0)));
+        }
+        Ok(leaders)
     }
 }

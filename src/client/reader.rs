@@ -83,6 +83,21 @@ impl Reader {
         Ok(reader)
     }
 
+    /// Also reads these partitions, from the next call of [`next`](Reader::next) on.
+    pub fn add(&mut self, positions: impl IntoIterator<Item = (Partition, i64)>) {
+        for (partition, from) in positions {
+            if self.positions.insert(partition.clone(), from).is_none() {
+                self.without_leader.push(partition);
+            }
+        }
+    }
+
+    /// Stops looking for the leaders of partitions that no longer exist.
+    pub fn retain(&mut self, exists: impl Fn(&Partition) -> bool) {
+        self.positions.retain(|partition, _| exists(partition));
+        self.without_leader.retain(exists);
+    }
+
     /// Waits for the next records of any partition. Cancel-safe.
     ///
     /// # Errors
@@ -98,7 +113,7 @@ impl Reader {
                     return Ok(chunk);
                 }
                 Event::LeaderLost(partitions) => {
-                    self.without_leader.extend(partitions);
+                    self.without_leader.extend(partitions.into_iter().filter(|lost| self.positions.contains_key(lost)));
                     // The election of a new leader takes a moment.
                     sleep(RETRY_PAUSE).await;
                 }
@@ -238,7 +253,7 @@ impl Chunk {
     ///
     /// # Errors
     /// No batch is readable, so another fetch would return the same data again.
-    fn new(
+    pub(super) fn new(
         partition: Partition,
         from: i64,
         batches: Bytes,

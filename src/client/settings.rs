@@ -1,8 +1,9 @@
 //! Client settings, by their names in librdkafka and the Java clients.
 
-use super::Error;
+use super::{Error, registry_settings};
 use crate::config::{OutgoingConfig, Password, Providers, Store, parse_login_module, read_properties, unknown_name};
 use crate::record::Compression;
+use crate::schema::RegistryConfig;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -32,6 +33,8 @@ pub struct Settings {
     pub tls: TlsSettings,
     /// SASL credentials, which are ignored by protocols without SASL.
     pub login: Login,
+    /// The schema registry. There is none if its URL is empty.
+    pub registry: RegistryConfig,
     /// Names of ignored settings, which have no effect in this client.
     pub without_effect: Vec<String>,
 }
@@ -125,6 +128,7 @@ impl Default for Settings {
             protocol: Protocol::default(),
             tls: TlsSettings::default(),
             login: Login::default(),
+            registry: RegistryConfig::default(),
             without_effect: Vec::new(),
         }
     }
@@ -269,9 +273,10 @@ impl Settings {
                 };
                 self.tls.stores.identity = Some(Store::Text { pem: Password(pem), key_password: None });
             }
+            _ if registry_settings::set(&mut self.registry, &name, value) => {}
             _ if WITHOUT_EFFECT.contains(&name.as_str()) => self.without_effect.push(name),
             _ => {
-                let known = WITHOUT_EFFECT.iter().chain(WITH_EFFECT).copied();
+                let known = WITHOUT_EFFECT.iter().chain(WITH_EFFECT).chain(registry_settings::NAMES).copied();
                 return Err(Error::Usage(unknown_name("client setting", &name, known)));
             }
         }

@@ -113,6 +113,11 @@ impl Registry {
 }
 
 impl Encoder {
+    /// Whether the JSON is a single string, as for the Avro schema `"string"` of most keys.
+    pub fn takes_a_string(&self) -> bool {
+        matches!(&self.target, Target::Avro(schema) if schema.is_string())
+    }
+
     /// Encodes a JSON document in Confluent's format. A JSON Schema is not validated, which is the default of Confluent's Java serializer.
     ///
     /// # Errors

@@ -74,7 +74,7 @@ message_type {
 PROTO_ORDER = {"order_id": 7, "items": ["tea", "cup"], "at": "2026-12-24T18:30:00Z"}
 
 
-def protobuf_class() -> Any:
+def protobuf_class() -> type:
     pool = descriptor_pool.DescriptorPool()
     pool.AddSerializedFile(timestamp_pb2.DESCRIPTOR.serialized_pb)
     pool.AddSerializedFile(text_format.Parse(PROTO_FILE, descriptor_pb2.FileDescriptorProto()).SerializeToString())

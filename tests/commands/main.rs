@@ -3,4 +3,11 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod debug;
+mod everyday;
+mod lag;
+mod profiles;
+mod records;
 mod registries;
+mod schemas;
+mod shell;

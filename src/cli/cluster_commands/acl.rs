@@ -1,7 +1,8 @@
 //! `klamm acl`: access rules.
 
-use super::output::Table;
+use super::output::{Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
+use crate::cli::units::counted;
 use crate::client::{Cluster, Destination, check, text};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -42,6 +43,7 @@ const OPERATIONS: [&str; 15] = [
 #[derive(Subcommand, Clone, Debug)]
 pub(in crate::cli) enum Command {
     /// List rules.
+    #[command(visible_alias = "ls")]
     List {
         #[command(flatten)]
         resource: Resource,
@@ -59,6 +61,7 @@ Examples:
   klamm acl create --user billing --operation read --topic invoices- --prefix
   klamm acl create --user mallory --operation all --topic '*' --deny"
     )]
+    #[command(visible_alias = "add", alias = "new")]
     Create {
         #[command(flatten)]
         resource: Resource,
@@ -76,6 +79,7 @@ Examples:
         deny: bool,
     },
     /// Delete the rules of a resource, a user or both.
+    #[command(visible_alias = "rm", aliases = ["remove", "del"])]
     Delete {
         #[command(flatten)]
         resource: Resource,
@@ -165,6 +169,9 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 for result in cluster.ask(Destination::Controller, |_| request).await?.results {
                     check(result.error_code, result.error_message.as_deref(), "could not create the rule")?;
                 }
+                let (verb, operations) = (if *deny { "may not" } else { "may" }, operation.join(", "));
+                let (kind, rest) = (self::name(&RESOURCE_TYPES, kind), if resource.prefix { "*" } else { "" });
+                report_done(format_args!("{} {verb} {operations}: {kind} {name}{rest}", principal(user)));
             }
             Command::Delete { resource, user, confirmation } => {
                 delete(cluster, resource, user.as_deref(), *confirmation).await?
@@ -229,8 +236,10 @@ async fn delete(
         .with_operation(ANY)
         .with_permission_type(ANY);
     let request = DeleteAclsRequest::default().with_filters(vec![filter]);
+    let mut count = 0;
     for result in cluster.ask(Destination::Controller, |_| request).await?.filter_results {
         check(result.error_code, result.error_message.as_deref(), "could not delete rules")?;
+        count += result.matching_acls.len();
         for rule in result.matching_acls {
             check(
                 rule.error_code,
@@ -239,5 +248,6 @@ async fn delete(
             )?;
         }
     }
+    report_done(format_args!("deleted {}", counted(count, "rule")));
     Ok(())
 }

@@ -25,8 +25,10 @@ pub(in crate::cli) struct Arguments {
 #[derive(Subcommand, Clone, Debug)]
 enum Command {
     /// List the nodes with their roles, lag, partitions and disk use [default]
+    #[command(visible_alias = "ls", aliases = ["list", "brokers"])]
     Nodes,
     /// Show the cluster ID, the controllers, and the brokers with their disk space.
+    #[command(alias = "describe")]
     Info,
     /// List partitions without a leader or with replicas out of sync; exit with 1 if there are any.
     Health,

@@ -4,13 +4,17 @@
 //! * a group member commits an offset only after the records before it were written to standard output;
 //! * with `--exit`, each partition is read up to the end that it had at the start.
 
-use super::position::Position;
-use super::{ConnectionOptions, Failure, Format, PrintedRecord, usage, with_cluster};
-use crate::client::{Chunk, Cluster, Error, IfMissing, Member, MemberState, OffsetSpec, Partition, Reader};
+use super::encoding::RegistryOption;
+use super::position::{Position, offsets_at};
+use super::renderer::{Renderer, Schemas};
+use super::subscription::{Subscription, Syntax};
+use super::{ConnectionOptions, Failure, Format, PrintedRecord, last_records, usage, with_cluster};
+use crate::client::{Chunk, Cluster, Error, Member, MemberState, OffsetSpec, Partition, Reader, Settings, check};
 use crate::filter::Filter;
+use crate::wire::ErrorCode;
 use clap::Args;
-use std::collections::{BTreeMap, HashMap};
-use std::io::{self, BufWriter, Stdout, Write};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -31,12 +35,17 @@ FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t to
 CONDITION is key=TEXT, value~REGEX, header.NAME=TEXT, their negations with != and !~, or a JSONPath
 into the value, with or without a comparison. Records must match all conditions.
 
+With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
+conditions apply to that. Topics that match a pattern later are read from their start.
+
 The command verifies the checksum of each record batch. At a damaged one it stops with exit code 1
 and prints its partition and offset.
 
 Examples:
   klamm consume orders  # all records, then new ones as they arrive
+  klamm consume orders --last 10  # the last ten of the topic
   klamm consume orders -o -10 -e  # the last ten of each partition
+  klamm consume --regex 'order.*' -e -f '%t: %s\\n'  # all topics that match
   klamm consume orders -o @1h -e -f '%T %k: %s\\n'  # the last hour, with timestamps and keys
   klamm consume orders -J --where '$.total > 100'  # as JSON, filtered by a field of the value
   klamm consume orders payments -g audit  # as a member of a group"
@@ -45,16 +54,30 @@ pub(in crate::cli) struct Arguments {
     /// Topics to read.
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    #[command(flatten)]
-    connection: ConnectionOptions,
+    /// Treat the names as regular expressions that match whole topic names.
+    #[arg(short, long)]
+    regex: bool,
+    /// Print the last records of all partitions together, in the order of their timestamps, and exit.
+    #[arg(long, alias = "tail", value_name = "COUNT", conflicts_with_all = ["from", "count", "group"])]
+    last: Option<usize>,
     /// Start at this position.
-    #[arg(short = 'o', long = "from", value_name = "POSITION", default_value = "start", allow_hyphen_values = true)]
+    #[arg(
+        short = 'o',
+        long = "from",
+        alias = "offset",
+        value_name = "POSITION",
+        default_value = "start",
+        allow_hyphen_values = true
+    )]
     from: String,
+    /// The default here, but not in Kafka's console consumer.
+    #[arg(long, hide = true, conflicts_with_all = ["from", "last"])]
+    from_beginning: bool,
     /// Read only these partitions, separated by commas.
     #[arg(short, long, value_name = "PARTITIONS", value_delimiter = ',', conflicts_with = "group")]
     partition: Vec<i32>,
     /// Exit after this many records.
-    #[arg(short = 'n', long, short_alias = 'c', value_name = "COUNT")]
+    #[arg(short = 'n', long, short_alias = 'c', aliases = ["max-messages", "num"], value_name = "COUNT")]
     count: Option<u64>,
     /// Exit at the current end of the partitions instead of waiting for new records.
     #[arg(short, long)]
@@ -68,51 +91,77 @@ pub(in crate::cli) struct Arguments {
     /// Print one JSON object per line, with binary keys and values in base64.
     #[arg(short = 'J', long, conflicts_with = "format")]
     json: bool,
+    /// The option of the other commands; `json` is --json.
+    #[arg(long, hide = true, value_parser = ["json", "table"], conflicts_with = "format")]
+    output: Option<String>,
     /// Print NULL for missing keys and values.
     #[arg(short = 'Z', long)]
     null: bool,
     /// Print only records that match this condition [repeatable]
     #[arg(long = "where", value_name = "CONDITION")]
     conditions: Vec<String>,
+    /// Print keys and values as they are stored, even if they have a schema.
+    #[arg(long, conflicts_with = "registry")]
+    raw: bool,
+    #[command(flatten)]
+    registry: RegistryOption,
+    #[command(flatten)]
+    connection: ConnectionOptions,
 }
 
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
-        let mut printer = Printer::new(arguments)?;
+        let mut printer = Printer::new(arguments, cluster.settings())?;
         let from = Position::parse(&arguments.from).map_err(usage)?;
-        let read = async {
-            match &arguments.group {
-                None => read_all(cluster, arguments, from, &mut printer).await,
-                Some(group) => read_as_member(cluster, arguments, group, from, &mut printer).await,
+        let syntax = if arguments.regex { Syntax::Patterns } else { Syntax::Names };
+        let source = Subscription::new(cluster, &arguments.topics, syntax, &arguments.partition).await?;
+        if source.partitions().is_empty() && (printer.stops_at_end || arguments.last.is_some()) {
+            check(ErrorCode::UnknownTopicOrPartition.code(), None, "no topic matches")?;
+        } else if source.partitions().is_empty() {
+            eprintln!("klamm: no topic matches yet");
+        }
+        match (&arguments.group, arguments.last) {
+            (Some(group), _) => read_as_member(cluster, group, source, from, &mut printer).await?,
+            (None, None) => read_all(cluster, source, from, &mut printer).await?,
+            (None, Some(count)) => {
+                let outputs = last_records::read(cluster, source.partitions(), count, &mut printer.renderer).await?;
+                outputs.iter().try_for_each(|output| printer.out.write_all(output))?;
+                printer.out.flush()?;
             }
-        };
-        read.await?;
+        }
         Ok(ExitCode::SUCCESS)
     })
 }
 
 /// Prints records, and tracks the position in each partition.
 struct Printer {
-    format: Format,
-    filters: Vec<Filter>,
-    null: &'static str,
+    renderer: Renderer,
     out: BufWriter<Stdout>,
     /// The number of records to print before the end, if it is limited.
     left: Option<u64>,
     /// The next offset of each partition. All matching records before it were printed.
     positions: BTreeMap<Partition, i64>,
+    stops_at_end: bool,
     /// The offsets at which to stop, with `--exit`.
     ends: Option<HashMap<Partition, i64>>,
 }
 
 impl Printer {
-    fn new(arguments: &Arguments) -> Result<Printer, Failure> {
-        let format = if arguments.json { "json" } else { &arguments.format };
+    fn new(arguments: &Arguments, settings: &Settings) -> Result<Printer, Failure> {
+        let is_json = arguments.json || arguments.output.as_deref() == Some("json");
+        let format = Format::parse(if is_json { "json" } else { &arguments.format }).map_err(usage)?;
         let filters = arguments.conditions.iter().map(|text| Filter::parse(text));
+        let filters = filters.collect::<Result<_, _>>().map_err(usage)?;
+        let schemas = match arguments.registry.open(settings)? {
+            _ if arguments.raw => Schemas::Keep,
+            Some(registry) => Schemas::Decode(Box::new(registry)),
+            None if format.is_plain() && io::stdout().is_terminal() => Schemas::Label,
+            None => Schemas::Keep,
+        };
+        let null = if arguments.null { "NULL" } else { "" };
         Ok(Printer {
-            format: Format::parse(format).map_err(usage)?,
-            filters: filters.collect::<Result<_, _>>().map_err(usage)?,
-            null: if arguments.null { "NULL" } else { "" },
+            renderer: Renderer { format, filters, null, schemas, warned: HashSet::new() },
+            stops_at_end: arguments.exit,
             out: BufWriter::with_capacity(256 << 10, io::stdout()),
             left: arguments.count,
             positions: BTreeMap::new(),
@@ -129,21 +178,23 @@ impl Printer {
                 next = offset.0;
                 return ControlFlow::Break(());
             }
-            if !self.filters.iter().all(|filter| filter.matches(record)) {
-                return ControlFlow::Continue(());
-            }
-            self.left = self.left.map(|left| left - 1);
             let timestamp = record.timestamp(batch).0;
             let shown = PrintedRecord { topic, partition: *partition, offset: offset.0, timestamp, record };
-            written = self.format.write(&mut self.out, &shown, self.null);
+            match self.renderer.write(&mut self.out, &shown) {
+                Ok(is_match) => self.left = self.left.map(|left| left - u64::from(is_match)),
+                Err(failure) => (written, next) = (Err(failure), offset.0),
+            }
             if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
-        written?;
+        if let Err(Failure::System(_)) = written {
+            return written;
+        }
         self.out.flush()?;
         if let Err(Error::Damaged(damaged)) = &read {
             next = damaged.offset;
         }
         self.positions.insert(chunk.partition.clone(), next);
+        written?;
         Ok(read?)
     }
 
@@ -152,14 +203,9 @@ impl Printer {
         self.left == Some(0) || self.ends.as_ref().is_some_and(|ends| ends.iter().all(is_at_end))
     }
 
-    /// Sets the start positions, and with `stops_at_end` also the current ends as stop positions.
-    async fn begin(
-        &mut self,
-        cluster: &mut Cluster,
-        positions: BTreeMap<Partition, i64>,
-        stops_at_end: bool,
-    ) -> Result<(), Failure> {
-        if stops_at_end {
+    /// Sets the start positions, and with `--exit` also the current ends as stop positions.
+    async fn begin(&mut self, cluster: &mut Cluster, positions: BTreeMap<Partition, i64>) -> Result<(), Failure> {
+        if self.stops_at_end {
             let ends = positions.keys().map(|partition| (partition.clone(), OffsetSpec::End));
             let isolation = cluster.settings().isolation;
             self.ends = Some(cluster.offsets(ends, isolation).await?);
@@ -171,79 +217,42 @@ impl Printer {
 
 async fn read_all(
     cluster: &mut Cluster,
-    arguments: &Arguments,
+    mut source: Subscription,
     from: Position,
     printer: &mut Printer,
 ) -> Result<(), Failure> {
-    let mut partitions: Vec<Partition> = Vec::new();
-    for topic in &arguments.topics {
-        let found = cluster.topic(topic, IfMissing::Fail).await?;
-        let indexes = found.partitions.iter().map(|partition| partition.partition_index);
-        if let Some(missing) = arguments.partition.iter().find(|wanted| !indexes.clone().any(|index| index == **wanted))
-        {
-            return Err(usage(format!("topic {topic} has no partition {missing}")));
-        }
-        let wanted = indexes.filter(|index| arguments.partition.is_empty() || arguments.partition.contains(index));
-        partitions.extend(wanted.map(|index| (topic.clone(), index)));
-    }
-    let positions = offsets_at(cluster, &partitions, from).await?;
-    printer.begin(cluster, positions.clone(), arguments.exit).await?;
+    let positions = offsets_at(cluster, source.partitions(), from).await?;
+    printer.begin(cluster, positions.clone()).await?;
     if printer.is_done() {
         return Ok(());
     }
     let mut reader = Reader::new(cluster, positions.into_iter().collect()).await?;
     while !printer.is_done() {
-        let chunk = reader.next(cluster).await?;
-        printer.write(&chunk)?;
+        if !source.has_patterns() || printer.stops_at_end {
+            printer.write(&reader.next(cluster).await?)?;
+            continue;
+        }
+        tokio::select! {
+            chunk = reader.next(cluster) => printer.write(&chunk?)?,
+            () = sleep_until(source.refresh_at()) => {}
+        }
+        if let Some(new) = source.refresh(cluster).await? {
+            reader.retain(|partition| source.partitions().binary_search(partition).is_ok());
+            reader.add(offsets_at(cluster, &new, Position::Spec(OffsetSpec::Start)).await?);
+        }
     }
     Ok(())
 }
 
-/// Resolves a position to an offset in each partition.
-///
-/// # Errors
-/// The position is relative to a committed offset, or a partition has no leader.
-pub(super) async fn offsets_at(
-    cluster: &mut Cluster,
-    partitions: &[Partition],
-    position: Position,
-) -> Result<BTreeMap<Partition, i64>, Failure> {
-    let isolation = cluster.settings().isolation;
-    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
-    Ok(match position {
-        Position::Spec(moment) => cluster.offsets(all(moment), isolation).await?.into_iter().collect(),
-        Position::Offset(_) | Position::BeforeEnd(_) => {
-            let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
-            let ends = cluster.offsets(all(OffsetSpec::End), isolation).await?;
-            let at = |(partition, end): (Partition, i64)| {
-                let start = starts.get(&partition).copied().unwrap_or(0).min(end);
-                let wanted = match position {
-                    Position::Offset(offset) => offset,
-                    _ => end - back_from(position),
-                };
-                (partition, wanted.clamp(start, end))
-            };
-            ends.into_iter().map(at).collect()
-        }
-        Position::Committed(_) => return Err(usage("only a group has committed offsets: add --group")),
-    })
-}
-
-fn back_from(position: Position) -> i64 {
-    if let Position::BeforeEnd(count) = position { count } else { 0 }
-}
-
 async fn read_as_member(
     cluster: &mut Cluster,
-    arguments: &Arguments,
     group: &str,
+    mut source: Subscription,
     from: Position,
     printer: &mut Printer,
 ) -> Result<(), Failure> {
-    for topic in &arguments.topics {
-        cluster.topic(topic, IfMissing::Fail).await?;
-    }
-    let mut member = Member::new(cluster, group, &arguments.topics).await?;
+    let first_partitions = source.partitions().to_vec();
+    let mut member = Member::new(cluster, group, &source.topics()).await?;
     let mut is_interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     loop {
         let partitions = tokio::select! {
@@ -253,10 +262,14 @@ async fn read_as_member(
         let committed = cluster.committed(group).await?;
         let (known, new): (Vec<_>, Vec<_>) =
             partitions.into_iter().partition(|partition| committed.contains_key(partition));
-        let from = if matches!(from, Position::Committed(_)) { Position::Spec(OffsetSpec::Start) } else { from };
-        let mut positions = offsets_at(cluster, &new, from).await?;
+        let start = Position::Spec(OffsetSpec::Start);
+        let from = if matches!(from, Position::Committed(_)) { start } else { from };
+        let is_first = |partition: &Partition| !source.has_patterns() || first_partitions.contains(partition);
+        let (first, later): (Vec<_>, Vec<_>) = new.into_iter().partition(is_first);
+        let mut positions = offsets_at(cluster, &first, from).await?;
+        positions.extend(offsets_at(cluster, &later, start).await?);
         positions.extend(known.into_iter().map(|partition| (partition.clone(), committed[&partition])));
-        printer.begin(cluster, positions.clone(), arguments.exit).await?;
+        printer.begin(cluster, positions.clone()).await?;
         let mut reader = Reader::new(cluster, positions.into_iter().collect()).await?;
         let mut done = committed;
         let (mut heartbeat_at, mut commit_at) = (Instant::now() + HEARTBEAT_INTERVAL, Instant::now() + COMMIT_INTERVAL);
@@ -272,17 +285,21 @@ async fn read_as_member(
                 }
             };
             match written {
-                Err(Failure::Client(error)) => {
-                    // Commit the records before a damaged batch, which were printed, so that the group does not get them again.
+                Err(failure @ (Failure::Client(_) | Failure::Schema(_))) => {
+                    // Commit the records before the failure, which were printed, so that the group does not get them again.
                     commit(cluster, &member, printer, &mut done).await?;
                     member.leave().await?;
-                    return Err(error.into());
+                    return Err(failure);
                 }
                 written => written?,
             }
             if Instant::now() >= heartbeat_at {
                 state = member.heartbeat().await?;
                 heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
+            }
+            if !printer.stops_at_end && source.refresh(cluster).await?.is_some() {
+                member.subscribe(source.topics());
+                state = MemberState::Rebalancing;
             }
             if Instant::now() >= commit_at {
                 match commit(cluster, &member, printer, &mut done).await {

@@ -29,30 +29,39 @@ pub(in crate::cli) struct Arguments {
     from: String,
     /// Name of the copy, which is created if it does not exist.
     to: String,
+    /// Settings in which a new copy differs from the original.
+    #[arg(value_name = "NAME=VALUE")]
+    changes: Vec<String>,
     /// Set the number of partitions of the copy [default: same as the original]
     #[arg(short, long, value_name = "COUNT")]
     partitions: Option<i32>,
 }
 
 pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<(), Failure> {
-    let Arguments { from, to, partitions } = arguments;
+    let Arguments { from, to, changes, partitions } = arguments;
     if from == to {
         return Err(usage("cannot copy a topic to itself"));
     }
     let source = cluster.topic(from, IfMissing::Fail).await?;
     let count = partitions.unwrap_or(source.partitions.len() as i32);
     let settings = settings_of(cluster, ResourceType::Topic, from).await?;
-    let configs: Vec<String> = settings.iter().filter_map(Setting::of_topic).collect();
+    let is_kept = |setting: &&Setting| changes.iter().all(|change| change.split('=').next() != Some(&setting.name));
+    let configs: Vec<String> =
+        settings.iter().filter(is_kept).filter_map(Setting::of_topic).chain(changes.clone()).collect();
     let created =
         create(cluster, &NewTopic { name: to, partitions: Some(count), replicas: None, configs: &configs }).await;
     match created {
         Err(Failure::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {
             let existing = cluster.topic(to, IfMissing::Fail).await?.partitions.len();
+            if !changes.is_empty() {
+                return Err(usage(format!("topic {to} already exists: change its settings with `klamm topic alter`")));
+            }
             if partitions.is_some_and(|wanted| wanted as usize != existing) {
                 return Err(usage(format!("topic {to} already exists with {existing} partitions")));
             }
         }
-        other => other?,
+        Ok(_) => {}
+        Err(failure) => return Err(failure),
     }
     let all =
         |moment| source.partitions.iter().map(move |p| ((from.clone(), p.partition_index), moment)).collect::<Vec<_>>();

@@ -1,6 +1,8 @@
 //! Creates topics, for several commands.
 
+use super::settings::ResourceType;
 use super::{Failure, usage};
+use crate::cli::units::without_unit;
 use crate::client::{Cluster, Destination, check, text, topic_name};
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -10,6 +12,7 @@ pub(super) const TIMEOUT_MS: i32 = 30_000;
 const VERSION_DEFAULTS: i16 = 4;
 
 /// A topic to create. The cluster chooses what is `None`.
+#[derive(Clone, Copy)]
 pub(super) struct NewTopic<'a> {
     pub(super) name: &'a str,
     pub(super) partitions: Option<i32>,
@@ -17,8 +20,10 @@ pub(super) struct NewTopic<'a> {
     pub(super) configs: &'a [String],
 }
 
-pub(super) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Result<(), Failure> {
+/// Returns the number of partitions, which old brokers do not report.
+pub(super) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Result<Option<usize>, Failure> {
     let config = |config: &String| {
+        let config = without_unit(config);
         let (name, value) = config.split_once('=').ok_or_else(|| usage(format!("'{config}': expected NAME=VALUE")))?;
         Ok::<_, Failure>(CreatableTopicConfig::default().with_name(text(name.trim())).with_value(Some(text(value))))
     };
@@ -33,8 +38,11 @@ pub(super) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Resul
             .with_configs(configs);
         CreateTopicsRequest::default().with_topics(vec![created]).with_timeout_ms(TIMEOUT_MS)
     };
+    let mut partitions = None;
     for result in cluster.ask(Destination::Controller, request).await?.topics {
-        check(result.error_code, result.error_message.as_deref(), format!("topic {}", topic.name))?;
+        let checked = check(result.error_code, result.error_message.as_deref(), format!("topic {}", topic.name));
+        checked.map_err(|error| ResourceType::Topic.with_hint(error, topic.configs))?;
+        partitions = usize::try_from(result.num_partitions).ok();
     }
-    Ok(())
+    Ok(partitions)
 }

@@ -1,9 +1,11 @@
 //! Formats records with kcat's format strings, or as JSON with kcat's field names.
 
 use crate::record::{Headers, RecordView};
+use crate::schema::Decoded;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 /// A record with its position, ready to be printed.
@@ -14,6 +16,13 @@ pub(in crate::cli) struct PrintedRecord<'a> {
     pub(in crate::cli) offset: i64,
     pub(in crate::cli) timestamp: i64,
     pub(in crate::cli) record: &'a RecordView<'a>,
+}
+
+/// The key and the value of a record, if they were decoded with a schema.
+#[derive(Debug, Default)]
+pub(super) struct DecodedFields {
+    pub(super) key: Option<Decoded>,
+    pub(super) value: Option<Decoded>,
 }
 
 /// An output format for records.
@@ -96,6 +105,38 @@ impl Format {
         Ok(Format::Template(pieces))
     }
 
+    /// Whether the format shows text, and neither JSON nor lengths.
+    pub(super) fn is_plain(&self) -> bool {
+        let is_length = |piece: &Piece| {
+            matches!(piece, Piece::Field(Field::ValueLength | Field::ValueLengthBinary | Field::KeyLength))
+        };
+        matches!(self, Format::Template(pieces) if !pieces.iter().any(is_length))
+    }
+
+    /// Like [`write`](Format::write), but JSON contains decoded keys and values as JSON instead of as strings, and names their schemas.
+    pub(super) fn write_decoded(
+        &self,
+        out: &mut impl Write,
+        shown: &PrintedRecord<'_>,
+        decoded: &DecodedFields,
+        null: &str,
+    ) -> io::Result<()> {
+        if !matches!(self, Format::Json) || decoded.key.is_none() && decoded.value.is_none() {
+            return self.write(out, shown, null);
+        }
+        let mut fields: BTreeMap<String, String> =
+            to_json(shown).into_iter().map(|(name, value)| (name, value.to_string())).collect();
+        for (name, prefix, decoded) in [("key", "key", &decoded.key), ("payload", "value", &decoded.value)] {
+            let Some(Decoded { id, format, json }) = decoded else { continue };
+            // As text, which keeps the order of fields and the digits of numbers.
+            fields.insert(name.into(), json.clone());
+            fields.insert(format!("{prefix}_schema_id"), id.to_string());
+            fields.insert(format!("{prefix}_schema_type"), format!("\"{format}\""));
+        }
+        let fields: Vec<String> = fields.iter().map(|(name, json)| format!("\"{name}\":{json}")).collect();
+        writeln!(out, "{{{}}}", fields.join(","))
+    }
+
     /// Writes a record, with `null` in place of a missing key or value.
     ///
     /// # Errors
@@ -160,7 +201,7 @@ fn write_headers(out: &mut impl Write, headers: Headers<'_>, null: &str) -> io::
 }
 
 /// A record as JSON. Keys and values that are not UTF-8 are encoded in base64, in fields whose names end with `_base64`.
-fn to_json(shown: &PrintedRecord<'_>) -> Value {
+fn to_json(shown: &PrintedRecord<'_>) -> Map<String, Value> {
     let PrintedRecord { topic, partition, offset, timestamp, record } = *shown;
     let mut object = Map::new();
     object.insert("topic".into(), topic.into());
@@ -184,7 +225,7 @@ fn to_json(shown: &PrintedRecord<'_>) -> Value {
             }
         }
     }
-    Value::Object(object)
+    object
 }
 
 #[cfg(test)]

@@ -1,20 +1,17 @@
-//! `klamm group`: lists and describes consumer groups, resets and deletes their committed offsets.
+//! `klamm group`: lists and describes consumer groups, resets, exports, imports and deletes their committed offsets.
 
-use super::consume::offsets_at;
-use super::group_lag::{PartitionLag, groups, lags_of};
-use super::output::{Output, Table};
-use super::position::Position;
+use super::group_lag::{PartitionLag, add_seconds_if_allowed, groups, lags_of};
+use super::group_offsets::{delete_offsets, export, import, seek};
+use super::output::{Output, Table, named, report_done};
 use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
-use crate::client::{Cluster, Committer, Destination, IfMissing, OffsetSpec, Partition, check, text, topic_name};
+use crate::client::{Cluster, Destination, Partition, check, text};
 use crate::wire::assigned_partitions;
 use clap::Subcommand;
 use kafka_protocol::messages::consumer_group_describe_response;
 use kafka_protocol::messages::describe_groups_response::DescribedGroupMember;
-use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, OffsetDeleteRequest,
-};
+use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// The state that DescribeGroups returns for a group that does not exist or does not use the classic protocol.
@@ -24,8 +21,10 @@ const DEAD: &str = "Dead";
 #[derive(Subcommand, Clone, Debug)]
 pub(in crate::cli) enum Command {
     /// List consumer groups.
+    #[command(visible_alias = "ls")]
     List,
     /// Show the members of a group, their partitions and their lag.
+    #[command(visible_alias = "show", aliases = ["info", "get"])]
     Describe {
         /// Group to describe.
         group: String,
@@ -41,6 +40,7 @@ Examples:
   klamm group seek billing --to @2026-12-24T18:30 --dry-run
   klamm group seek billing --to stored-100 --yes"
     )]
+    #[command(visible_alias = "reset", alias = "reset-offsets")]
     Seek {
         /// Group to reset.
         group: String,
@@ -53,7 +53,33 @@ Examples:
         #[command(flatten)]
         confirmation: Confirmation,
     },
+    /// Print the committed offsets of a group, as TOPIC,PARTITION,OFFSET in each line.
+    #[command(after_help = "Example:\n  klamm group export billing > billing.csv")]
+    Export {
+        /// Group whose offsets to print.
+        group: String,
+        /// Print only those of TOPIC, or TOPIC:0,2 for single partitions [repeatable]
+        #[arg(short, long = "topic", value_name = "TOPIC")]
+        topics: Vec<String>,
+    },
+    /// Set the committed offsets of a group without members to those in a file.
+    #[command(
+        after_help = "The file is from `klamm group export` or `kafka-consumer-groups.sh --export`. The group need not
+exist. An offset outside of its partition becomes the start or the end, with a warning.
+
+Example:
+  klamm group export billing | klamm group import billing-v2 - --yes"
+    )]
+    Import {
+        /// Group to reset.
+        group: String,
+        /// File with the offsets, or - for standard input.
+        file: PathBuf,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
     /// Delete groups without members, with their committed offsets.
+    #[command(visible_alias = "rm", aliases = ["remove", "del"])]
     Delete {
         /// Groups to delete.
         #[arg(required = true, value_name = "GROUP")]
@@ -62,6 +88,7 @@ Examples:
         confirmation: Confirmation,
     },
     /// Delete the committed offsets of a group for topics that it no longer reads.
+    #[command(alias = "delete-offsets")]
     OffsetDelete {
         /// Group whose offsets to delete.
         group: String,
@@ -81,6 +108,10 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
             Command::Describe { group } => describe(cluster, output, group).await?,
             Command::Seek { group, to, topics, confirmation } => {
                 seek(cluster, output, group, to, topics, *confirmation).await?
+            }
+            Command::Export { group, topics } => export(cluster, output, group, topics).await?,
+            Command::Import { group, file, confirmation } => {
+                import(cluster, output, group, file, *confirmation).await?
             }
             Command::Delete { groups, confirmation } => delete(cluster, groups, *confirmation).await?,
             Command::OffsetDelete { group, topics, confirmation } => {
@@ -184,10 +215,10 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(
         .cloned()
         .collect::<Vec<_>>()
     {
-        lags.push(PartitionLag { partition, committed: None, end: None });
+        lags.push(PartitionLag { partition, committed: None, end: None, seconds: None });
     }
     lags.sort_by(|a, b| a.partition.cmp(&b.partition));
-    for lag in lags {
+    for lag in &lags {
         let owner = owners.get(&lag.partition).cloned();
         partitions.row([
             lag.partition.0.clone().into(),
@@ -198,78 +229,11 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(
             owner.into(),
         ]);
     }
+    if output.is_for_people() {
+        add_seconds_if_allowed(cluster, &mut lags).await?;
+        partitions.column("lag seconds", lags.iter().map(|lag| lag.seconds.into()));
+    }
     output.print_all(&[("group", group), ("members", members), ("partitions", partitions)])
-}
-
-/// The partitions that `TOPIC` or `TOPIC:0,2` selects.
-async fn partitions_of(cluster: &mut Cluster, topics: &[String]) -> Result<Vec<Partition>, Failure> {
-    let mut partitions = Vec::new();
-    for wanted in topics {
-        let (topic, indexes) = wanted.split_once(':').map_or((wanted.as_str(), None), |(t, list)| (t, Some(list)));
-        let found = cluster.topic(topic, IfMissing::Fail).await?;
-        let existing: Vec<i32> = found.partitions.iter().map(|partition| partition.partition_index).collect();
-        let indexes: Vec<i32> = match indexes {
-            None => existing,
-            Some(list) => list
-                .split(',')
-                .map(|index| index.trim().parse().ok().filter(|index| existing.contains(index)))
-                .collect::<Option<_>>()
-                .ok_or_else(|| {
-                    usage(format!("'{wanted}': topic {topic} has partitions 0 to {}", existing.len() - 1))
-                })?,
-        };
-        partitions.extend(indexes.into_iter().map(|index| (topic.to_owned(), index)));
-    }
-    Ok(partitions)
-}
-
-async fn seek(
-    cluster: &mut Cluster,
-    output: Output,
-    group: &str,
-    to: &str,
-    topics: &[String],
-    confirmation: Confirmation,
-) -> Result<(), Failure> {
-    let committed = cluster.committed(group).await?;
-    let partitions = match topics {
-        [] => committed.keys().cloned().collect(),
-        topics => partitions_of(cluster, topics).await?,
-    };
-    if partitions.is_empty() {
-        return Err(usage(format!("group {group} has no committed offsets: select partitions with --topic")));
-    }
-    let position = match to.strip_prefix("stored").filter(|distance| !distance.is_empty()) {
-        None => Position::parse(to).map_err(usage)?,
-        Some(distance) => {
-            let distance = distance.parse();
-            Position::Committed(distance.map_err(|_| usage(format!("'{to}': expected stored+N or stored-N")))?)
-        }
-    };
-    let targets = match position {
-        Position::Committed(distance) => {
-            let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
-            let ends = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::End)).await?;
-            let target = |partition: Partition| {
-                let (start, end) = (starts[&partition], ends[&partition]);
-                let from = committed.get(&partition).copied().unwrap_or(start);
-                (partition, (from + distance).clamp(start, end.max(start)))
-            };
-            partitions.into_iter().map(target).collect()
-        }
-        position => offsets_at(cluster, &partitions, position).await?,
-    };
-    let mut table = Table::new(&["topic", "partition", "from", "to"]);
-    for ((topic, index), target) in &targets {
-        let from = committed.get(&(topic.clone(), *index)).copied();
-        table.row([topic.clone().into(), (*index).into(), from.into(), (*target).into()]);
-    }
-    output.print(&table)?;
-    let preview = format!("This resets the committed offsets of group {group}.");
-    if confirmation.confirm(&preview, "Reset these offsets?")? {
-        cluster.commit(group, Committer::ADMINISTRATOR, &targets).await?;
-    }
-    Ok(())
 }
 
 async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirmation) -> Result<(), Failure> {
@@ -286,41 +250,6 @@ async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirma
             check(result.error_code, None, format!("group {group}"))?;
         }
     }
-    Ok(())
-}
-
-async fn delete_offsets(
-    cluster: &mut Cluster,
-    group: &str,
-    topics: &[String],
-    confirmation: Confirmation,
-) -> Result<(), Failure> {
-    let partitions = partitions_of(cluster, topics).await?;
-    let committed = cluster.committed(group).await?;
-    let count = partitions.iter().filter(|partition| committed.contains_key(*partition)).count();
-    let preview = format!("This deletes the committed offsets of group {group} for {count} partitions.");
-    if !confirmation.confirm(&preview, "Delete these offsets?")? {
-        return Ok(());
-    }
-    let mut by_topic: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
-    for (topic, index) in &partitions {
-        let partition = OffsetDeleteRequestPartition::default().with_partition_index(*index);
-        by_topic.entry(topic).or_default().push(partition);
-    }
-    let topics = by_topic
-        .into_iter()
-        .map(|(name, parts)| OffsetDeleteRequestTopic::default().with_name(topic_name(name)).with_partitions(parts));
-    let request = OffsetDeleteRequest::default().with_group_id(GroupId(text(group))).with_topics(topics.collect());
-    let response = cluster.ask(Destination::Group(group), |_| request).await?;
-    check(response.error_code, None, format!("group {group}"))?;
-    for topic in response.topics {
-        for partition in topic.partitions {
-            check(
-                partition.error_code,
-                None,
-                format!("{}-{} of {group}", topic.name.as_str(), partition.partition_index),
-            )?;
-        }
-    }
+    report_done(format_args!("deleted {}", named("group", groups)));
     Ok(())
 }

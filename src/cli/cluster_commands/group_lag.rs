@@ -1,7 +1,7 @@
 //! The groups of a cluster, and their lag per partition.
 
-use super::Failure;
-use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, check};
+use super::{Failure, position};
+use crate::client::{Cluster, Destination, Error, Isolation, OffsetSpec, Partition, check};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::ListGroupsRequest;
 use std::collections::BTreeMap;
@@ -13,6 +13,8 @@ pub(super) struct PartitionLag {
     pub(super) committed: Option<i64>,
     /// `None` if the partition no longer exists or has no leader.
     pub(super) end: Option<i64>,
+    /// The age of the oldest record that the group has not read, or 0. Only [`add_seconds`] sets it.
+    pub(super) seconds: Option<i64>,
 }
 
 impl PartitionLag {
@@ -77,8 +79,32 @@ pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<Pa
         end: ends.get(&partition).copied(),
         partition,
         committed: Some(committed),
+        seconds: None,
     };
     Ok(committed.into_iter().map(lag).collect())
+}
+
+/// Sets the lag in seconds. It needs the permission to read the topics.
+pub(super) async fn add_seconds(cluster: &mut Cluster, lags: &mut [PartitionLag]) -> Result<(), Failure> {
+    let unread = lags.iter().filter_map(|lag| Some((lag.partition.clone(), lag.committed?..lag.end?)));
+    let (oldest, now) = (cluster.first_timestamps(unread.collect()).await?, position::now());
+    for lag in lags.iter_mut().filter(|lag| lag.records().is_some()) {
+        lag.seconds = match oldest.get(&lag.partition) {
+            None => Some(0),
+            // The record has no timestamp.
+            Some(..0) => None,
+            Some(timestamp) => Some((now - timestamp).max(0) / 1000),
+        };
+    }
+    Ok(())
+}
+
+/// Like [`add_seconds`], but leaves them unknown if a broker refuses to return records.
+pub(super) async fn add_seconds_if_allowed(cluster: &mut Cluster, lags: &mut [PartitionLag]) -> Result<(), Failure> {
+    match add_seconds(cluster, lags).await {
+        Err(Failure::Client(Error::Refused(_) | Error::Damaged(_))) => Ok(()),
+        other => other,
+    }
 }
 
 #[cfg(test)]

@@ -23,6 +23,8 @@ pub(super) struct JsonRecord {
     pub(super) headers: Vec<Header>,
     /// Milliseconds since 1970.
     pub(super) timestamp: Option<i64>,
+    /// Whether `klamm consume` has decoded the key and the value with a schema. Such a field is its JSON text, even if it is a string.
+    pub(super) was_decoded: [bool; 2],
 }
 
 impl JsonRecord {
@@ -36,6 +38,10 @@ impl JsonRecord {
             Ok(_) => return Err(r#"expected an object, such as {"key": "a", "value": "b"}"#.into()),
             Err(error) => return Err(format!("invalid JSON: {error}")),
         };
+        let was_decoded = [("key_schema_type", "key"), ("value_schema_type", "payload")].map(|(marker, name)| {
+            let field = object.remove(marker).and_then(|_| object.get_mut(name));
+            field.map(|field| *field = field.to_string().into()).is_some()
+        });
         let key = take_bytes(&mut object, &["key"])?.flatten();
         let value = take_bytes(&mut object, &["value", "payload"])?;
         let headers = object.remove("headers").map_or(Ok(Vec::new()), headers)?;
@@ -53,7 +59,7 @@ impl JsonRecord {
             });
         }
         let value = value.ok_or(r#"the value is missing: for a tombstone, use "value": null"#)?;
-        Ok(JsonRecord { key, value, headers, timestamp })
+        Ok(JsonRecord { key, value, headers, timestamp, was_decoded })
     }
 }
 
@@ -125,7 +131,7 @@ mod tests {
             r#"{"key_base64":"YQ==","value_base64":"eA=="}"#,
             r#"{"topic":"t","partition":0,"offset":7,"tstype":"create","broker":1,"key":"a","payload":"x"}"#,
         ] {
-            let JsonRecord { key, value, headers, timestamp } = parsed(line).unwrap();
+            let JsonRecord { key, value, headers, timestamp, .. } = parsed(line).unwrap();
             assert_eq!((key, value), (Some(b"a".into()), Some(b"x".into())), "{line}");
             assert!(headers.is_empty() && timestamp.is_none());
         }

@@ -1,30 +1,54 @@
 //! `klamm lag`: shows how far consumer groups are behind. With `--max`, the exit code tells scripts whether a limit is exceeded.
+//!
+//! Invariant: without a terminal, only options add columns or waiting time.
 
-use super::group_lag::{PartitionLag, check_exists, groups, lags_of};
+use super::group_lag::{PartitionLag, add_seconds, add_seconds_if_allowed, check_exists, groups, lags_of};
+use super::lag_trend::{History, MEASURING_TIME_MAX, Sample};
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, with_cluster};
-use crate::cli::FAILED;
+use crate::cli::{FAILED, printable, units};
 use crate::client::Cluster;
 use clap::Args;
-use std::io::{self, IsTerminal};
+use serde_json::Value;
+use std::collections::HashMap;
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// A smaller lag can be just the time between two commits, and is not worth a wait that the user did not ask for.
+const NOTABLE_SECONDS: i64 = 10;
 
 /// Arguments of `klamm lag`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Examples:
+#[command(
+    after_help = "Lag in seconds is the age of the oldest record that a group has not read. It needs the permission to
+read the topic. The trend is caught up, shrinking, steady, growing or stalled (no commits); measuring
+it takes two commits of the group, and at most 12 seconds.
+
+A terminal shows the seconds without an option, and then the trends of running groups that are more
+than ten seconds behind. With --watch, it shows the trends of the last minute.
+
+Examples:
   klamm lag  # all groups, the largest lag first
   klamm lag billing --watch  # each partition of one group, updated continuously
-  klamm lag billing --max 1000  # exit with 1 if the lag exceeds 1000 records")]
+  klamm lag billing --max 1000  # exit with 1 if the lag exceeds 1000 records
+  klamm lag billing --max 5min  # or five minutes"
+)]
 pub(in crate::cli) struct Arguments {
     /// Show each partition of these groups, instead of a summary of all groups.
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// Exit with 1 if the lag of a group exceeds this limit, or a group does not exist.
-    #[arg(long, value_name = "RECORDS")]
-    max: Option<i64>,
+    /// Exit with 1 if the lag of a group exceeds these records or this time, or a group does not exist.
+    #[arg(long, value_name = "LIMIT", value_parser = Limit::parse)]
+    max: Option<Limit>,
+    /// Add the lag in seconds, and do not wait for trends.
+    #[arg(long)]
+    seconds: bool,
+    /// Add the lag in seconds and the trend of each group.
+    #[arg(long)]
+    trend: bool,
     /// Refresh every two seconds.
     #[arg(short, long)]
     watch: bool,
@@ -34,62 +58,197 @@ pub(in crate::cli) struct Arguments {
     output: Output,
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Limit {
+    Records(i64),
+    Time(Duration),
+}
+
+impl Limit {
+    fn parse(text: &str) -> Result<Limit, &'static str> {
+        let time = || humantime::parse_duration(text).map(Limit::Time).ok();
+        text.parse()
+            .map(Limit::Records)
+            .ok()
+            .or_else(time)
+            .ok_or("expected a number of records, or a time such as 5min")
+    }
+
+    fn is_exceeded_by(self, group: &GroupLag) -> bool {
+        match self {
+            Limit::Records(max) => group.records() > max,
+            Limit::Time(max) => group.seconds().is_some_and(|seconds| seconds as f64 > max.as_secs_f64()),
+        }
+    }
+}
+
+struct GroupLag {
+    name: String,
+    partitions: Vec<PartitionLag>,
+}
+
+impl GroupLag {
+    fn records(&self) -> i64 {
+        self.partitions.iter().filter_map(PartitionLag::records).sum()
+    }
+
+    fn seconds(&self) -> Option<i64> {
+        self.partitions.iter().filter_map(|partition| partition.seconds).max()
+    }
+}
+
+/// The samples of all groups.
+struct Trends {
+    started: Instant,
+    histories: HashMap<String, History>,
+}
+
+impl Trends {
+    fn add(&mut self, group: &GroupLag) {
+        let committed =
+            group.partitions.iter().filter_map(|partition| partition.committed).fold(0, i64::saturating_add);
+        let sample = Sample { at: self.started.elapsed(), committed, lag: group.records() };
+        self.histories.entry(group.name.clone()).or_default().add(sample);
+    }
+
+    /// Takes samples until these groups have a trend.
+    async fn measure(&mut self, cluster: &mut Cluster, mut names: Vec<String>) -> Result<(), Failure> {
+        // With very many groups, a round can take longer than a history lasts.
+        while self.started.elapsed() < 3 * MEASURING_TIME_MAX {
+            names.retain(|name| self.histories[name].trend().is_none());
+            if names.is_empty() {
+                break;
+            }
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            for name in &names {
+                self.add(&GroupLag { name: name.clone(), partitions: lags_of(cluster, name).await? });
+            }
+        }
+        Ok(())
+    }
+
+    fn describe(&self, group: &str) -> String {
+        self.histories[group].trend().map_or_else(|| "measuring".to_owned(), |trend| trend.describe())
+    }
+}
+
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
+        let mut trends = Trends { started: Instant::now(), histories: HashMap::new() };
         loop {
-            let largest = show(cluster, arguments).await?;
+            let all = read(cluster, arguments).await?;
+            all.iter().for_each(|group| trends.add(group));
+            if arguments.trend && !arguments.watch {
+                trends.measure(cluster, all.iter().map(|group| group.name.clone()).collect()).await?;
+            }
+            if arguments.watch && io::stdout().is_terminal() {
+                // Move the cursor to the upper left corner and clear the screen.
+                print!("\x1b[H\x1b[J");
+            }
+            arguments.output.print(&table(arguments, &all, &trends))?;
             if arguments.watch {
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 continue;
             }
-            let is_exceeded = arguments.max.is_some_and(|max| largest > max);
+            if arguments.output.is_for_people() && !arguments.trend && !arguments.seconds && arguments.max.is_none() {
+                follow_up(cluster, &all, &mut trends).await?;
+            }
+            let is_exceeded = arguments.max.is_some_and(|max| all.iter().any(|group| max.is_exceeded_by(group)));
             return Ok(if is_exceeded { ExitCode::from(FAILED) } else { ExitCode::SUCCESS });
         }
     })
 }
 
-/// Prints the lag of groups. Returns the largest.
-async fn show(cluster: &mut Cluster, arguments: &Arguments) -> Result<i64, Failure> {
+impl Arguments {
+    fn asks_for_seconds(&self) -> bool {
+        self.seconds || self.trend || matches!(self.max, Some(Limit::Time(_)))
+    }
+}
+
+/// The lag of groups, the largest first.
+async fn read(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<GroupLag>, Failure> {
     let names: Vec<String> = match &arguments.groups[..] {
         [] => groups(cluster).await?.into_keys().collect(),
         named => named.to_vec(),
     };
     let mut all = Vec::new();
     for name in names {
-        let lags = lags_of(cluster, &name).await?;
-        if lags.is_empty() && !arguments.groups.is_empty() {
+        let mut partitions = lags_of(cluster, &name).await?;
+        if partitions.is_empty() && !arguments.groups.is_empty() {
             check_exists(cluster, &name).await?;
         }
-        all.push((lags.iter().filter_map(PartitionLag::records).sum::<i64>(), name, lags));
+        if arguments.asks_for_seconds() {
+            add_seconds(cluster, &mut partitions).await?;
+        } else if arguments.output.is_for_people() {
+            add_seconds_if_allowed(cluster, &mut partitions).await?;
+        }
+        all.push(GroupLag { name, partitions });
     }
-    all.sort_by_key(|(records, ..)| std::cmp::Reverse(*records));
-    let largest = all.first().map_or(0, |(records, ..)| *records);
+    all.sort_by_key(|group| std::cmp::Reverse(group.records()));
+    Ok(all)
+}
+
+fn table(arguments: &Arguments, all: &[GroupLag], trends: &Trends) -> Table {
     let mut table = match arguments.groups.len() {
         0 => Table::new(&["group", "lag", "partitions"]),
         _ => Table::new(&["group", "topic", "partition", "committed", "end", "lag"]),
     };
-    for (records, name, lags) in all {
+    // The group and the seconds of each row.
+    let mut rows: Vec<(&str, Option<i64>)> = Vec::new();
+    for group in all {
+        let name = group.name.as_str();
         if arguments.groups.is_empty() {
-            table.row([name.into(), records.into(), lags.len().into()]);
+            table.row([name.into(), group.records().into(), group.partitions.len().into()]);
+            rows.push((name, group.seconds()));
             continue;
         }
-        for lag in lags {
-            let (topic, index) = &lag.partition;
-            let (committed, end) = (lag.committed.into(), lag.end.into());
-            table.row([
-                name.clone().into(),
-                topic.clone().into(),
-                (*index).into(),
-                committed,
-                end,
-                lag.records().into(),
-            ]);
+        for lag in &group.partitions {
+            let ((topic, index), committed, end) = (&lag.partition, lag.committed.into(), lag.end.into());
+            table.row([name.into(), topic.clone().into(), (*index).into(), committed, end, lag.records().into()]);
+            rows.push((name, lag.seconds));
         }
     }
-    if arguments.watch && io::stdout().is_terminal() {
-        // Move the cursor to the upper left corner and clear the screen.
-        print!("\x1b[H\x1b[J");
+    let is_for_people = arguments.output.is_for_people();
+    if is_for_people || arguments.asks_for_seconds() {
+        table.column("lag seconds", rows.iter().map(|(_, seconds)| (*seconds).into()));
     }
-    arguments.output.print(&table)?;
-    Ok(largest)
+    if is_for_people && (arguments.trend || arguments.watch) {
+        table.column("trend", rows.iter().map(|(name, _)| trends.describe(name).into()));
+    } else if arguments.trend {
+        let of_rows = || rows.iter().map(|(name, _)| trends.histories[*name].trend());
+        table.column("trend", of_rows().map(|trend| trend.map(|trend| trend.direction.name()).into()));
+        let rounded = |rate: f64| (rate * 10.0).round() / 10.0;
+        table.column(
+            "lag per second",
+            of_rows().map(|trend| Value::from(trend.map(|trend| rounded(trend.records_per_second)))),
+        );
+    }
+    table
+}
+
+/// Prints the trends of groups that are notably behind. They follow the table, so that the user need not wait for it.
+async fn follow_up(cluster: &mut Cluster, all: &[GroupLag], trends: &mut Trends) -> Result<(), Failure> {
+    let behind: Vec<&GroupLag> = all.iter().filter(|group| group.seconds() > Some(NOTABLE_SECONDS)).collect();
+    if behind.is_empty() {
+        return Ok(());
+    }
+    let states = groups(cluster).await?;
+    let is_running = |group: &&GroupLag| states.get(&group.name).is_some_and(|(state, _)| state != "Empty");
+    let (running, stopped): (Vec<&GroupLag>, Vec<&GroupLag>) = behind.into_iter().partition(is_running);
+    let mut out = io::stdout();
+    writeln!(out)?;
+    for group in stopped {
+        writeln!(out, "{}: no members", printable(&group.name))?;
+    }
+    if !running.is_empty() {
+        write!(out, "measuring the trend for up to {}…", units::time(MEASURING_TIME_MAX))?;
+        out.flush()?;
+        trends.measure(cluster, running.iter().map(|group| group.name.clone()).collect()).await?;
+        // Moves to the start of the line and clears it.
+        write!(out, "\r\x1b[K")?;
+    }
+    for group in running {
+        writeln!(out, "{}: {}", printable(&group.name), trends.describe(&group.name))?;
+    }
+    Ok(())
 }

@@ -1,17 +1,24 @@
 //! Prints results as tables or as JSON, from the same rows.
+//!
+//! Invariant: only tables on a terminal have units and rounded numbers. Programs get the exact ones.
 
 use super::Failure;
-use crate::cli::printable;
+use crate::cli::{printable, units};
 use clap::{Args, ValueEnum};
 use comfy_table::{CellAlignment, Table as Lines, presets};
 use serde_json::{Map, Value};
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
+
+/// Columns with amounts. Offsets and IDs get no separators, because people copy them.
+const COUNTS: [&str; 6] = ["lag", "records", "offsets", "behind", "metadata lag", "records per second"];
 
 /// The option for the output format.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(in crate::cli) struct Output {
     /// Print results in this format.
     #[arg(short, long = "output", value_name = "FORMAT", default_value = "table", global = true, display_order = 900)]
+    #[arg(overrides_with = "output")]
     output: OutputFormat,
 }
 
@@ -25,20 +32,27 @@ enum OutputFormat {
 /// Rows with named columns.
 #[derive(Clone, Debug)]
 pub(in crate::cli) struct Table {
-    columns: &'static [&'static str],
+    columns: Vec<&'static str>,
     rows: Vec<Vec<Value>>,
 }
 
 impl Table {
     /// Creates an empty table. The column names are also the JSON field names, with underscores for spaces.
     pub(in crate::cli) fn new(columns: &'static [&'static str]) -> Table {
-        Table { columns, rows: Vec::new() }
+        Table { columns: columns.to_vec(), rows: Vec::new() }
     }
 
     /// Adds a row.
     pub(in crate::cli) fn row<const N: usize>(&mut self, cells: [Value; N]) {
         debug_assert_eq!(N, self.columns.len());
         self.rows.push(cells.into());
+    }
+
+    /// Adds a column, with a cell for each row so far.
+    pub(in crate::cli) fn column(&mut self, name: &'static str, cells: impl IntoIterator<Item = Value>) {
+        self.columns.push(name);
+        let mut cells = cells.into_iter();
+        self.rows.iter_mut().for_each(|row| row.push(cells.next().unwrap_or_default()));
     }
 
     pub(in crate::cli) fn is_empty(&self) -> bool {
@@ -54,9 +68,35 @@ impl Table {
     }
 
     pub(in crate::cli) fn to_text(&self) -> String {
+        self.layout(self.columns.iter().copied(), |cells, at| cell(&cells[at]))
+    }
+
+    /// Like [`to_text`](Table::to_text), with units. They follow from the names of the columns.
+    fn to_readable_text(&self) -> String {
+        let headings = self.columns.iter().map(|name| match *name {
+            "bytes" => "size",
+            "lag bytes" => "replica lag",
+            "lag seconds" => "lag time",
+            name => name.trim_end_matches(" bytes").trim_end_matches(" seconds"),
+        });
+        self.layout(headings, |cells, at| self.readable(cells, at).unwrap_or_else(|| cell(&cells[at])))
+    }
+
+    fn readable(&self, cells: &[Value], at: usize) -> Option<String> {
+        match self.columns[at] {
+            // The column before it has the name of a setting or a quota.
+            "value" => units::readable_setting(cells.get(at.checked_sub(1)?)?.as_str()?, &cell(&cells[at])),
+            name if name.ends_with("bytes") => cells[at].as_u64().map(units::size),
+            name if name.ends_with(" seconds") => cells[at].as_u64().map(Duration::from_secs).map(units::time),
+            name if COUNTS.contains(&name) => cells[at].as_u64().map(units::count),
+            _ => None,
+        }
+    }
+
+    fn layout<'a>(&self, headings: impl Iterator<Item = &'a str>, text: impl Fn(&[Value], usize) -> String) -> String {
         let mut lines = Lines::new();
-        lines.load_style(presets::NOTHING).set_header(self.columns.iter().map(|name| name.to_uppercase()));
-        lines.add_rows(self.rows.iter().map(|cells| cells.iter().map(cell)));
+        lines.load_style(presets::NOTHING).set_header(headings.map(str::to_uppercase));
+        lines.add_rows(self.rows.iter().map(|cells| (0..cells.len()).map(|at| text(cells, at)).collect::<Vec<_>>()));
         for (at, column) in lines.column_iter_mut().enumerate() {
             let is_first = at == 0;
             column.set_padding((u16::from(!is_first), 1));
@@ -84,9 +124,18 @@ impl Output {
         self.output == OutputFormat::Json
     }
 
+    /// Whether the output is a table on a terminal.
+    pub(in crate::cli) fn is_for_people(self) -> bool {
+        !self.is_json() && io::stdout().is_terminal()
+    }
+
+    fn text(self, table: &Table) -> String {
+        if self.is_for_people() { table.to_readable_text() } else { table.to_text() }
+    }
+
     /// Prints a table.
     pub(in crate::cli) fn print(self, table: &Table) -> Result<(), Failure> {
-        write(if self.is_json() { document(&table.to_json()) } else { table.to_text() })
+        write(if self.is_json() { document(&table.to_json()) } else { self.text(table) })
     }
 
     /// Prints several tables, each with its name.
@@ -96,8 +145,24 @@ impl Output {
             return write(document(&Value::Object(fields.collect())));
         }
         let shown = tables.iter().filter(|(_, table)| !table.is_empty());
-        let shown: Vec<String> = shown.map(|(name, table)| format!("{}\n{}", heading(name), table.to_text())).collect();
+        let shown: Vec<String> =
+            shown.map(|(name, table)| format!("{}\n{}", heading(name), self.text(table))).collect();
         write(shown.join("\n"))
+    }
+}
+
+/// Confirms a change in one line, if standard output is a terminal.
+pub(super) fn report_done(message: impl std::fmt::Display) {
+    if io::stdout().is_terminal() {
+        eprintln!("{}", printable(message));
+    }
+}
+
+/// `topic orders` for one name, `3 topics` for more.
+pub(super) fn named(noun: &str, names: &[impl AsRef<str>]) -> String {
+    match names {
+        [name] => format!("{noun} {}", name.as_ref()),
+        _ => units::counted(names.len(), noun),
     }
 }
 

@@ -1,7 +1,9 @@
 //! Positions in partitions, as users write them on the command line.
 
-use crate::client::OffsetSpec;
+use super::{Failure, usage};
+use crate::client::{Cluster, OffsetSpec, Partition};
 use crate::types::{TimestampMs, moment};
+use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A position that resolves to an offset in each partition.
@@ -44,6 +46,37 @@ impl Position {
             },
         })
     }
+}
+
+/// Resolves a position to an offset in each partition.
+///
+/// # Errors
+/// The position is relative to a committed offset, or a partition has no leader.
+pub(super) async fn offsets_at(
+    cluster: &mut Cluster,
+    partitions: &[Partition],
+    position: Position,
+) -> Result<BTreeMap<Partition, i64>, Failure> {
+    let isolation = cluster.settings().isolation;
+    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
+    Ok(match position {
+        Position::Spec(moment) => cluster.offsets(all(moment), isolation).await?.into_iter().collect(),
+        Position::Offset(_) | Position::BeforeEnd(_) => {
+            let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
+            let ends = cluster.offsets(all(OffsetSpec::End), isolation).await?;
+            let at = |(partition, end): (Partition, i64)| {
+                let start = starts.get(&partition).copied().unwrap_or(0).min(end);
+                let wanted = match position {
+                    Position::Offset(offset) => offset,
+                    Position::BeforeEnd(count) => end - count,
+                    Position::Spec(_) | Position::Committed(_) => end,
+                };
+                (partition, wanted.clamp(start, end))
+            };
+            ends.into_iter().map(at).collect()
+        }
+        Position::Committed(_) => return Err(usage("only a group has committed offsets: add --group")),
+    })
 }
 
 /// Parses milliseconds since 1970, a time in UTC, or an age such as `15min`.

@@ -5,9 +5,10 @@
 //! * when the input pauses, buffered records are sent immediately, so that `tail -f` can be piped into the command;
 //! * while the broker is restarting, further input stays in the pipe.
 
+use super::encoding::{Encoders, EncodingOptions};
 use super::json_input::JsonRecord;
 use super::{ConnectionOptions, Failure, position, report_retries, usage, with_cluster};
-use crate::client::{Cluster, Message, Producer, compression};
+use crate::client::{Cluster, Error, Message, Producer, compression};
 use clap::Args;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -36,6 +37,9 @@ With --json, a line is an object such as {\"key\": \"a\", \"value\": \"b\"}. The
 While no broker accepts the records, the command retries for up to five minutes, or as long as
 `-X delivery.timeout.ms=…` says. Each record is written once and in order; only with `-X acks=1`
 can a retry write it twice.
+
+With --schema, each value is JSON, which the command encodes in Confluent's format as Avro, Protobuf
+or JSON Schema. SCHEMA is an ID, or a subject whose latest version is used.
 
 Examples:
   echo hello | klamm produce orders  # each line is a record
@@ -78,6 +82,8 @@ pub(in crate::cli) struct Arguments {
     /// Read records as JSON, one object per line.
     #[arg(short = 'J', long, conflicts_with_all = ["key", "key_delimiter", "delimiter"])]
     json: bool,
+    #[command(flatten)]
+    schemas: EncodingOptions,
 }
 
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
@@ -94,9 +100,14 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
         });
         let headers: Vec<(&str, &str)> = headers.collect::<Result<_, _>>()?;
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
+        let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
         let mut producer = Producer::new(cluster, &arguments.topic).await?.on_wait(report_retries);
-        let input = Input { arguments, headers };
+        let input = Input { arguments, headers, encoders };
         let produced = input.produce_all(cluster, &mut producer).await;
+        if matches!(produced, Err(Failure::Client(Error::Usage(_)))) && input.encoders.expects_json() {
+            // The count in the next line then says where the invalid record is.
+            producer.flush(cluster).await?;
+        }
         if produced.is_err() || io::stderr().is_terminal() {
             eprintln!("klamm: wrote {} records to {}", producer.sent(), arguments.topic);
         }
@@ -109,6 +120,7 @@ struct Input<'a> {
     arguments: &'a Arguments,
     /// The headers of all records.
     headers: Vec<(&'a str, Option<&'a [u8]>)>,
+    encoders: Encoders,
 }
 
 impl Input<'_> {
@@ -199,6 +211,9 @@ impl Input<'_> {
         if self.arguments.json {
             return self.produce_json(cluster, producer, record).await;
         }
+        if self.encoders.expects_json() && !self.arguments.null && record.trim_ascii().is_empty() {
+            return Ok(());
+        }
         let (key, value) = match self.arguments.key_delimiter.as_deref().map(unescape) {
             None => (self.arguments.key.as_ref().map(String::as_bytes), record),
             Some(delimiter) => match memchr::memmem::find(record, delimiter.as_bytes()) {
@@ -208,7 +223,12 @@ impl Input<'_> {
         };
         let value = Some(value).filter(|value| !(self.arguments.null && value.is_empty()));
         let (headers, partition) = (&self.headers[..], self.arguments.partition);
-        let message = Message { key, value, headers, timestamp: position::now(), partition };
+        self.write(cluster, producer, Message { key, value, headers, timestamp: position::now(), partition }).await
+    }
+
+    async fn write(&self, cluster: &mut Cluster, producer: &mut Producer, message: Message<'_>) -> Result<(), Failure> {
+        let [key, value] = self.encoders.encode([message.key, message.value])?;
+        let message = Message { key: key.as_deref(), value: value.as_deref(), ..message };
         Ok(producer.write(cluster, &message).await?)
     }
 
@@ -220,6 +240,7 @@ impl Input<'_> {
             let text: String = String::from_utf8_lossy(line).chars().take(SHOWN_CHARACTERS).collect();
             usage(format!("could not send '{text}': {reason}"))
         })?;
+        self.encoders.check_covers(record.was_decoded)?;
         let own = record.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
         let headers: Vec<_> = own.chain(self.headers.iter().copied()).collect();
         let message = Message {
@@ -229,7 +250,7 @@ impl Input<'_> {
             timestamp: record.timestamp.unwrap_or_else(position::now),
             partition: self.arguments.partition,
         };
-        Ok(producer.write(cluster, &message).await?)
+        self.write(cluster, producer, message).await
     }
 }
 

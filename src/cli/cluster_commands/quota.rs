@@ -1,8 +1,10 @@
 //! `klamm quota`: client quotas.
 
-use super::output::{Output, Table};
+use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Failure, usage, with_cluster};
-use crate::client::{Cluster, Destination, check, text};
+use crate::cli::units;
+use crate::client::{Cluster, Destination, Error, Refused, check, text};
+use crate::config::unknown_name;
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -11,10 +13,19 @@ use std::process::ExitCode;
 /// Stands for all users, clients or addresses without quotas of their own.
 const DEFAULT: &str = "<default>";
 
+const NAMES: [&str; 5] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
+
 /// The subcommands of `klamm quota`.
 #[derive(Subcommand, Clone, Debug)]
 pub(in crate::cli) enum Command {
     /// List all quotas.
+    #[command(visible_alias = "ls")]
     List,
     /// Set or remove quotas of a user, client ID or IP address.
     #[command(
@@ -22,14 +33,14 @@ pub(in crate::cli) enum Command {
 connection_creation_rate (only with --ip).
 
 Examples:
-  klamm quota set --client-id reports consumer_byte_rate=10000000
+  klamm quota set --client-id reports consumer_byte_rate=10MB/s
   klamm quota set --user '<default>' request_percentage=50
   klamm quota set --client-id reports consumer_byte_rate="
     )]
     Set {
         #[command(flatten)]
         entity: QuotaEntity,
-        /// Quotas to set; NAME= removes a quota.
+        /// Quotas to set; byte rates can have units, and NAME= removes a quota.
         #[arg(required = true, value_name = "NAME=NUMBER|NAME=")]
         quotas: Vec<String>,
     },
@@ -91,14 +102,28 @@ async fn set(cluster: &mut Cluster, entity: &QuotaEntity, quotas: &[String]) -> 
         if value.is_empty() {
             return Ok(operation.with_remove(true));
         }
-        let value = value.trim().parse().map_err(|_| usage(format!("'{quota}': expected NAME=NUMBER")))?;
+        let number = units::to_number(name, value).unwrap_or_else(|| value.trim().to_owned());
+        let hint =
+            || suggestion(name).or_else(|| units::hint(name, value)).unwrap_or_else(|| "expected NAME=NUMBER".into());
+        let value = number.parse().map_err(|_| usage(format!("'{quota}': {}", hint())))?;
         Ok::<_, Failure>(operation.with_value(value))
     };
     let operations = quotas.iter().map(operation).collect::<Result<_, _>>()?;
     let entry = EntryData::default().with_entity(parts.collect()).with_ops(operations);
     let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
     for entry in cluster.ask(Destination::Controller, |_| request).await?.entries {
-        check(entry.error_code, entry.error_message.as_deref(), "could not set quotas")?;
+        let hint = quotas.iter().find_map(|quota| suggestion(quota.split('=').next()?));
+        check(entry.error_code, entry.error_message.as_deref(), "could not set quotas").map_err(
+            |error| match error {
+                Error::Refused(refused) if hint.is_some() => Refused { message: hint, ..refused }.into(),
+                other => other,
+            },
+        )?;
     }
+    report_done(format_args!("changed quotas: {}", quotas.join(", ")));
     Ok(())
+}
+
+fn suggestion(name: &str) -> Option<String> {
+    (!NAMES.contains(&name.trim())).then(|| unknown_name("quota", name.trim(), NAMES.into_iter()))
 }

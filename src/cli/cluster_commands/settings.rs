@@ -1,8 +1,12 @@
 //! `klamm config show` and `klamm config set`: settings of topics, brokers and groups in a running cluster.
 
-use super::output::{Output, Table};
+use super::output::{Output, Table, report_done};
+use super::secrets::{HIDDEN, is_secret};
 use super::{ConnectionOptions, Failure, usage, with_cluster};
-use crate::client::{Cluster, Destination, check, text};
+use crate::cli::{printable, units};
+use crate::client::{Cluster, Destination, Error, Refused, check, text};
+use crate::config::{GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings, unknown_name};
+use crate::wire::ErrorCode;
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -19,8 +23,11 @@ const OF_TOPIC: &str = "topic";
 /// Types of resources that have settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum ResourceType {
+    #[value(alias = "topics")]
     Topic,
+    #[value(alias = "brokers")]
     Broker,
+    #[value(alias = "groups")]
     Group,
     #[value(name = "client-metrics")]
     ClientMetrics,
@@ -43,6 +50,32 @@ impl ResourceType {
             ResourceType::ClientMetrics => "client metrics",
             ResourceType::Group => "group",
         }
+    }
+
+    /// Suggests a setting if `name` is unknown but similar to one of Kafka's.
+    fn suggestion(self, name: &str) -> Option<String> {
+        let known: Vec<&'static str> = match self {
+            ResourceType::Topic => TOPIC_SETTINGS.iter().map(|setting| setting.name).collect(),
+            ResourceType::Broker => broker_settings().iter().map(|setting| setting.name).collect(),
+            ResourceType::Group => GROUP_SETTINGS.iter().map(|setting| setting.name).collect(),
+            ResourceType::ClientMetrics => vec!["interval.ms", "match", "metrics"],
+        };
+        let is_known = known.contains(&name) || name.starts_with("listener.name.");
+        Some(unknown_name("setting", name, known.into_iter())).filter(|message| !is_known && message.ends_with('?'))
+    }
+
+    /// Adds the likely mistake in `settings` to a broker's refusal. The broker decides, because it can have settings that Klamm lacks.
+    pub(super) fn with_hint(self, error: Error, settings: &[String]) -> Error {
+        let Error::Refused(refused) = &error else { return error };
+        let mut pairs = settings.iter().filter_map(|setting| setting.split_once('='));
+        let hint =
+            pairs.find_map(|(name, value)| self.suggestion(name.trim()).or_else(|| units::hint(name.trim(), value)));
+        let is_invalid = [ErrorCode::InvalidConfig.code(), ErrorCode::InvalidRequest.code()].contains(&refused.code);
+        let Some(hint) = hint.filter(|_| is_invalid) else { return error };
+        let message = refused.message.as_deref().unwrap_or_default().trim_end_matches('.');
+        // The broker's message names an unknown setting already.
+        let hint = hint.split_once("': ").map_or(hint.as_str(), |(_, question)| question);
+        Refused { message: Some(format!("{message}; {hint}")), ..refused.clone() }.into()
     }
 
     /// Where to send requests for a resource: to the broker itself for its own settings, to the controller for everything else.
@@ -80,14 +113,14 @@ pub(in crate::cli) struct Show {
 
 /// Arguments of `klamm config set`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Example:\n  klamm config set topic orders retention.ms=86400000")]
+#[command(after_help = "Example:\n  klamm config set topic orders retention.ms=1d")]
 pub(in crate::cli) struct Set {
     /// Type of the resource.
     #[arg(value_name = "TYPE")]
     resource_type: ResourceType,
     /// Name of the resource, or ID of the broker; "" sets the defaults for all brokers.
     name: String,
-    /// Settings to change; NAME= restores the default.
+    /// Settings to change; times and sizes can have units, and NAME= restores the default.
     #[arg(required = true, value_name = "NAME=VALUE|NAME=")]
     changes: Vec<String>,
     #[command(flatten)]
@@ -142,11 +175,7 @@ pub(super) async fn settings_of(
         check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()))?;
         settings.extend(result.configs.into_iter().map(|config| Setting {
             name: config.name.to_string(),
-            value: if config.is_sensitive {
-                Some("(hidden)".into())
-            } else {
-                config.value.map(|value| value.to_string())
-            },
+            value: if config.is_sensitive { Some(HIDDEN.into()) } else { config.value.map(|value| value.to_string()) },
             source: source(config.config_source),
             is_default: config.config_source == SOURCE_DEFAULT,
         }));
@@ -184,6 +213,7 @@ pub(super) async fn alter(
     settings: &[String],
 ) -> Result<(), Failure> {
     let config = |setting: &String| {
+        let setting = units::without_unit(setting);
         let (name, value) = setting
             .split_once('=')
             .ok_or_else(|| usage(format!("'{setting}': expected NAME=VALUE, or NAME= for the default")))?;
@@ -197,7 +227,29 @@ pub(super) async fn alter(
         .with_configs(settings.iter().map(config).collect::<Result<_, _>>()?);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     for result in cluster.ask(resource_type.whom(name)?, |_| request).await?.responses {
-        check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()))?;
+        let checked =
+            check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()));
+        checked.map_err(|error| resource_type.with_hint(error, settings))?;
     }
+    let mut changes = Vec::new();
+    for (setting, value) in settings.iter().filter_map(|setting| setting.split_once('=')) {
+        // Brokers accept unknown settings, for plugins.
+        if let Some(suggestion) = resource_type
+            .suggestion(setting.trim())
+            .filter(|_| resource_type == ResourceType::Broker && !value.is_empty())
+        {
+            eprintln!("klamm: the cluster has stored the {}", printable(suggestion));
+        }
+        changes.push(match value {
+            "" => format!("{setting} has its default"),
+            _ if is_secret(setting) => format!("{setting}={HIDDEN}"),
+            _ => format!(
+                "{setting}={}",
+                units::to_number(setting, value).map_or(value.to_owned(), |number| format!("{number} ({value})"))
+            ),
+        });
+    }
+    let resource = if name.is_empty() { "all brokers".to_owned() } else { format!("{} {name}", resource_type.name()) };
+    report_done(format_args!("changed {resource}: {}", changes.join(", ")));
     Ok(())
 }

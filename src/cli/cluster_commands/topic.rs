@@ -1,11 +1,13 @@
 //! `klamm topic`: lists, describes, creates, alters, trims, copies and deletes topics.
 
-use super::consume::offsets_at;
 use super::create_topic::{NewTopic, TIMEOUT_MS, create};
-use super::output::{Output, Table};
-use super::position::Position;
+use super::output::{Output, Table, named, report_done};
+use super::position::{Position, offsets_at};
 use super::settings::{self, ResourceType, alter, settings_of};
+use super::subscription::pattern;
+use super::topic_list::{self, name_of};
 use super::{ClusterCommand, Confirmation, Failure, copy, printable, usage, with_cluster};
+use crate::cli::units::counted;
 use crate::client::{Cluster, Destination, IfMissing, Isolation, OffsetSpec, Partition, check, topic_name};
 use crate::wire::ErrorCode;
 use clap::Subcommand;
@@ -25,15 +27,10 @@ const VERSION_TOPIC_STATES: i16 = 6;
 #[derive(Subcommand, Clone, Debug)]
 pub(in crate::cli) enum Command {
     /// List topics.
-    List {
-        /// List only topics whose names match this regular expression.
-        #[arg(value_name = "PATTERN")]
-        pattern: Option<String>,
-        /// Include internal topics.
-        #[arg(long)]
-        internal: bool,
-    },
+    #[command(visible_alias = "ls")]
+    List(topic_list::Arguments),
     /// Show the partitions of a topic, with offsets and replicas, and its settings.
+    #[command(visible_alias = "show", aliases = ["info", "get"])]
     Describe {
         /// Topic to describe.
         topic: String,
@@ -42,16 +39,17 @@ pub(in crate::cli) enum Command {
         all: bool,
     },
     /// Create topics.
-    #[command(after_help = "Example:\n  klamm topic create invoices -p 6 -c retention.ms=86400000")]
+    #[command(after_help = "Example:\n  klamm topic create invoices -p 6 retention.ms=7d segment.bytes=256MiB")]
+    #[command(visible_alias = "add", alias = "new")]
     Create {
-        /// Topics to create.
-        #[arg(required = true, value_name = "TOPIC")]
+        /// Topics to create, and their settings; times and sizes can have units.
+        #[arg(required = true, value_name = "TOPIC|NAME=VALUE")]
         topics: Vec<String>,
         /// Set the number of partitions [default: set by the cluster]
         #[arg(short, long, value_name = "COUNT")]
         partitions: Option<i32>,
         /// Set the replication factor [default: set by the cluster]
-        #[arg(short, long, value_name = "COUNT")]
+        #[arg(short, long, alias = "replication-factor", value_name = "COUNT")]
         replicas: Option<i16>,
         /// Set a topic setting [repeatable]
         #[arg(short, long = "config", value_name = "NAME=VALUE")]
@@ -61,12 +59,16 @@ pub(in crate::cli) enum Command {
         if_not_exists: bool,
     },
     /// Change the settings of a topic.
-    #[command(after_help = "Example:\n  klamm topic alter orders -c retention.ms=86400000 -c max.message.bytes=")]
+    #[command(after_help = "Example:\n  klamm topic alter orders retention.ms=1d max.message.bytes=")]
+    #[command(visible_alias = "set", aliases = ["edit", "alter-config"])]
     Alter {
         /// Topic to change.
         topic: String,
-        /// Change a setting; NAME= restores its default [repeatable]
-        #[arg(short, long = "config", value_name = "NAME=VALUE", required = true)]
+        /// Settings to change; times and sizes can have units, and NAME= restores the default.
+        #[arg(value_name = "NAME=VALUE", required_unless_present = "configs")]
+        changes: Vec<String>,
+        /// Change a setting [repeatable]
+        #[arg(short, long = "config", alias = "set", value_name = "NAME=VALUE")]
         configs: Vec<String>,
     },
     /// Increase the number of partitions of a topic.
@@ -102,14 +104,16 @@ Examples:
         confirmation: Confirmation,
     },
     /// Copy a topic, optionally with another number of partitions.
+    #[command(visible_alias = "cp")]
     Copy(copy::Arguments),
     /// Delete topics with all their records.
+    #[command(visible_alias = "rm", aliases = ["remove", "del"])]
     Delete {
         /// Topics to delete.
         #[arg(required = true, value_name = "TOPIC")]
         topics: Vec<String>,
         /// Treat the names as regular expressions that match whole topic names.
-        #[arg(long)]
+        #[arg(short, long)]
         regex: bool,
         #[command(flatten)]
         confirmation: Confirmation,
@@ -120,20 +124,18 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     let output = arguments.output;
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
-            Command::List { pattern, internal } => list(cluster, output, pattern.as_deref(), *internal).await?,
+            Command::List(arguments) => topic_list::run(cluster, arguments, output).await?,
             Command::Describe { topic, all } => describe(cluster, output, topic, *all).await?,
             Command::Create { topics, partitions, replicas, configs, if_not_exists } => {
-                for topic in topics {
-                    let topic = NewTopic { name: topic, partitions: *partitions, replicas: *replicas, configs };
-                    let created = create(cluster, &topic).await;
-                    match created {
-                        Err(Failure::Client(error))
-                            if *if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {}
-                        other => other?,
-                    }
-                }
+                // The name of a topic cannot contain `=`.
+                let (settings, names): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(|word| word.contains('='));
+                let configs = &[&configs[..], &settings].concat();
+                let template = NewTopic { name: "", partitions: *partitions, replicas: *replicas, configs };
+                create_all(cluster, &names, template, *if_not_exists).await?;
             }
-            Command::Alter { topic, configs } => alter(cluster, ResourceType::Topic, topic, configs).await?,
+            Command::Alter { topic, changes, configs } => {
+                alter(cluster, ResourceType::Topic, topic, &[&configs[..], changes].concat()).await?
+            }
             Command::AddPartitions { topic, partitions } => {
                 let wanted = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(*partitions);
                 let request = CreatePartitionsRequest::default()
@@ -142,6 +144,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 for result in cluster.ask(Destination::Controller, |_| request).await?.results {
                     check(result.error_code, result.error_message.as_deref(), format!("topic {topic}"))?;
                 }
+                report_done(format_args!("topic {topic} now has {partitions} partitions"));
             }
             Command::Trim { topic, before, partition, confirmation } => {
                 trim(cluster, topic, before, partition, *confirmation).await?
@@ -153,26 +156,30 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     })
 }
 
-fn name_of(topic: &MetadataResponseTopic) -> &str {
-    topic.name.as_ref().map_or("", |name| name.as_str())
-}
-
-fn pattern(text: &str) -> Result<Regex, Failure> {
-    Regex::new(text).map_err(|error| usage(format!("'{text}' is not a valid regular expression: {error}")))
-}
-
-async fn list(cluster: &mut Cluster, output: Output, wanted: Option<&str>, internal: bool) -> Result<(), Failure> {
-    let wanted = wanted.map(pattern).transpose()?;
-    let mut topics = cluster.metadata(None).await?.topics;
-    topics
-        .retain(|topic| (internal || !topic.is_internal) && wanted.as_ref().is_none_or(|p| p.is_match(name_of(topic))));
-    topics.sort_by(|a, b| name_of(a).cmp(name_of(b)));
-    let mut table = Table::new(&["topic", "partitions", "replicas"]);
-    for topic in topics {
-        let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min().unwrap_or(0);
-        table.row([name_of(&topic).into(), topic.partitions.len().into(), replicas.into()]);
+async fn create_all(
+    cluster: &mut Cluster,
+    names: &[String],
+    template: NewTopic<'_>,
+    if_not_exists: bool,
+) -> Result<(), Failure> {
+    if names.is_empty() {
+        return Err(usage("no topic: add its name before the settings"));
     }
-    output.print(&table)
+    for name in names {
+        match create(cluster, &NewTopic { name, ..template }).await {
+            Ok(Some(partitions)) => {
+                report_done(format_args!("created topic {name} with {}", counted(partitions, "partition")))
+            }
+            Ok(None) => report_done(format_args!("created topic {name}")),
+            Err(Failure::Client(error))
+                if if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists.code()) =>
+            {
+                report_done(format_args!("topic {name} exists already"));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
 }
 
 async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) -> Result<(), Failure> {
@@ -198,7 +205,7 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| Value::from(id.0)).collect::<Value>();
     let mut found: Vec<_> = topic.partitions.iter().collect();
     found.sort_by_key(|partition| partition.partition_index);
-    for partition in found {
+    for partition in &found {
         let key = (name.to_owned(), partition.partition_index);
         let (start, end) = (starts.get(&key).copied(), ends.get(&key).copied());
         let leader = Some(partition.leader_id.0).filter(|id| *id >= 0);
@@ -211,6 +218,11 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
             end.into(),
             end.zip(start).map(|(end, start)| end - start).into(),
         ]);
+    }
+    if output.is_for_people() {
+        let bytes = topic_list::bytes(cluster).await.unwrap_or_default();
+        let of = |index| bytes.get(&(name.to_owned(), index)).copied().into();
+        partitions.column("bytes", found.iter().map(|partition| of(partition.partition_index)));
     }
     let settings = settings::table(settings_of(cluster, ResourceType::Topic, name).await?, all);
     output.print_all(&[("partitions", partitions), ("settings", settings)])
@@ -251,6 +263,7 @@ async fn trim(
             check(partition.error_code, None, format!("{topic}-{index}"))?;
         }
     }
+    report_done(format_args!("deleted up to {} of {topic}", counted(count as usize, "record")));
     Ok(())
 }
 
@@ -309,5 +322,6 @@ async fn delete(
         let name = result.name.map(|name| name.to_string()).unwrap_or_default();
         check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;
     }
+    report_done(format_args!("deleted {}", named("topic", &topics.into_iter().map(name_of).collect::<Vec<_>>())));
     Ok(())
 }

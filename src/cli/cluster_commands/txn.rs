@@ -1,6 +1,6 @@
 //! `klamm txn`: lists transactions, and finds and aborts hanging ones, which block consumers that read committed records.
 
-use super::output::{Output, Table};
+use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, position, usage, with_cluster};
 use crate::client::{Cluster, Destination, IfMissing, check, text, topic_name};
 use clap::Subcommand;
@@ -19,8 +19,10 @@ use std::time::Duration;
 #[derive(Subcommand, Clone, Debug)]
 pub(in crate::cli) enum Command {
     /// List transactional IDs with the state of their transactions.
+    #[command(visible_alias = "ls")]
     List,
     /// Show the transaction of a transactional ID, with its age and partitions.
+    #[command(visible_alias = "show", aliases = ["info", "get"])]
     Describe {
         /// Transactional ID.
         id: String,
@@ -195,5 +197,6 @@ async fn abort(
             check(partition.error_code, None, format!("{topic}-{index}"))?;
         }
     }
+    report_done(format_args!("aborted the transaction of producer {producer_id} in {topic}-{index}"));
     Ok(())
 }

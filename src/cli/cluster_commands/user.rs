@@ -4,7 +4,7 @@
 //! * a password is never a command-line argument, because other users of the machine can read these;
 //! * only the salted hash of a password is sent to the cluster.
 
-use super::output::Table;
+use super::output::{Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use clap::Subcommand;
@@ -23,6 +23,7 @@ const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")]
 #[derive(Subcommand, Clone, Debug)]
 pub(in crate::cli) enum Command {
     /// List users with SCRAM credentials.
+    #[command(visible_alias = "ls")]
     List,
     /// Create a user or change its password.
     #[command(
@@ -32,11 +33,13 @@ then log in with SCRAM-SHA-256 and SCRAM-SHA-512.
 Example:
   echo secret | klamm user set alice"
     )]
+    #[command(visible_alias = "create", aliases = ["add", "passwd"])]
     Set {
         /// Name of the user.
         user: String,
     },
     /// Delete a user's credentials.
+    #[command(visible_alias = "rm", aliases = ["remove", "del"])]
     Delete {
         /// Name of the user.
         user: String,
@@ -72,6 +75,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                     alter(cluster, AlterUserScramCredentialsRequest::default().with_upsertions(vec![credential]))
                         .await?;
                 }
+                report_done(format_args!("set the password of user {user}"));
             }
             Command::Delete { user, confirmation } => {
                 let known = users(cluster).await?.into_iter().filter(|(name, ..)| name == user);
@@ -89,6 +93,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                         alter(cluster, AlterUserScramCredentialsRequest::default().with_deletions(vec![credential]))
                             .await?;
                     }
+                    report_done(format_args!("deleted user {user}"));
                 }
             }
         }

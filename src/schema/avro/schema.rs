@@ -58,6 +58,10 @@ impl Schema {
         Ok(Schema { root, named: parser.named })
     }
 
+    pub(in crate::schema) fn is_string(&self) -> bool {
+        matches!(self.root, Type::String)
+    }
+
     /// The name by which Avro's JSON encoding selects this branch of a union.
     pub(super) fn name_of(&self, kind: &Type) -> &str {
         match kind {

@@ -1,0 +1,243 @@
+//! `klamm debug`: packs what a bug report needs into one archive.
+//!
+//! Invariants:
+//! * no record is read, and every text passes [`Secrets::remove_from`];
+//! * a part that fails leaves its error in the archive, because the command is for brokers that do not work;
+//! * an existing file is never overwritten.
+
+use super::secrets::Secrets;
+use super::settings::{ResourceType, Setting, settings_of};
+use super::{ConnectionOptions, Failure, nodes, run_to_end, usage};
+use crate::cli::{health, printable, units};
+use crate::client::Cluster;
+use crate::config::{BrokerConfig, Environment, read_properties, read_text};
+use clap::Args;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use std::collections::BTreeSet;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+const LOG_BYTES_MAX: u64 = 8 << 20;
+const METRICS_BYTES_MAX: u64 = 32 << 20;
+
+/// The files with the output of other commands.
+const COMMANDS: [(&str, &str); 11] = [
+    ("cluster.txt", "cluster info"),
+    ("nodes.txt", "cluster nodes"),
+    ("health.txt", "cluster health"),
+    ("features.txt", "cluster features"),
+    ("quorum.txt", "cluster quorum"),
+    ("topics.txt", "topic list --internal --sizes"),
+    ("groups.txt", "group list"),
+    ("lag.txt", "lag"),
+    ("quotas.txt", "quota list"),
+    ("transactions.txt", "txn list"),
+    ("hanging-transactions.txt", "txn hanging"),
+];
+const SYSTEM_FILES: [&str; 7] = [
+    "/proc/version",
+    "/etc/os-release",
+    "/proc/loadavg",
+    "/proc/meminfo",
+    "/proc/sys/vm/max_map_count",
+    "/sys/fs/cgroup/memory.max",
+    "/sys/fs/cgroup/cpu.max",
+];
+
+/// Arguments of `klamm debug`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "The archive has the version, the machine, and the cluster's nodes, partitions, groups and settings.
+On a broker's machine it also has the broker's metrics; the address is that of `klamm health`.
+
+It has no records, passwords or keys. It does have names: of hosts, topics, groups and users. Read it
+before you publish it.
+
+Example:
+  klamm debug report.tar.gz"
+)]
+pub(in crate::cli) struct Arguments {
+    /// Write this archive [default: klamm-debug-TIME.tar.gz]
+    file: Option<PathBuf>,
+    /// Add the settings in this configuration file of a broker.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Add the last 8 MiB of this log, or of standard input for -.
+    #[arg(long, value_name = "FILE")]
+    log: Option<PathBuf>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+#[derive(Default)]
+struct Report {
+    files: Vec<(String, String)>,
+    secrets: Secrets,
+}
+
+pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
+    run_to_end(async {
+        let now = SystemTime::now();
+        let time = humantime::format_rfc3339_seconds(now).to_string();
+        let default = || format!("klamm-debug-{}.tar.gz", time.replace(['-', ':'], "")).into();
+        let path: PathBuf = arguments.file.clone().unwrap_or_else(default);
+        if path.exists() {
+            return Err(usage(format!("{} exists already: choose another name", path.display())));
+        }
+        let mut report = Report::default();
+        report.add("system.txt", system(&time));
+        if let Some(config) = &arguments.config {
+            report.add_configuration(config)?;
+        }
+        if let Some(log) = &arguments.log {
+            report.add("log.txt", end_of(log).map_err(|error| usage(format!("{}: {error}", log.display())))?);
+        }
+        report.add_admin_pages(arguments.config.as_deref()).await;
+        if let Err(failure) = report.add_cluster(&arguments.connection).await {
+            eprintln!("klamm: the archive lacks parts of the cluster's state: {}", printable(&failure));
+            report.add("error.txt", format!("{failure}\n"));
+        }
+        let written = report.write(&path, now);
+        written
+            .map_err(|error| io::Error::new(error.kind(), format!("could not write {}: {error}", path.display())))?;
+        eprintln!("klamm: packed {} without passwords and records", units::counted(report.files.len(), "file"));
+        println!("{}", printable(path.display()));
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+impl Report {
+    fn add(&mut self, name: impl Into<String>, text: String) {
+        self.files.push((name.into(), text));
+    }
+
+    /// Adds names and values only, because comments and invalid lines can contain passwords.
+    fn add_configuration(&mut self, path: &Path) -> Result<(), Failure> {
+        let text = read_text(path).map_err(|error| usage(error.to_string()))?;
+        let mut settings = Vec::new();
+        match text.parse::<toml::Table>() {
+            Ok(table) => flatten("", &table.into(), &mut settings),
+            Err(error) if path.extension().is_none_or(|extension| extension != "properties") => {
+                let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
+                settings.push(("first line with invalid TOML".into(), before.split('\n').count().to_string()));
+            }
+            Err(_) => {
+                let properties = read_properties(path).map_err(|error| usage(error.to_string()))?;
+                // The rest of a login module whose line lacks a backslash looks like a setting.
+                let named = properties.into_iter().filter(|property| is_setting_name(&property.name));
+                settings.extend(named.map(|property| (property.name, property.value)));
+            }
+        }
+        let lines =
+            settings.iter().map(|(name, value)| format!("{name}: {}\n", self.secrets.hide(name, value))).collect();
+        self.add("configuration.txt", lines);
+        Ok(())
+    }
+
+    async fn add_admin_pages(&mut self, config: Option<&Path>) {
+        // The error is not included, because it can quote a line of the file.
+        let Ok((Some(address), has_tls)) = BrokerConfig::admin_address(&Environment::of_process(), config) else {
+            return;
+        };
+        for page in ["healthz", "metrics"] {
+            let response = health::get(&address, has_tls, page, METRICS_BYTES_MAX).await;
+            let text = response.map_or_else(|error| format!("no response from {address}: {error}\n"), |(_, text)| text);
+            self.add(format!("local-{page}.txt"), text);
+        }
+    }
+
+    async fn add_cluster(&mut self, connection: &ConnectionOptions) -> Result<(), Failure> {
+        let settings = connection.settings()?;
+        self.secrets.hide("sasl.password", &settings.login.password);
+        let cluster = &mut Cluster::connect(settings).await?;
+        let of_broker = |id| (format!("settings-of-broker-{id}.txt"), format!("config show broker {id}"));
+        let commands = COMMANDS.into_iter().map(|(file, command)| (file.to_owned(), command.to_owned()));
+        for (file, command) in commands.chain(cluster.brokers().into_iter().map(of_broker)) {
+            let mut own = Command::new(std::env::current_exe()?);
+            let output = own.args(command.split(' ')).args(connection.as_arguments()).stdin(Stdio::null()).output()?;
+            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            self.add(file, format!("$ klamm {command}\n{text}"));
+        }
+        let overview = nodes::partitions(cluster).await?;
+        let lines = overview.partitions.iter().map(|((topic, index), state)| {
+            let (leader, replicas, isr, sizes) = (state.leader, &state.replicas, &state.isr, &state.sizes);
+            format!("{topic} {index}: leader {leader}, replicas {replicas:?}, ISR {isr:?}, bytes {sizes:?}\n")
+        });
+        self.add("partitions.txt", lines.collect());
+        let mut lines = String::new();
+        for topic in overview.partitions.keys().map(|(topic, _)| topic).collect::<BTreeSet<_>>() {
+            let own = match settings_of(cluster, ResourceType::Topic, topic).await {
+                Ok(settings) => settings.iter().filter_map(Setting::of_topic).collect::<Vec<_>>().join(" "),
+                Err(Failure::Client(error)) if error.code().is_some() => error.to_string(),
+                Err(failure) => return Err(failure),
+            };
+            lines += &format!("{topic}: {own}\n");
+        }
+        self.add("settings-of-topics.txt", lines);
+        Ok(())
+    }
+
+    fn write(&self, path: &Path, now: SystemTime) -> io::Result<()> {
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+        let mut archive = tar::Builder::new(GzEncoder::new(file, Compression::default()));
+        for (name, text) in &self.files {
+            let text = self.secrets.remove_from(text);
+            let mut header = tar::Header::new_ustar();
+            header.set_size(text.len() as u64);
+            header.set_mode(0o644);
+            header.set_mtime(now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs());
+            archive.append_data(&mut header, format!("klamm-debug/{name}"), text.as_bytes())?;
+        }
+        archive.into_inner()?.finish()?.sync_all()
+    }
+}
+
+fn system(time: &str) -> String {
+    let cores = std::thread::available_parallelism().map_or(0, usize::from);
+    let mut text =
+        format!("klamm {}, {}, {cores} cores, at {time}\n", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
+    for path in SYSTEM_FILES {
+        if let Ok(content) = std::fs::read_to_string(path) {
+            text += &format!("\n{path}:\n{content}");
+        }
+    }
+    text
+}
+
+fn flatten(name: &str, value: &toml::Value, into: &mut Vec<(String, String)>) {
+    let dot = if name.is_empty() { "" } else { "." };
+    match value {
+        toml::Value::Table(table) => {
+            table.iter().for_each(|(key, value)| flatten(&format!("{name}{dot}{key}"), value, into))
+        }
+        toml::Value::Array(items) => items.iter().for_each(|value| flatten(name, value, into)),
+        toml::Value::String(text) => into.push((name.to_owned(), text.clone())),
+        other => into.push((name.to_owned(), other.to_string())),
+    }
+}
+
+fn is_setting_name(name: &str) -> bool {
+    name.contains('.') || name == "listeners"
+}
+
+/// The last whole lines of a file or of standard input.
+fn end_of(path: &Path) -> io::Result<String> {
+    let (mut source, mut is_cut): (Box<dyn Read>, bool) = (Box::new(io::stdin()), false);
+    if path != Path::new("-") {
+        let mut file = File::open(path)?;
+        // Fails for short files and for pipes, which are read from their start.
+        is_cut = file.seek(SeekFrom::End(-(LOG_BYTES_MAX as i64))).is_ok_and(|at| at > 0);
+        source = Box::new(file);
+    }
+    let mut bytes = Vec::new();
+    while source.by_ref().take(LOG_BYTES_MAX).read_to_end(&mut bytes)? > 0 {
+        is_cut |= bytes.drain(..bytes.len().saturating_sub(LOG_BYTES_MAX as usize)).count() > 0;
+    }
+    let start = if is_cut { memchr::memchr(b'\n', &bytes).map_or(bytes.len(), |at| at + 1) } else { 0 };
+    Ok(String::from_utf8_lossy(&bytes[start..]).into_owned())
+}

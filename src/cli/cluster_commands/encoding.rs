@@ -1,0 +1,116 @@
+//! The schema registry of `klamm produce` and `klamm consume`, and the schemas with which `produce` encodes keys and values.
+//!
+//! Invariant: a record that `consume` has decoded is never written without a schema by accident.
+
+use super::{Failure, usage};
+use crate::client::Settings;
+use crate::schema::{Encoder, Registry, RegistryConfig, SchemaId, Selector};
+use clap::Args;
+use std::borrow::Cow;
+
+const SCHEMAS: &str = "Schemas";
+/// The options for the schemas of the key and the value.
+const OPTIONS: [&str; 2] = ["--key-schema", "--schema"];
+/// The length to which an error message truncates an invalid key or value.
+const SHOWN_CHARACTERS: usize = 80;
+
+/// The option that names a schema registry.
+#[derive(Args, Clone, Debug)]
+pub(super) struct RegistryOption {
+    /// Use the schema registry at this URL [env: KLAMM_SCHEMA_REGISTRY]
+    #[arg(long, alias = "schema-registry", value_name = "URL", help_heading = SCHEMAS)]
+    registry: Option<String>,
+}
+
+impl RegistryOption {
+    /// `None` if neither the option nor the settings name a registry.
+    pub(super) fn open(&self, settings: &Settings) -> Result<Option<Registry>, Failure> {
+        let url = self.registry.as_ref().unwrap_or(&settings.registry.url).clone();
+        let config = Some(RegistryConfig { url, ..settings.registry.clone() }).filter(|config| !config.url.is_empty());
+        Ok(config.as_ref().map(Registry::new).transpose()?)
+    }
+}
+
+/// The options of `klamm produce` for schemas.
+#[derive(Args, Clone, Debug)]
+pub(super) struct EncodingOptions {
+    #[command(flatten)]
+    registry: RegistryOption,
+    /// Encode values with this schema [default: TOPIC-value]
+    #[arg(short, long, alias = "value-schema", value_name = "SCHEMA", help_heading = SCHEMAS)]
+    schema: Option<Option<String>>,
+    /// Encode keys with this schema [default: TOPIC-key]
+    #[arg(long, value_name = "SCHEMA", help_heading = SCHEMAS)]
+    key_schema: Option<Option<String>>,
+    /// Encode values as this message of a Protobuf schema [default: the first]
+    #[arg(long, value_name = "NAME", requires = "schema", help_heading = SCHEMAS)]
+    message: Option<String>,
+    /// Encode keys as this message of a Protobuf schema [default: the first]
+    #[arg(long, value_name = "NAME", requires = "key_schema", help_heading = SCHEMAS)]
+    key_message: Option<String>,
+}
+
+/// The encoders of keys and of values.
+#[derive(Default)]
+pub(super) struct Encoders([Option<Encoder>; 2]);
+
+impl EncodingOptions {
+    /// Reads the schemas from the registry.
+    pub(super) fn encoders(&self, settings: &Settings, topic: &str) -> Result<Encoders, Failure> {
+        if self.schema.is_none() && self.key_schema.is_none() {
+            return match self.registry.registry {
+                Some(_) => Err(usage("--registry needs --schema or --key-schema")),
+                None => Ok(Encoders::default()),
+            };
+        }
+        let registry = self.registry.open(settings)?;
+        let registry = registry.ok_or_else(|| usage("a schema needs a registry: add --registry URL"))?;
+        let encoder = |schema: &Option<Option<String>>, message: &Option<String>, part| {
+            let subject = schema.as_ref()?.clone().unwrap_or_else(|| format!("{topic}-{part}"));
+            let selector = subject.parse().map_or(Selector::Subject(subject), |id| Selector::Id(SchemaId(id)));
+            Some(registry.encoder(&selector, message.as_deref()))
+        };
+        let key = encoder(&self.key_schema, &self.key_message, "key").transpose()?;
+        Ok(Encoders([key, encoder(&self.schema, &self.message, "value").transpose()?]))
+    }
+}
+
+impl Encoders {
+    /// Whether values must be JSON.
+    pub(super) fn expects_json(&self) -> bool {
+        self.0[1].as_ref().is_some_and(|encoder| !encoder.takes_a_string())
+    }
+
+    /// Checks that there is a schema for a key and a value that were decoded.
+    pub(super) fn check_covers(&self, was_decoded: [bool; 2]) -> Result<(), Failure> {
+        let Some(at) = (0..2).find(|at| was_decoded[*at] && self.0[*at].is_none()) else { return Ok(()) };
+        Err(usage(format!(
+            "the input was decoded with a schema: add {} to encode it again, or copy the bytes with `klamm consume --raw`",
+            OPTIONS[at]
+        )))
+    }
+
+    /// Encodes a key and a value. Null stays null.
+    pub(super) fn encode<'a>(
+        &self,
+        [key, value]: [Option<&'a [u8]>; 2],
+    ) -> Result<[Option<Cow<'a, [u8]>>; 2], Failure> {
+        let one = |encoder: &Option<Encoder>, field: Option<&'a [u8]>| match (encoder, field) {
+            (Some(encoder), Some(json)) => encode(encoder, json).map(|bytes| Some(bytes.into())),
+            _ => Ok(field.map(Cow::Borrowed)),
+        };
+        Ok([one(&self.0[0], key)?, one(&self.0[1], value)?])
+    }
+}
+
+/// For a schema of a single string, the quotes are optional.
+fn encode(encoder: &Encoder, json: &[u8]) -> Result<Vec<u8>, Failure> {
+    let encoded = encoder.encode(json).or_else(|error| match std::str::from_utf8(json) {
+        Ok(text) if encoder.takes_a_string() => encoder.encode(serde_json::Value::from(text).to_string().as_bytes()),
+        _ => Err(error),
+    });
+    encoded.map_err(|error| {
+        let text: String = String::from_utf8_lossy(json).chars().take(SHOWN_CHARACTERS).collect();
+        usage(format!("could not send '{text}': {error}"))
+    })
+}

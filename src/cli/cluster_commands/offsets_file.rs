@@ -1,0 +1,71 @@
+//! Committed offsets as text: `TOPIC,PARTITION,OFFSET` in each line, as `kafka-consumer-groups.sh --export` writes them.
+//!
+//! Files can also have the group in front, a header line, and semicolons or blanks instead of commas.
+
+use crate::client::Partition;
+use std::collections::BTreeMap;
+
+pub(super) fn format(offsets: &BTreeMap<Partition, i64>) -> String {
+    offsets.iter().map(|((topic, index), offset)| format!("{topic},{index},{offset}\n")).collect()
+}
+
+/// Parses a file. Of one with several groups, only the lines of `group` count.
+///
+/// # Errors
+/// A line is invalid or contradicts another one, or there are no offsets.
+pub(super) fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>, String> {
+    let mut offsets = BTreeMap::new();
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        let separator = line.chars().rfind(|c| [',', ';'].contains(c));
+        let fields: Vec<&str> = match separator {
+            // The name of a group can contain the separator.
+            Some(separator) => line.rsplitn(4, separator).map(|field| field.trim().trim_matches('"')).collect(),
+            None => line.split_whitespace().rev().collect(),
+        };
+        let is_header = fields.first().is_some_and(|last| last.eq_ignore_ascii_case("offset"));
+        if is_header || line.starts_with('#') || fields.iter().all(|field| field.is_empty()) {
+            continue;
+        }
+        let invalid = || format!("line {number}: expected TOPIC,PARTITION,OFFSET, with numbers from 0");
+        let ([offset, index, topic] | [offset, index, topic, _]) = fields[..] else { return Err(invalid()) };
+        let offset = offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(invalid)?;
+        let index = index.parse().ok().filter(|index| *index >= 0).ok_or_else(invalid)?;
+        if fields.get(3).is_none_or(|named| *named == group)
+            && offsets.insert((topic.to_owned(), index), offset).is_some_and(|earlier| earlier != offset)
+        {
+            return Err(format!("line {number}: an earlier line has another offset for partition {index} of {topic}"));
+        }
+    }
+    if offsets.is_empty() { Err(format!("there are no offsets for group {group}")) } else { Ok(offsets) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_kafka_rpk_and_spreadsheets_are_read() {
+        let expected = BTreeMap::from([(("a".to_owned(), 0), 7), (("a".to_owned(), 1), 0)]);
+        for text in [
+            format(&expected).as_str(),
+            "\"a\",0,7\r\n\r\na,1,0",
+            "Topic;Partition;Offset\na; 0; 7\na;1;0\n;;\n",
+            "# saved\na 0 7\na\t1\t0\n",
+            "\"g,1\",a,0,7\nother,a,0,9\n\"g,1\",a,1,0\n",
+        ] {
+            assert_eq!(parse(text, "g,1").as_ref(), Ok(&expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_line() {
+        for (text, expected) in [
+            ("a,0,1\na,0", "line 2: expected"),
+            ("a,0,-1", "line 1"),
+            ("a,0,1\na,0,2", "another offset"),
+            ("", "no offsets"),
+        ] {
+            assert!(parse(text, "g").unwrap_err().contains(expected), "{text}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Turns the records of `klamm consume` into output: decodes them with their schemas, filters and formats them.
+//!
+//! Invariants:
+//! * conditions apply to decoded keys and values;
+//! * without a registry, only a terminal gets anything but the original bytes;
+//! * a record that does not match its schema is printed as it is, with a warning. An unavailable registry is an error.
+
+use super::format::{DecodedFields, Format, PrintedRecord};
+use super::{Failure, printable};
+use crate::filter::Filter;
+use crate::record::RecordView;
+use crate::schema::{self, Decoded, Registry, SchemaId, schema_id};
+use std::collections::HashSet;
+use std::io::Write;
+
+/// Binary keys can look like arbitrary schema ids.
+const WARNINGS_MAX: usize = 10;
+
+/// What to do with keys and values in Confluent's format.
+pub(super) enum Schemas {
+    Keep,
+    /// Print the id instead of the bytes.
+    Label,
+    Decode(Box<Registry>),
+}
+
+pub(super) struct Renderer {
+    pub(super) format: Format,
+    pub(super) filters: Vec<Filter>,
+    pub(super) null: &'static str,
+    pub(super) schemas: Schemas,
+    /// The schemas that a warning has named.
+    pub(super) warned: HashSet<SchemaId>,
+}
+
+impl Renderer {
+    /// Writes a record if it matches all conditions. Returns whether it does.
+    pub(super) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
+        let original = shown.record;
+        let decoded =
+            DecodedFields { key: self.decode(shown, original.key)?, value: self.decode(shown, original.value)? };
+        let (key, value) =
+            (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
+        let record = RecordView { key, value, ..*original };
+        if !self.filters.iter().all(|filter| filter.matches(&record)) {
+            return Ok(false);
+        }
+        let [key_label, value_label] = [key, value].map(|field| self.label(field));
+        let record = RecordView {
+            key: key_label.as_ref().map(String::as_bytes).or(key),
+            value: value_label.as_ref().map(String::as_bytes).or(value),
+            ..record
+        };
+        self.format.write_decoded(out, &PrintedRecord { record: &record, ..*shown }, &decoded, self.null)?;
+        Ok(true)
+    }
+
+    fn decode(&mut self, shown: &PrintedRecord<'_>, field: Option<&[u8]>) -> Result<Option<Decoded>, Failure> {
+        let Schemas::Decode(registry) = &self.schemas else { return Ok(None) };
+        let Some((bytes, id)) = field.zip(field.and_then(schema_id)) else { return Ok(None) };
+        match registry.decode(bytes) {
+            Ok(decoded) => Ok(Some(decoded)),
+            Err(error @ schema::Error::Unavailable { .. }) => Err(error.into()),
+            Err(error) => {
+                if self.warned.len() < WARNINGS_MAX && self.warned.insert(id) {
+                    let PrintedRecord { topic, partition, offset, .. } = shown;
+                    eprintln!("klamm: {topic}-{partition} at offset {offset} is not decoded: {}", printable(error));
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    fn label(&mut self, field: Option<&[u8]>) -> Option<String> {
+        let bytes = field.filter(|_| matches!(self.schemas, Schemas::Label))?;
+        let id = schema_id(bytes)?;
+        if self.warned.is_empty() {
+            self.warned.insert(id);
+            eprintln!("klamm: to decode records with a schema, add --registry URL; for their bytes, add --raw");
+        }
+        schema::label(bytes).map(|label| format!("({label})"))
+    }
+}
+
+fn json_or<'a>(decoded: Option<&'a Decoded>, original: Option<&'a [u8]>) -> Option<&'a [u8]> {
+    decoded.map(|decoded| decoded.json.as_bytes()).or(original)
+}

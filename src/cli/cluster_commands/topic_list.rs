@@ -1,0 +1,103 @@
+//! `klamm topic list`, and the sizes of partitions.
+
+use super::output::{Output, Table};
+use super::subscription::pattern;
+use super::{Failure, nodes};
+use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
+use clap::{Args, ValueEnum};
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use std::collections::HashMap;
+
+/// Arguments of `klamm topic list`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "The size is that of one replica. The number of records is an upper bound: compaction and transactions
+leave offsets without records.
+
+Example:
+  klamm topic list --sort size"
+)]
+pub(in crate::cli) struct Arguments {
+    /// List only topics whose names match this regular expression.
+    #[arg(value_name = "PATTERN")]
+    pattern: Option<String>,
+    /// Include internal topics.
+    #[arg(long)]
+    internal: bool,
+    /// Add the records and bytes of each topic, as on a terminal.
+    #[arg(long)]
+    sizes: bool,
+    /// Sort by name, or the largest topic first.
+    #[arg(long, value_name = "ORDER", default_value = "name")]
+    sort: Order,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Order {
+    Name,
+    Size,
+}
+
+pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<(), Failure> {
+    let wanted = arguments.pattern.as_deref().map(pattern).transpose()?;
+    let mut topics = cluster.metadata(None).await?.topics;
+    topics.retain(|topic| {
+        (arguments.internal || !topic.is_internal)
+            && wanted.as_ref().is_none_or(|wanted| wanted.is_match(name_of(topic)))
+    });
+    topics.sort_by(|a, b| name_of(a).cmp(name_of(b)));
+    let asks_for_sizes = arguments.sizes || arguments.sort == Order::Size;
+    let sizes = match (asks_for_sizes, output.is_for_people()) {
+        (true, _) => Some((records(cluster, &topics).await?, bytes(cluster).await?)),
+        // Many users may list topics but not describe the cluster.
+        (false, true) => {
+            Some((records(cluster, &topics).await.unwrap_or_default(), bytes(cluster).await.unwrap_or_default()))
+        }
+        (false, false) => None,
+    };
+    if let Some((_, bytes)) = sizes.as_ref().filter(|_| arguments.sort == Order::Size) {
+        topics.sort_by_cached_key(|topic| std::cmp::Reverse(sum(topic, bytes)));
+    }
+    let mut table = Table::new(&["topic", "partitions", "replicas"]);
+    for topic in &topics {
+        let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min().unwrap_or(0);
+        table.row([name_of(topic).into(), topic.partitions.len().into(), replicas.into()]);
+    }
+    if let Some((records, bytes)) = &sizes {
+        table.column("records", topics.iter().map(|topic| sum(topic, records).into()));
+        table.column("bytes", topics.iter().map(|topic| sum(topic, bytes).into()));
+    }
+    output.print(&table)
+}
+
+pub(super) fn name_of(topic: &MetadataResponseTopic) -> &str {
+    topic.name.as_ref().map_or("", |name| name.as_str())
+}
+
+/// The size of each partition's largest replica.
+pub(super) async fn bytes(cluster: &mut Cluster) -> Result<HashMap<Partition, u64>, Failure> {
+    let partitions = nodes::partitions(cluster).await?.partitions.into_iter();
+    Ok(partitions.filter_map(|(partition, state)| Some((partition, state.sizes.into_values().max()?))).collect())
+}
+
+/// The number of offsets in each partition that has a leader.
+async fn records(cluster: &mut Cluster, topics: &[MetadataResponseTopic]) -> Result<HashMap<Partition, u64>, Failure> {
+    let mut led = Vec::new();
+    for topic in topics {
+        let partitions = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
+        led.extend(partitions.map(|partition| (name_of(topic).to_owned(), partition.partition_index)));
+    }
+    let all = |spec| led.iter().map(|partition| (partition.clone(), spec)).collect::<Vec<_>>();
+    let starts = cluster.offsets(all(OffsetSpec::Start), Isolation::ReadUncommitted).await?;
+    let ends = cluster.offsets(all(OffsetSpec::End), Isolation::ReadUncommitted).await?;
+    let count = |(partition, end): (Partition, i64)| {
+        let count = u64::try_from(end - starts.get(&partition)?).ok()?;
+        Some((partition, count))
+    };
+    Ok(ends.into_iter().filter_map(count).collect())
+}
+
+/// `None` if the number of a partition is unknown.
+fn sum(topic: &MetadataResponseTopic, numbers: &HashMap<Partition, u64>) -> Option<u64> {
+    topic.partitions.iter().map(|partition| numbers.get(&(name_of(topic).to_owned(), partition.partition_index))).sum()
+}
