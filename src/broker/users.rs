@@ -93,6 +93,11 @@ pub(super) fn warn_if_unmatched(config: &BrokerConfig, image: &ClusterImage) {
             "[admin] users: {name} cannot log in to the console. Enter the name of an existing user, without User: in front"
         );
     }
+    if config.admin.applies_acls && config.authorizer.is_none() {
+        warn!(
+            "[admin] acls: every user has all permissions in the console, because no authorizer is set. Set authorizer.class.name"
+        );
+    }
     if config.authorizer.is_some() {
         let unmatched = unmatched_acls(image.acls.iter().map(|acl| &**acl));
         unmatched.iter().take(ACL_WARNINGS_MAX).for_each(|reason| warn!("{reason}"));

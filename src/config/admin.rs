@@ -1,6 +1,7 @@
 //! Settings of the console, metrics and health checks.
 
 use super::listener::HostPort;
+use super::mask::Mask;
 use super::password::Password;
 use super::tls_config::TlsConfig;
 
@@ -24,6 +25,12 @@ pub struct AdminConfig {
     pub password: Option<Password>,
     /// The SCRAM users who can log in to the console.
     pub users: Vec<String>,
+    /// Whether all other SCRAM users can log in too, with the permissions of their ACLs.
+    pub applies_acls: bool,
+    /// The parts of records that the console does not show.
+    pub masks: Vec<Mask>,
+    /// The URL of a schema registry. It may contain a password.
+    pub schema_registry: Option<Password>,
     /// The TLS configuration. `None`: unencrypted.
     pub tls: Option<TlsConfig>,
 }
@@ -50,6 +57,9 @@ impl Default for AdminConfig {
             may_write: false,
             password: None,
             users: Vec::new(),
+            applies_acls: false,
+            masks: Vec::new(),
+            schema_registry: None,
             tls: None,
         }
     }

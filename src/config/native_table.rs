@@ -6,6 +6,7 @@ use super::admin::{AdminConfig, PartitionMetrics};
 use super::broker_table::setting;
 use super::compression::CompressedBatches;
 use super::listener::HostPort;
+use super::mask::Mask;
 use super::password::Password;
 use super::setting::Setting;
 use super::units;
@@ -73,6 +74,14 @@ impl Native {
             ("admin", "users") => {
                 let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
                 self.admin.users = names.map(str::to_owned).collect();
+            }
+            ("admin", "acls") => self.admin.applies_acls = text == "true",
+            ("admin", "mask") => self.admin.masks = Mask::parse_all(text)?,
+            ("admin", "schema_registry") => {
+                if !text.is_empty() && !["http://", "https://"].iter().any(|scheme| text.starts_with(scheme)) {
+                    return Err("write a URL that starts with http:// or https://".into());
+                }
+                self.admin.schema_registry = Some(text.to_owned()).filter(|text| !text.is_empty()).map(Password);
             }
             ("admin", "tls") => self.admin_speaks_tls = text == "true",
             ("admin", "partition_metrics") => {
@@ -311,6 +320,14 @@ pub(super) static KEYS: &[NativeKey] = &[
     },
     NativeKey {
         section: "admin",
+        key: "acls",
+        form: Form::Truth,
+        name: None,
+        default: "false",
+        sentence: "Whether all SCRAM users can log in to the console, with the permissions of their ACLs.",
+    },
+    NativeKey {
+        section: "admin",
         key: "tls",
         form: Form::Truth,
         name: None,
@@ -324,7 +341,7 @@ pub(super) static KEYS: &[NativeKey] = &[
         form: Form::Truth,
         name: None,
         default: "false",
-        sentence: "Whether users of the console can send records and change topics and groups.",
+        sentence: "Whether users of the console can send records and make changes.",
     },
     NativeKey {
         section: "admin",
@@ -333,6 +350,22 @@ pub(super) static KEYS: &[NativeKey] = &[
         name: None,
         default: "true",
         sentence: "Whether the console shows keys, values and headers of records.",
+    },
+    NativeKey {
+        section: "admin",
+        key: "mask",
+        form: Form::Text,
+        name: None,
+        default: "",
+        sentence: "Fields that the console masks, as [TOPIC:]FIELD, separated by semicolons, such as orders:$.card; header.token.",
+    },
+    NativeKey {
+        section: "admin",
+        key: "schema_registry",
+        form: Form::Text,
+        name: None,
+        default: "",
+        sentence: "The URL of a schema registry, with which the console decodes Avro, Protobuf and JSON Schema.",
     },
     NativeKey {
         section: "admin",

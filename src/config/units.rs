@@ -23,3 +23,17 @@ pub(super) fn bytes(text: &str) -> Result<i64, String> {
     })?;
     i64::try_from(size.as_u64()).map_err(|_| format!("'{text}' is too large"))
 }
+
+/// The value of one of Kafka's settings as a plain number, if it is a time or size with a unit: `7d` for `retention.ms` is `604800000`.
+/// Other values stay as they are.
+///
+/// # Errors
+/// The setting is a time or size, and the value is neither a number nor one with a unit.
+pub fn without_unit(name: &str, value: &str) -> Result<String, String> {
+    match name.rsplit('.').next() {
+        _ if value.parse::<f64>().is_ok() => Ok(value.to_owned()),
+        Some("ms") => milliseconds(value).map(|number| number.to_string()),
+        Some("bytes") => bytes(value).map(|number| number.to_string()),
+        _ => Ok(value.to_owned()),
+    }
+}
