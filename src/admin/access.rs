@@ -1,22 +1,27 @@
 //! Access control for the console.
 //!
 //! Invariants:
-//! * without a password or users, the console is only available on this machine;
+//! * without a login, the console is only available on this machine;
 //! * another site cannot use the console through the browser of a permitted user: neither by pointing its own host name here (DNS
 //!   rebinding) nor by submitting a form.
 
 use super::AdminState;
-use super::console::{problem, with_address};
+use super::console::Problem;
+use super::listener::Peer;
+use super::viewer::{Login, Viewer};
 use crate::config::AdminConfig;
 use crate::metadata::ClusterImage;
+use crate::security::Principal;
 use crate::security::sasl::scram;
-use axum::extract::{Request, State};
-use axum::http::header::{AUTHORIZATION, HOST, REFRESH, WWW_AUTHENTICATE};
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use aws_lc_rs::hmac;
+use axum::Extension;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::header::{AUTHORIZATION, HOST};
+use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +38,8 @@ pub(super) struct Access {
     is_local: bool,
     /// Serializes password checks, because each takes considerable processor time.
     turn: tokio::sync::Mutex<()>,
-    /// The token that forms must send, random for each process.
-    pub(super) token: String,
+    /// The key of the tokens in forms, random for each process.
+    token_key: hmac::Key,
 }
 
 impl Access {
@@ -44,52 +49,59 @@ impl Access {
             config,
             is_local: address.is_loopback(),
             turn: Default::default(),
-            token: Uuid::new_v4().simple().to_string(),
+            token_key: hmac::Key::new(hmac::HMAC_SHA256, Uuid::new_v4().as_bytes()),
         }
     }
 
-    async fn check(&self, headers: &HeaderMap, state: &AdminState) -> Result<(), Response> {
-        if self.config.password.is_none() && self.config.users.is_empty() {
-            if !self.is_local {
-                let sentence = "The console only accepts connections from this machine until you protect it: set password or users under \
-                                [admin] in the configuration. Metrics and health checks need neither.";
-                return Err(problem(StatusCode::FORBIDDEN, sentence));
-            }
-            let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-            return match is_local_name(host) {
-                true => Ok(()),
-                false => Err(problem(StatusCode::FORBIDDEN, "Open the console by IP address, or as localhost.")),
-            };
+    /// The token that a viewer's forms must send. Each user has their own, so that one user cannot prepare a form for another.
+    pub(super) fn token(&self, viewer: &Viewer) -> String {
+        let signature = hmac::sign(&self.token_key, viewer.user().unwrap_or_default().as_bytes());
+        BASE64_URL_SAFE_NO_PAD.encode(&signature.as_ref()[..16])
+    }
+
+    async fn check(&self, headers: &HeaderMap, state: &AdminState) -> Result<Login, Problem> {
+        let has_users = self.config.applies_acls || !self.config.users.is_empty();
+        if self.config.password.is_none() && !has_users {
+            return self.check_local(headers).map(|()| Login::Operator);
         }
         let given = headers.get(AUTHORIZATION).and_then(|given| given.to_str().ok()?.strip_prefix("Basic "));
         let given = given.and_then(|given| BASE64_STANDARD.decode(given).ok()).unwrap_or_default();
         let (user, given) = given.split_at(given.iter().position(|byte| *byte == b':').unwrap_or(given.len()));
         let given = given.get(1..).unwrap_or_default();
         if self.config.password.as_ref().is_some_and(|password| given.ct_eq(password.0.as_bytes()).into()) {
-            return Ok(());
+            return Ok(Login::Operator);
         }
-        let sentence = if self.config.users.is_empty() {
-            "Log in with the console's password and any user name."
-        } else {
-            let Some(running) = state.running.get() else {
-                return Err(problem(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    "The broker is still starting. Try again in a moment.",
-                ));
-            };
-            let (user, given) =
-                (String::from_utf8_lossy(user).into_owned(), String::from_utf8_lossy(given).into_owned());
-            let is_named = self.config.users.contains(&user);
-            if !user.is_empty() && self.is_password(running.parts.controller.image(), user, given).await && is_named {
-                return Ok(());
+        if !has_users {
+            return Err(Problem::new(
+                StatusCode::UNAUTHORIZED,
+                "Log in with the console's password and any user name.",
+            ));
+        }
+        let image = state.running.get().ok_or_else(Problem::starting)?.parts.controller.image();
+        let (user, given) = (String::from_utf8_lossy(user).into_owned(), String::from_utf8_lossy(given).into_owned());
+        if !user.is_empty() && self.is_password(image, user.clone(), given).await {
+            if self.config.users.contains(&user) {
+                return Ok(Login::NamedOperator(Principal::user(&user)));
             }
-            "Log in with the name and password of a user who may use the console."
-        };
-        let mut answer = problem(StatusCode::UNAUTHORIZED, sentence);
-        answer
-            .headers_mut()
-            .insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"Klamm\", charset=\"UTF-8\""));
-        Err(answer)
+            if self.config.applies_acls {
+                return Ok(Login::User(Principal::user(&user)));
+            }
+        }
+        let sentence = "Log in with the name and password of a user who may use the console.";
+        Err(Problem::new(StatusCode::UNAUTHORIZED, sentence))
+    }
+
+    fn check_local(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        if !self.is_local {
+            return Err(Problem::forbidden(
+                "The console only accepts connections from this machine until you protect it: set password, users or acls under \
+                 [admin] in the configuration. Metrics and health checks need no login.",
+            ));
+        }
+        match is_local_name(headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default()) {
+            true => Ok(()),
+            false => Err(Problem::forbidden("Open the console by IP address, or as localhost.")),
+        }
     }
 
     async fn is_password(&self, image: Arc<ClusterImage>, user: String, given: String) -> bool {
@@ -108,29 +120,36 @@ fn is_local_name(host: &str) -> bool {
     name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok()
 }
 
-/// Middleware that rejects requests without access.
-pub(super) async fn guard(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
-    let address = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
-    with_address(address, answer(state, request, next)).await
-}
-
-async fn answer(state: Arc<AdminState>, request: Request, next: Next) -> Response {
+/// Middleware that rejects requests without access, and adds the [`Viewer`] to the others.
+pub(super) async fn guard(
+    State(state): State<Arc<AdminState>>,
+    ConnectInfo(Peer(peer)): ConnectInfo<Peer>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     match state.access.check(request.headers(), &state).await {
-        Ok(()) => {
-            let refreshes =
-                request.uri().query().is_some_and(|query| query.split('&').any(|part| part == "refresh=10"));
+        Ok(login) => {
+            let viewer = Viewer { login, peer };
+            request.extensions_mut().insert(viewer.clone());
             let mut response = next.run(request).await;
-            if refreshes {
-                response.headers_mut().insert(REFRESH, HeaderValue::from_static("10"));
-            }
+            // Error pages name the user, too.
+            response.extensions_mut().insert(viewer);
             response
         }
         Err(refusal) => {
-            if refusal.status() == StatusCode::UNAUTHORIZED && request.headers().contains_key(AUTHORIZATION) {
+            if refusal.status == StatusCode::UNAUTHORIZED && request.headers().contains_key(AUTHORIZATION) {
                 tokio::time::sleep(PAUSE).await;
             }
             refusal.into_response()
         }
+    }
+}
+
+/// Middleware for requests that no ACL describes. It rejects the users to whom ACLs apply.
+pub(super) async fn only_operators(Extension(viewer): Extension<Viewer>, request: Request, next: Next) -> Response {
+    match viewer.is_limited() {
+        true => Problem::forbidden("Log in with the password or as one of the users under [admin].").into_response(),
+        false => next.run(request).await,
     }
 }
 

@@ -9,7 +9,7 @@ use super::traffic::{Traffic, Volume};
 use crate::metrics::Distribution;
 use crate::server::RequestStatistics;
 use crate::storage::Leftovers;
-use crate::types::{GroupId, TopicName};
+use crate::types::{GroupId, TimestampMs, TopicName};
 use crate::wire::ApiKey;
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::Ordering;
@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 /// The time between two samples.
 pub(super) const INTERVAL: Duration = Duration::from_secs(10);
 /// One hour of samples.
-pub(super) const SAMPLES_MAX: usize = 360;
+const SAMPLES_MAX: usize = 360;
 /// Samples that count as recent: five minutes.
 const RECENT: usize = 30;
 /// The minimum number of samples in each half of the comparison in [`grows`], half a minute: fewer do not show a trend.
@@ -39,6 +39,14 @@ pub(super) struct Sample {
     pub(super) busy: f64,
     /// The log end offset of the metadata log.
     pub(super) metadata_end: i64,
+}
+
+/// The rates of a topic in one sample, per second. They are small, because there is an hour of them for each active topic.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct TopicRates {
+    pub(super) records: f32,
+    pub(super) written_bytes: f32,
+    pub(super) sent_bytes: f32,
 }
 
 /// Counters at the time of the previous sample.
@@ -64,8 +72,10 @@ pub(super) struct History {
     pub(super) traffic: Traffic,
     pub(super) lags: Lags,
     samples: VecDeque<Sample>,
-    /// The current rates of each topic.
-    topic_rates: HashMap<TopicName, Volume>,
+    /// When the last sample was taken.
+    sampled_at: TimestampMs,
+    /// The rates of the topics that had traffic in the last hour, since their first traffic.
+    topic_rates: HashMap<TopicName, VecDeque<TopicRates>>,
     /// The lag of each group in records.
     group_lags: HashMap<GroupId, VecDeque<i64>>,
     /// Failed logins on each listener, in the order of `Parts::listener_security`.
@@ -87,6 +97,7 @@ impl History {
             traffic,
             lags: Lags::default(),
             samples: VecDeque::from([Sample { metadata_end, ..Sample::default() }]),
+            sampled_at: parts.services.clock.now(),
             topic_rates: HashMap::new(),
             group_lags: HashMap::new(),
             refused: VecDeque::from([refused(parts)]),
@@ -115,11 +126,8 @@ impl History {
             metadata_end: parts.controller.quorum_state().log_end.0,
         };
         push(&mut self.samples, sample);
-        let before = &self.last.by_topic;
-        let rate = |(name, volume): (&TopicName, &Volume)| {
-            (name.clone(), volume.rate_since(before.get(name).unwrap_or(&Volume::default()), time))
-        };
-        self.topic_rates = now.by_topic.iter().map(rate).collect();
+        self.sampled_at = parts.services.clock.now();
+        self.record_rates(&now);
         self.record_lags(&groups);
         push(&mut self.refused, refused(parts));
         if self.sample_count.is_multiple_of(TIMES_EVERY) {
@@ -132,6 +140,22 @@ impl History {
         }
         self.sample_count += 1;
         self.last = now;
+    }
+
+    fn record_rates(&mut self, now: &Counters) {
+        let mut before = std::mem::take(&mut self.topic_rates);
+        let seconds = (now.at - self.last.at).as_secs_f32().max(0.001);
+        for (name, volume) in &now.by_topic {
+            let last = self.last.by_topic.get(name).copied().unwrap_or_default();
+            let rate = |of: fn(&Volume) -> u64| of(volume).saturating_sub(of(&last)) as f32 / seconds;
+            let (records, written_bytes) = (rate(Volume::records), rate(Volume::written_bytes));
+            let current = TopicRates { records, written_bytes, sent_bytes: rate(Volume::sent_bytes) };
+            let mut rates = before.remove(name).unwrap_or_default();
+            push(&mut rates, current);
+            if rates.iter().any(|rates| *rates != TopicRates::default()) {
+                self.topic_rates.insert(name.clone(), rates);
+            }
+        }
     }
 
     fn record_lags(&mut self, groups: &[GroupLag]) {
@@ -162,8 +186,20 @@ impl History {
     }
 
     /// The current rates of a topic.
-    pub(super) fn rate_of(&self, topic: &TopicName) -> Volume {
-        self.topic_rates.get(topic).copied().unwrap_or_default()
+    pub(super) fn rate_of(&self, topic: &TopicName) -> TopicRates {
+        self.topic_rates.get(topic).and_then(VecDeque::back).copied().unwrap_or_default()
+    }
+
+    /// The rates of a topic in each sample, oldest first.
+    pub(super) fn rates_of(&self, topic: &TopicName) -> Vec<TopicRates> {
+        let active = self.topic_rates.get(topic);
+        let idle = self.samples.len().saturating_sub(active.map_or(0, VecDeque::len));
+        std::iter::repeat_n(TopicRates::default(), idle).chain(active.into_iter().flatten().copied()).collect()
+    }
+
+    /// When the last sample was taken.
+    pub(super) fn sampled_at(&self) -> TimestampMs {
+        self.sampled_at
     }
 
     /// The requests of the last five minutes.

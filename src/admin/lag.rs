@@ -4,7 +4,7 @@
 
 use crate::config::TimestampType;
 use crate::coordinator::{GroupCoordinator, ListedGroup, TopicOffsets};
-use crate::partition::{HostedTopics, Partition, Read, ReadOutcome, Slice};
+use crate::partition::{HostedTopics, Partition, Read, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{GroupId, Offset, TimestampMs, TopicName, TopicPartition};
 use std::collections::{BTreeMap, HashMap};
@@ -69,6 +69,14 @@ pub(super) struct Lags {
 }
 
 impl Lags {
+    /// The lag of one group; `None` if it does not exist or is not loaded.
+    pub(super) fn of(&self, id: &GroupId, groups: &GroupCoordinator, hosted: &HostedTopics) -> Option<GroupLag> {
+        let (state, (members, offsets)) =
+            (groups.list().ok()?.into_iter().find(|listed| listed.id == *id)?.state, groups.summary(id).ok()?);
+        let partitions = lags(&offsets, self.last.get(id).map_or(&[], Vec::as_slice), hosted);
+        Some(GroupLag { id: id.clone(), state, members, partitions })
+    }
+
     /// The lag of all loaded groups, ordered by name.
     pub(super) fn update(&mut self, groups: &GroupCoordinator, hosted: &HostedTopics) -> Vec<GroupLag> {
         let mut last = std::mem::take(&mut self.last);
@@ -108,7 +116,7 @@ fn lags(offsets: &TopicOffsets, last: &[PartitionLag], hosted: &HostedTopics) ->
 }
 
 /// The timestamp of the record at an offset, approximated by its batch.
-fn time_of(partition: &Partition, offset: Offset) -> Option<TimestampMs> {
+pub(super) fn time_of(partition: &Partition, offset: Offset) -> Option<TimestampMs> {
     let batch = header_at(partition, offset)?;
     Some(match batch.attributes.timestamp_type() {
         TimestampType::CreateTime if !batch.attributes.has_delete_horizon() => batch.base_timestamp,
@@ -118,7 +126,7 @@ fn time_of(partition: &Partition, offset: Offset) -> Option<TimestampMs> {
 
 /// The header of the batch that contains an offset, or of the next batch.
 pub(super) fn header_at(partition: &Partition, offset: Offset) -> Option<BatchInfo> {
-    let read = Read::own(offset.max(partition.positions().log_start), HEADER_BYTES);
+    let read = Read { replica: Replica::Any, ..Read::own(offset.max(partition.positions().log_start), HEADER_BYTES) };
     let Ok(ReadOutcome::Records(found)) = partition.read(&read) else { return None };
     let mut header = Vec::with_capacity(HEADER_BYTES);
     match found.slice? {

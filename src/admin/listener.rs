@@ -1,7 +1,8 @@
 //! Accepts connections to the console, metrics and health checks. Their number is limited, to leave file descriptors for Kafka clients.
 
 use crate::security::{ListenerSecurity, Tls};
-use axum::serve::Listener;
+use axum::extract::connect_info::Connected;
+use axum::serve::{IncomingStream, Listener};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -65,6 +66,8 @@ impl Listener for LimitedListener {
                 },
                 accepted = next => accepted,
             };
+            // Pages of records are sent in pieces, which must not wait for acknowledgements. A failure only slows them down.
+            let _ = stream.set_nodelay(true);
             let Some(tls) = self.tls() else {
                 return (Connection { stream: Either::Left(stream), _permit: permit }, peer);
             };
@@ -84,6 +87,16 @@ impl Listener for LimitedListener {
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
+    }
+}
+
+/// The address from which a request comes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Peer(pub(super) SocketAddr);
+
+impl Connected<IncomingStream<'_, LimitedListener>> for Peer {
+    fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> Peer {
+        Peer(*stream.remote_addr())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The admin listener: an HTTP server for the console, Prometheus metrics and health checks.
 //!
 //! Invariants:
-//! * it takes no lock that an append takes;
+//! * except for changes, it takes no lock that an append takes;
 //! * it responds from before the partitions are opened until the broker has stopped;
 //! * metrics are computed on request, so they cost nothing if nobody reads them.
 //!
@@ -19,23 +19,26 @@ mod process;
 mod reset;
 mod snapshot;
 mod traffic;
+mod viewer;
 
 use crate::config::AdminConfig;
 use crate::controller::Controller;
 use crate::handlers::Services;
 use crate::kraft::BrokerState;
 use crate::partition::Maintenance;
+use crate::schema::{self, Registry, RegistryConfig};
 use crate::security::ListenerSecurity;
 use crate::server::Server;
-use access::{Access, guard};
+use access::{Access, guard, only_operators};
+use axum::Router;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use console::Searches;
 use history::History;
-use listener::LimitedListener;
+use listener::{LimitedListener, Peer};
 use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
@@ -46,6 +49,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::warn;
 
 /// The time for responses that are in progress when the broker has stopped.
 const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_millis(500);
@@ -76,7 +80,8 @@ struct RunningBroker {
     parts: Parts,
     history: Mutex<History>,
     searches: Arc<Searches>,
-    access: Arc<Access>,
+    /// The schema registry, or why its settings are invalid.
+    registry: Option<Arc<Result<Registry, schema::Error>>>,
     runtime: Handle,
 }
 
@@ -85,7 +90,7 @@ struct AdminState {
     running: OnceLock<Arc<RunningBroker>>,
     /// Cancelled when the broker begins to stop.
     stop: CancellationToken,
-    access: Arc<Access>,
+    access: Access,
 }
 
 /// The admin listener. Dropping it closes the listener.
@@ -109,17 +114,21 @@ impl Admin {
         stop: CancellationToken,
     ) -> io::Result<Admin> {
         let (address, end) = (listener.local_addr()?, CancellationToken::new());
-        let access = Arc::new(Access::new(config, address.ip()));
+        let access = Access::new(config, address.ip());
         let state = Arc::new(AdminState { running: OnceLock::new(), stop, access });
-        let router = console::routes()
+        let router = Router::new()
             .route("/api/v1/dev/reset", post(reset::reset))
             .route("/api/v1/dev/fail-next", post(faults::fail_next))
+            .route_layer(from_fn(only_operators))
+            .merge(console::routes())
             .layer(from_fn_with_state(state.clone(), guard))
+            .layer(from_fn_with_state(state.clone(), console::finish))
             .route("/metrics", get(answer_metrics))
             .route("/livez", get(async || "the process answers\n"))
             .route("/readyz", get(answer_ready))
             .route("/healthz", get(answer_health))
-            .with_state(state.clone());
+            .with_state(state.clone())
+            .into_make_service_with_connect_info::<Peer>();
         let served = axum::serve(LimitedListener::new(listener, security), router)
             .with_graceful_shutdown(end.clone().cancelled_owned());
         let served = tokio::spawn(served.into_future());
@@ -141,13 +150,12 @@ impl Admin {
     /// Makes a started broker available to the handlers, and starts to sample its history.
     pub fn open(&self, parts: Parts) {
         let history = Mutex::new(History::begin(&parts));
-        let running = Arc::new(RunningBroker {
-            parts,
-            history,
-            searches: Arc::default(),
-            access: self.state.access.clone(),
-            runtime: Handle::current(),
+        let registry = parts.services.config.admin.schema_registry.as_ref().map(|url| {
+            let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
+            Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });
+        let running =
+            Arc::new(RunningBroker { registry, parts, history, searches: Arc::default(), runtime: Handle::current() });
         let _ = self.state.running.set(running.clone());
         tokio::spawn(sample_history(running, self.state.stop.clone()));
     }

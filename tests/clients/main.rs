@@ -8,7 +8,6 @@
 mod support;
 
 mod administration;
-mod browser;
 mod cluster;
 mod compaction;
 mod console;

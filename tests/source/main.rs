@@ -50,7 +50,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         &[
             COMMON,
             &["wire", "security", "quota", "storage", "kraft", "partition", "controller", "coordinator", "handlers"],
-            &["filter", "schema", "balance", "server"],
+            &["client", "filter", "schema", "balance", "server"],
         ],
     ),
     (

@@ -1,49 +1,88 @@
 //! Connected clients, grouped by address, user, software and listener.
 
-use super::page::{Rows, Section};
-use super::text::count;
-use super::{AdminState, PageContent, show as show_page};
-use axum::extract::{Query, State};
-use axum::response::Response;
-use maud::html;
-use serde::Deserialize;
+use super::layout::{Head, Section, empty, live, name_filter};
+use super::page::Page;
+use super::problem::Problem;
+use super::table::{Column, paged, table};
+use super::text::{count, name};
+use super::visit::Visit;
+use crate::handlers::Client;
+use crate::security::{Operation, Resource};
+use maud::{Markup, html};
+use serde::Serialize;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-#[derive(Debug, Deserialize)]
-pub(super) struct Params {
-    page: Option<usize>,
+#[derive(Serialize)]
+pub(super) struct Clients {
+    clients: Vec<Row>,
 }
 
-pub(super) async fn show(state: State<Arc<AdminState>>, Query(params): Query<Params>) -> Response {
-    show_page(state, move |running| {
-        let mut connections = BTreeMap::<[String; 4], u64>::new();
-        for client in running.parts.server.clients() {
-            let software = client.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version));
-            let address = client.peer.ip().to_canonical().to_string();
-            let user = client.user().unwrap_or_default().to_owned();
-            let kind = [address, user, software.unwrap_or_default(), client.listener.clone()];
-            *connections.entry(kind).or_default() += 1;
+#[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    origin: Origin,
+    connections: usize,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct Origin {
+    address: String,
+    user: Option<String>,
+    software: Option<String>,
+    listener: String,
+}
+
+/// The name and version of a client's software, if it stated them.
+pub(super) fn software(client: &Client) -> Option<String> {
+    client.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version))
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Clients, Problem> {
+    visit.authorize(Operation::Describe, Resource::Cluster)?;
+    let (is_wanted, mut connections) = (visit.name_filter(), BTreeMap::<Origin, usize>::new());
+    for client in visit.running.parts.server.clients() {
+        let (address, user) = (client.host().to_string(), client.user().map(str::to_owned));
+        let origin = Origin { address, user, software: software(&client), listener: client.listener.clone() };
+        if [&origin.address, &origin.listener]
+            .into_iter()
+            .chain(&origin.user)
+            .chain(&origin.software)
+            .any(|text| is_wanted(text))
+        {
+            *connections.entry(origin).or_default() += 1;
         }
-        let connections: Vec<_> = connections.into_iter().collect();
-        let page = Rows::new(params.page, connections.len());
-        let content = html! {
-            div.wide { table {
-                thead { tr {
-                    th { "Address" } th { "User" } th { "Software" } th { "Listener" } th.number { "Connections" }
-                } }
-                tbody { @for ([address, user, software, listener], connections) in page.cut(&connections) { tr {
-                    th scope="row" { (address) }
-                    td { @if user.is_empty() { i { "anonymous" } } @else { (user) } }
-                    td { @if software.is_empty() { i { "unknown" } } @else { (software) } }
-                    td { (listener) }
-                    td.number { (count(*connections)) }
-                } } }
-            } }
-            @if connections.is_empty() { p.note { "No clients are connected. They appear here as soon as they connect." } }
-            (page.links("clients?page="))
-        };
-        Ok(PageContent { title: "Clients".into(), section: Section::Clients, content })
-    })
-    .await
+    }
+    Ok(Clients { clients: connections.into_iter().map(|(origin, connections)| Row { origin, connections }).collect() })
+}
+
+impl Page for Clients {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Clients, "Clients")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 5] = [
+            Column::text("Address"),
+            Column::text("User"),
+            Column::text("Software"),
+            Column::text("Listener"),
+            Column::number("Connections"),
+        ];
+        let (rows, links) = paged(&visit.address, &self.clients);
+        html! {
+            (name_filter(&visit.address, "clients", html! {}))
+            (live("list", html! {
+                @if rows.is_empty() { (empty(&visit.address, "client", html! { "No clients are connected." })) } @else {
+                    (table("Clients", &COLUMNS, html! { @for Row { origin, connections } in rows { tr {
+                        th scope="row" { (origin.address) }
+                        td.name { @match &origin.user { Some(user) => (name(user)), None => span.note { "anonymous" } } }
+                        td.name { @match &origin.software { Some(software) => (software), None => span.note { "unknown" } } }
+                        td { (origin.listener) }
+                        td.number { (count(*connections)) }
+                    } } }))
+                }
+                (links)
+            }))
+        }
+    }
 }

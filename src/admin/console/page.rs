@@ -1,161 +1,116 @@
-//! The common layout of all pages, and the elements that they share.
+//! Turns pages and errors into responses, as HTML or JSON.
 
-use super::text::count;
-use maud::{DOCTYPE, Markup, html};
-use std::fmt::Write;
+use super::address::Address;
+use super::layout::{Frame, Head, Section};
+use super::problem::Problem;
+use super::visit::{Format, Visit};
+use crate::admin::AdminState;
+use crate::admin::viewer::Viewer;
+use axum::extract::{Path, Request, State};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, REFRESH, VARY, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderName, HeaderValue, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-/// The sections in the navigation bar.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Section {
-    None,
-    Overview,
-    Topics,
-    Groups,
-    Clients,
-    Transactions,
-    Cluster,
-    Settings,
-}
-
-const SECTIONS: [(Section, &str, &str); 7] = [
-    (Section::Overview, "./", "Overview"),
-    (Section::Topics, "topics", "Topics"),
-    (Section::Groups, "groups", "Groups"),
-    (Section::Clients, "clients", "Clients"),
-    (Section::Transactions, "transactions", "Transactions"),
-    (Section::Cluster, "cluster", "Cluster"),
-    (Section::Settings, "settings", "Settings"),
+/// The headers of every response. The policy forbids inline scripts and styles, other origins, framing, and scripts that create markup
+/// from text.
+const HEADERS: [(HeaderName, &str); 5] = [
+    (
+        CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; frame-src 'self'; \
+         form-action 'self'; frame-ancestors 'none'; base-uri 'self'; require-trusted-types-for 'script'; trusted-types 'none'",
+    ),
+    (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (REFERRER_POLICY, "same-origin"),
+    (CACHE_CONTROL, "no-store"),
+    (VARY, "Accept"),
 ];
 
-tokio::task_local! {
-    /// Path and query of the current request.
-    static ADDRESS: String;
+/// The data of a page. Its serialized form is the page's JSON, which is an interface: see `docs/console.md`.
+pub(super) trait Page: Serialize + 'static {
+    fn head(&self, visit: &Visit) -> Head;
+
+    /// The content below the head.
+    fn render(&self, visit: &Visit) -> Markup;
 }
 
-/// Runs a handler with the address of its request. All links are relative to the start page, because a proxy may serve the console under a
-/// path that Klamm cannot know.
-pub(in super::super) async fn with_address<T>(address: String, answer: impl Future<Output = T>) -> T {
-    ADDRESS.scope(address, answer).await
+/// The route of a page.
+pub(super) fn page<P: Page>(build: fn(&Visit) -> Result<P, Problem>) -> MethodRouter<Arc<AdminState>> {
+    get(move |visit: Visit| show(visit, build))
 }
 
-/// The relative path from the requested page to the start page, such as `../../`.
-pub(super) fn root() -> String {
-    let depth = |address: &String| address.split('?').next().unwrap_or_default().matches('/').count();
-    match ADDRESS.try_with(depth) {
-        Ok(depth) if depth > 1 => "../".repeat(depth - 1),
-        _ => "./".to_owned(),
-    }
+/// The route of a page with a name in its path.
+pub(super) fn page_of<P: Page>(build: fn(&Visit, &str) -> Result<P, Problem>) -> MethodRouter<Arc<AdminState>> {
+    get(move |visit: Visit, Path(name): Path<String>| show(visit, move |visit| build(visit, &name)))
 }
 
-/// The address of the requested page, relative to the start page.
-fn own_address() -> String {
-    ADDRESS.try_with(|address| format!("./{}", address.trim_start_matches('/'))).unwrap_or_default()
+/// Builds and renders a page on a thread that may block.
+pub(super) async fn show<P: Page>(
+    visit: Visit,
+    build: impl FnOnce(&Visit) -> Result<P, Problem> + Send + 'static,
+) -> Response {
+    let respond = |visit: &Visit| match (build(visit), visit.format) {
+        (Ok(page), Format::Html) => {
+            let content = page.render(visit);
+            (status(visit), whole(visit, &page.head(visit), &content)).into_response()
+        }
+        (Ok(page), Format::Json) => json(&page),
+        // If the page of a rejected form is not available, the form's error is the more useful one.
+        (Err(problem), _) => visit.rejection.as_ref().map_or(problem, |of| of.problem.clone()).into_response(),
+    };
+    visit.blocking(respond).await
+}
+
+/// The status of a page: that of its rejected form, if it has one.
+pub(super) fn status(visit: &Visit) -> StatusCode {
+    visit.rejection.as_ref().map_or(StatusCode::OK, |rejection| rejection.problem.status)
 }
 
 /// A complete HTML page.
-pub(super) fn layout(title: &str, current: Section, content: &Markup) -> Markup {
-    html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { (title) " · Klamm" }
-                base href=(root());
-                link rel="stylesheet" href="style.css";
-            }
-            body {
-                a.skip href=(own_address() + "#content") { "Skip to content" }
-                header {
-                    nav aria-label="Sections" {
-                        @for (section, address, name) in SECTIONS {
-                            a href=(address) aria-current=[(section == current).then_some("page")] { (name) }
-                        }
-                    }
-                }
-                main #content {
-                    h1 { (title) }
-                    (content)
-                }
-            }
+pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
+    let frame = Frame { address: &visit.address, root: &visit.root, access: Some((&visit.running, &visit.viewer)) };
+    match visit.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed)) {
+        Some(rejection) => {
+            frame.render(head, &html! { p.problem role="alert" { (rejection.problem.sentence) } (content) })
         }
+        None => frame.render(head, content),
     }
 }
 
-/// A labelled value.
-pub(super) fn tile(name: &str, value: &str) -> Markup {
-    html! { div.tile { dt { (name) } dd { (value) } } }
+fn json(value: &impl Serialize) -> Response {
+    let text = serde_json::to_string(value).expect("pages have only text as keys");
+    ([(CONTENT_TYPE, "application/json")], text + "\n").into_response()
 }
 
-/// A line chart of `values`, oldest first. The x-axis always has room for `points_max` values.
-pub(super) fn chart(name: &str, values: &[f64], points_max: usize, unit: fn(f64) -> String) -> Markup {
-    const HEIGHT: f64 = 60.0;
-    let max = values.iter().copied().fold(0.0, f64::max);
-    let last = values.last().copied().unwrap_or(0.0);
-    let first = points_max - values.len().min(points_max);
-    let mut line = String::new();
-    for (at, value) in values.iter().enumerate() {
-        let (x, share) = (first + at, if max > 0.0 { value / max } else { 0.0 });
-        write!(line, "{x},{:.1} ", HEIGHT - 1.0 - share * (HEIGHT - 2.0)).expect("writing to a String cannot fail");
-    }
-    let label = format!("{name}: now {}, peak {}", unit(last), unit(max));
-    html! {
-        figure.chart {
-            figcaption { (name) " " strong { (unit(last)) } small { " peak " (unit(max)) } }
-            svg viewBox=(format!("0 0 {points_max} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(label) {
-                polygon points=(format!("{first},{HEIGHT} {line}{},{HEIGHT}", points_max - 1)) {}
-                polyline points=(line.trim_end()) {}
+/// Middleware that renders a [`Problem`] and adds the headers of all responses.
+pub(in crate::admin) async fn finish(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
+    let (address, format) = (Address::of(request.uri()), Format::accepted(request.headers()));
+    let mut response = next.run(request).await;
+    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+        let access = state.running.get().map(|running| &**running).zip(response.extensions().get::<Viewer>());
+        response = match format {
+            Format::Json => json(&problem),
+            Format::Html => {
+                let head = Head::new(Section::None, problem.status.canonical_reason().unwrap_or("Error"));
+                let frame = Frame { address: &address, root: &address.root(), access };
+                frame.render(&head, &html! { p.problem { (problem.sentence) } }).into_response()
             }
-        }
+        };
+        *response.status_mut() = problem.status;
     }
-}
-
-/// One page of a long table.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Rows {
-    pub(super) from: usize,
-    pub(super) all: usize,
-}
-
-impl Rows {
-    /// Rows on one page.
-    pub(super) const MAX: usize = 100;
-
-    pub(super) fn new(page: Option<usize>, all: usize) -> Rows {
-        Rows { from: page.unwrap_or(0).min(all / Rows::MAX).saturating_mul(Rows::MAX), all }
+    let login = (response.status() == StatusCode::UNAUTHORIZED)
+        .then_some((WWW_AUTHENTICATE, "Basic realm=\"Klamm\", charset=\"UTF-8\""));
+    let refresh = (login.is_none() && address.query.get("refresh") == "10").then_some((REFRESH, "10"));
+    for (name, value) in HEADERS.into_iter().chain(login).chain(refresh) {
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
-
-    pub(super) fn cut<'a, T>(&self, rows: &'a [T]) -> &'a [T] {
-        rows.get(self.from..).map_or(&[], |rest| &rest[..rest.len().min(Rows::MAX)])
-    }
-
-    /// Links to the previous and next page; the page number is appended to `address`.
-    pub(super) fn links(&self, address: &str) -> Markup {
-        let (page, last) = (self.from / Rows::MAX, self.all.saturating_sub(1) / Rows::MAX);
-        html! {
-            @if last > 0 {
-                nav.pages aria-label="Pages" {
-                    @if page > 0 { a rel="prev" href=(format!("{address}{}", page - 1)) { "← Previous" } }
-                    span {
-                        (count((self.from + 1) as u64)) "–" (count((self.from + Rows::MAX).min(self.all) as u64))
-                        " of " (count(self.all as u64))
-                    }
-                    @if page < last { a rel="next" href=(format!("{address}{}", page + 1)) { "Next →" } }
-                }
-            }
-        }
-    }
-}
-
-/// Percent-encodes text for use in a URL.
-pub(super) fn encoded(text: &str) -> String {
-    let mut written = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'_' | b'-' => written.push(char::from(byte)),
-            _ => write!(written, "%{byte:02X}").expect("writing to a String cannot fail"),
-        }
-    }
-    written
+    response
 }

@@ -1,10 +1,13 @@
 //! Formats numbers, times and record data for people.
 
-use crate::types::{GroupId, TimestampMs};
+use crate::types::TimestampMs;
 use bytesize::ByteSize;
 use serde::de::IgnoredAny;
 use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
+
+/// The bytes in a hex dump, at most.
+const DUMPED_BYTES: usize = 4096;
 
 /// A number with thousands separators: `12,345`.
 pub(super) fn count(number: impl TryInto<i64>) -> String {
@@ -16,9 +19,20 @@ pub(super) fn count(number: impl TryInto<i64>) -> String {
     format!("{sign}{}", groups.join(","))
 }
 
-/// The name of a group: Kafka allows an empty ID.
-pub(super) fn group_name(id: &GroupId) -> &str {
-    if id.as_str().is_empty() { "(empty name)" } else { id.as_str() }
+/// A number with one decimal if it is small, and none otherwise.
+pub(super) fn rounded(number: f64) -> String {
+    if number < 10.0 && number.fract() != 0.0 { format!("{number:.1}") } else { count(number.round() as i64) }
+}
+
+/// A number with its noun: `1 partition`, `2 partitions`.
+pub(super) fn counted(number: impl TryInto<i64>, noun: &str) -> String {
+    let number = count(number);
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
+/// A name that a client chose. It may be empty, or contain invisible characters.
+pub(super) fn name(name: &str) -> String {
+    if name.trim().is_empty() { "(empty name)".into() } else { visible(name) }
 }
 
 /// A size in binary units: `1.2 MiB`.
@@ -41,14 +55,22 @@ pub(super) fn duration(time: Duration) -> String {
 
 /// A time in UTC: `2026-12-21 08:15:30.250`.
 pub(super) fn time(at: TimestampMs) -> String {
-    let Ok(milliseconds) = u64::try_from(at.0) else { return "no time".into() };
-    match UNIX_EPOCH.checked_add(Duration::from_millis(milliseconds)) {
-        // The formatter only supports years with four digits.
-        Some(time) if milliseconds < 253_402_300_800_000 => {
-            humantime::format_rfc3339_millis(time).to_string().replace('T', " ").replace('Z', "")
-        }
-        _ => format!("{milliseconds} ms"),
+    match iso_time(at) {
+        Some(iso) => iso.replace('T', " ").replace('Z', ""),
+        None if at.0 < 0 => "no time".into(),
+        None => format!("{} ms", at.0),
     }
+}
+
+/// A time as `2026-12-21T08:15:30.250Z`; `None` before 1970 and after 9999, which the formatter does not support.
+pub(super) fn iso_time(at: TimestampMs) -> Option<String> {
+    let milliseconds = u64::try_from(at.0).ok().filter(|milliseconds| *milliseconds < 253_402_300_800_000)?;
+    Some(humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(milliseconds)).to_string())
+}
+
+/// The items of a list, separated by commas.
+pub(super) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// Record data, formatted by what it contains.
@@ -62,26 +84,20 @@ pub(super) enum FormattedBytes {
 }
 
 impl FormattedBytes {
-    /// Formats at most `bytes_max` bytes and notes how many were left out.
-    pub(super) fn of(bytes: &[u8], bytes_max: usize) -> FormattedBytes {
-        let cut = &bytes[..bytes.len().min(bytes_max)];
-        let missing = bytes.len() - cut.len();
-        let rest = if missing > 0 { format!("\n… and {} more bytes", count(missing as u64)) } else { String::new() };
-        if missing == 0
-            && matches!(bytes.first(), Some(b'{' | b'['))
-            && serde_json::from_slice::<IgnoredAny>(bytes).is_ok()
-            && let Ok(json) = std::str::from_utf8(bytes)
-        {
-            return FormattedBytes::Json(visible(&indented(json)));
-        }
-        match std::str::from_utf8(cut) {
-            Ok(text) => FormattedBytes::Text(visible(text) + &rest),
-            // The limit cut a multi-byte character in half.
-            Err(error) if missing > 0 && error.error_len().is_none() => {
-                FormattedBytes::Text(visible(&String::from_utf8_lossy(&cut[..error.valid_up_to()])) + &rest)
+    pub(super) fn of(bytes: &[u8]) -> FormattedBytes {
+        match std::str::from_utf8(bytes) {
+            Ok(json) if json.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(json).is_ok() => {
+                FormattedBytes::Json(visible(&indented(json)))
             }
-            Err(_) => FormattedBytes::Binary(hexadecimal(&cut[..cut.len().min(4096)]) + &rest),
+            Ok(text) => FormattedBytes::Text(visible(text)),
+            Err(_) => FormattedBytes::binary(bytes),
         }
+    }
+
+    /// A hex dump of the first bytes, whatever they contain.
+    pub(super) fn binary(bytes: &[u8]) -> FormattedBytes {
+        let rest = if bytes.len() > DUMPED_BYTES { "\n…" } else { "" };
+        FormattedBytes::Binary(hexadecimal(&bytes[..bytes.len().min(DUMPED_BYTES)]) + rest)
     }
 
     pub(super) fn text(&self) -> &str {
@@ -206,11 +222,10 @@ mod tests {
     fn bytes_are_formatted_by_their_content() {
         let json = br#"{"b" :[1.10, {} ,[ ]], "a": "x,\"{y"}"#;
         let shown = "{\n  \"b\": [\n    1.10,\n    {},\n    []\n  ],\n  \"a\": \"x,\\\"{y\"\n}";
-        assert_eq!(FormattedBytes::of(json, 99), FormattedBytes::Json(shown.into()));
-        assert_eq!(FormattedBytes::of(b"[1", 99), FormattedBytes::Text("[1".into()));
-        assert_eq!(FormattedBytes::of("a\u{202e}b\0".as_bytes(), 99), FormattedBytes::Text("a\\u{202e}b\\u{0}".into()));
-        assert_eq!(FormattedBytes::of("äöü".as_bytes(), 3), FormattedBytes::Text("ä\n… and 3 more bytes".into()));
-        assert!(matches!(FormattedBytes::of(&[0xff, b'a'], 99), FormattedBytes::Binary(text) if text.ends_with(".a")));
+        assert_eq!(FormattedBytes::of(json), FormattedBytes::Json(shown.into()));
+        assert_eq!(FormattedBytes::of(b"[1"), FormattedBytes::Text("[1".into()));
+        assert_eq!(FormattedBytes::of("a\u{202e}b\0".as_bytes()), FormattedBytes::Text("a\\u{202e}b\\u{0}".into()));
+        assert!(matches!(FormattedBytes::of(&[0xff, b'a']), FormattedBytes::Binary(text) if text.ends_with(".a")));
         assert_eq!(line(b"a\nb", 9), "a b");
         assert_eq!(line("äöü".as_bytes(), 2), "äö…");
     }

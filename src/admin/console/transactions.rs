@@ -1,20 +1,44 @@
-//! Transactions, the longest open first.
+//! The transactions that this broker coordinates, the longest open first, and the form that aborts one.
 
-use super::page::{Rows, Section};
-use super::text::duration;
-use super::{AdminState, PageContent, RunningBroker, show as show_page};
-use crate::coordinator::transaction::{ListedTransaction, TransactionState};
-use crate::types::TimestampMs;
-use axum::extract::{Query, State};
+use super::address::Address;
+use super::form::{Form, hidden};
+use super::layout::{Head, Section, Tone, badge, empty, live, name_filter};
+use super::page::Page;
+use super::posted::Posted;
+use super::problem::Problem;
+use super::table::{Column, paged, table};
+use super::text::{counted, duration, list, name};
+use super::visit::Visit;
+use crate::coordinator::transaction::{ListedTransaction, TransactionError, TransactionState};
+use crate::security::{Operation, Resource};
+use crate::types::{TimestampMs, TransactionalId};
 use axum::response::Response;
-use maud::html;
-use serde::Deserialize;
-use std::sync::Arc;
+use maud::{Markup, html};
+use serde::Serialize;
 use std::time::Duration;
+use tracing::info;
 
-#[derive(Debug, Deserialize)]
-pub(super) struct Params {
-    page: Option<usize>,
+/// Partitions that are named for each transaction.
+const NAMED_MAX: usize = 3;
+
+#[derive(Serialize)]
+pub(super) struct Transactions {
+    transactions: Vec<Row>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    id: String,
+    state: &'static str,
+    producer_id: i64,
+    producer_epoch: i16,
+    /// When the open transaction began.
+    started_ms: Option<i64>,
+    open_seconds: Option<f64>,
+    /// The partitions of the open transaction.
+    partitions: Vec<String>,
+    #[serde(skip)]
+    is_ongoing: bool,
 }
 
 /// How long a transaction has been open; `None` if none is open.
@@ -27,40 +51,125 @@ fn open_for(transaction: &ListedTransaction, now: TimestampMs) -> Option<Duratio
     Some(Duration::from_millis(u64::try_from(since).unwrap_or(0)))
 }
 
-/// The transactions that have been open for longer than `transaction.max.timeout.ms`.
-pub(super) fn hanging(running: &RunningBroker) -> Vec<ListedTransaction> {
-    let services = &running.parts.services;
-    let (now, open_max) = (services.clock.now(), Duration::from_millis(services.config.transactions.timeout_max_ms));
-    let listed = services.transactions.list().unwrap_or_default();
-    listed.into_iter().filter(|transaction| open_for(transaction, now).is_some_and(|time| time > open_max)).collect()
+fn visible(visit: &Visit) -> impl Iterator<Item = ListedTransaction> {
+    let listed = visit.services().transactions.list().unwrap_or_default();
+    listed.into_iter().filter(|listed| visit.sees(Resource::TransactionalId(listed.id.as_str())))
 }
 
-pub(super) async fn show(state: State<Arc<AdminState>>, Query(params): Query<Params>) -> Response {
-    show_page(state, move |running| {
-        let now = running.parts.services.clock.now();
-        let mut listed = running.parts.services.transactions.list().unwrap_or_default();
-        listed.sort_by_key(|transaction| (std::cmp::Reverse(open_for(transaction, now)), transaction.id.to_string()));
-        let page = Rows::new(params.page, listed.len());
-        let content = html! {
-            p.note { "Consumers with isolation.level=read_committed cannot read past an open transaction. To abort one that hangs, use "
-                code { "klamm txn abort" } "." }
-            div.wide { table {
-                thead { tr { th { "Transactional ID" } th { "State" } th.number { "Producer ID" } th.number { "Open for" } } }
-                tbody { @for transaction in page.cut(&listed) { tr {
-                    th scope="row" { (transaction.id) }
-                    td { (transaction.state.name()) }
-                    td.number { (transaction.producer.id) }
-                    td.number { (open_for(transaction, now).map_or("–".into(), duration)) }
-                } } }
-            } }
-            @if listed.is_empty() {
-                p.note { "There are no transactions yet. Start a producer with a transactional.id, and they appear here." }
+/// The number of transactions that have been open for longer than `transaction.max.timeout.ms`.
+pub(super) fn count_hanging(visit: &Visit) -> usize {
+    let (now, open_max) = (visit.now(), Duration::from_millis(visit.services().config.transactions.timeout_max_ms));
+    visible(visit).filter(|transaction| open_for(transaction, now).is_some_and(|time| time > open_max)).count()
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Transactions, Problem> {
+    let (now, is_wanted) = (visit.now(), visit.name_filter());
+    let row = |listed: ListedTransaction| {
+        let open = open_for(&listed, now);
+        let described = open.and_then(|_| visit.services().transactions.describe(&listed.id).ok().flatten());
+        let partitions = described.iter().flat_map(|transaction| &transaction.partitions);
+        let partitions = partitions.filter(|partition| visit.sees(Resource::Topic(partition.topic.as_str())));
+        Row {
+            id: listed.id.to_string(),
+            state: listed.state.name(),
+            producer_id: listed.producer.id.0,
+            producer_epoch: listed.producer.epoch.0,
+            started_ms: open.and(listed.started_at).map(|at| at.0),
+            open_seconds: open.map(|time| time.as_secs_f64()),
+            partitions: partitions.map(ToString::to_string).collect(),
+            is_ongoing: listed.state == TransactionState::Ongoing,
+        }
+    };
+    let mut transactions: Vec<Row> = visible(visit).filter(|listed| is_wanted(listed.id.as_str())).map(row).collect();
+    transactions
+        .sort_by(|a, b| (a.started_ms.unwrap_or(i64::MAX), &a.id).cmp(&(b.started_ms.unwrap_or(i64::MAX), &b.id)));
+    Ok(Transactions { transactions })
+}
+
+impl Page for Transactions {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Transactions, "Transactions")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 7] = [
+            Column::text("Transactional ID"),
+            Column::text("State"),
+            Column::number("Open for"),
+            Column::text("Partitions"),
+            Column::number("Producer ID"),
+            Column::number("Epoch"),
+            Column::text("Action"),
+        ];
+        let may_write = visit.services().config.admin.may_write;
+        let (rows, links) = paged(&visit.address, &self.transactions);
+        let hint =
+            html! { "There are no transactions yet. Start a producer with a transactional.id, and they appear here." };
+        html! {
+            (name_filter(&visit.address, "transactions", html! {}))
+            (live("list", html! {
+                @if rows.is_empty() { (empty(&visit.address, "transactional ID", hint)) } @else {
+                    (table("Transactions", &COLUMNS[..if may_write { 7 } else { 6 }], html! { @for row in rows { tr {
+                        th scope="row" { (name(&row.id)) }
+                        td { (badge(if row.started_ms.is_some() { Tone::Warning } else { Tone::Neutral }, row.state)) }
+                        td.number { (row.open_seconds.map_or("–".into(), |seconds| duration(Duration::from_secs_f64(seconds)))) }
+                        td.name {
+                            (list(row.partitions.iter().take(NAMED_MAX)))
+                            @if row.partitions.len() > NAMED_MAX { ", … (" (counted(row.partitions.len(), "partition")) ")" }
+                        }
+                        td.number { (row.producer_id) }
+                        td.number { (row.producer_epoch) }
+                        @if may_write { td { (row.abort_form(visit)) } }
+                    } } }))
+                }
+                (links)
+            }))
+            p.note {
+                "Consumers with isolation.level=read_committed cannot read past an open transaction. "
+                code { "klamm txn hanging" } " finds those that are open in a partition but unknown to their coordinator."
             }
-            (page.links("transactions?page="))
-        };
-        Ok(PageContent { title: "Transactions".into(), section: Section::Transactions, content })
-    })
-    .await
+        }
+    }
+}
+
+impl Row {
+    fn abort_form(&self, visit: &Visit) -> Markup {
+        let form = Form::new(visit, &self.id);
+        html! {
+            @if self.is_ongoing && visit.allows(Operation::Write, Resource::TransactionalId(&self.id)) {
+                (form.confirm("Abort", "transactions/abort", html! {
+                    (hidden("id", &self.id))
+                    (hidden("started", self.started_ms.unwrap_or_default()))
+                    p.whole { "This discards the transaction's records and fences its producer." }
+                    button.danger { "Abort transaction" }
+                }))
+            }
+        }
+    }
+}
+
+pub(super) async fn abort(posted: Posted) -> Response {
+    let aborted = try_abort(&posted).await;
+    posted.answer(aborted, Address::new("transactions"), build).await
+}
+
+/// Aborts a transaction as a new producer with the same transactional ID would.
+async fn try_abort(posted: &Posted) -> Result<String, Problem> {
+    let (visit, id) = (&posted.visit, TransactionalId::from(posted.fields.get("id")));
+    visit.authorize(Operation::Write, Resource::TransactionalId(id.as_str()))?;
+    let coordinator = &visit.services().transactions;
+    let (found, started) =
+        (coordinator.describe(&id).map_err(Problem::refused)?, posted.number("started", "the start")?);
+    let open = found.filter(|found| found.state == TransactionState::Ongoing && Some(found.started_at.0) == started);
+    let open =
+        open.ok_or_else(|| Problem::refused("This transaction has ended in the meantime. Nothing was aborted."))?;
+    match coordinator.begin(&id, open.timeout_ms, Some(open.producer), None).await {
+        // The coordinator reports the abort as a transaction in progress, after which a producer would try again.
+        Ok(_) | Err(TransactionError::Concurrent) => {}
+        Err(error) => return Err(Problem::refused(format!("Could not abort the transaction: {error}."))),
+    }
+    info!(transactional_id = %id, user = visit.viewer.user(), "transaction aborted from the console");
+    Ok("transactions".into())
 }
 
 #[cfg(test)]

@@ -182,7 +182,9 @@ async fn the_console_escapes_text_and_is_read_only_by_default() {
     assert_eq!(produced(answer(&mut client).await.1), (NONE, 0));
     let (code, head, shown) = page(&broker, "/topics/t/messages", "").await;
     assert!(code == 200 && head.contains("default-src 'none'"), "{head}");
-    assert!(shown.contains("&lt;script&gt;&quot;&amp;'") && !shown.contains("<script"), "{shown}");
+    assert!(shown.contains("&lt;script&gt;&quot;&amp;'"), "{shown}");
+    let scripts: Vec<&str> = shown.split("<script").skip(1).collect();
+    assert!(matches!(scripts[..], [own] if own.starts_with(r#" type="module" async src="console.js?"#)), "{shown}");
     for path in [
         "/",
         "/topics",

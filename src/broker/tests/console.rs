@@ -32,7 +32,7 @@ async fn all_links_and_forms_stay_below_the_path_of_a_proxy() {
     }
     append(&broker, "t", "v").await;
     commit(&broker, "g", "t", 0).await;
-    let links = regex::Regex::new(r#"(?:href|action)="([^"]*)""#).unwrap();
+    let links = regex::Regex::new(r#"(?:href|src|action)="([^"]*)""#).unwrap();
     let base = regex::Regex::new(r#"<base href="([^"]*)">"#).unwrap();
     let mut found = std::collections::BTreeSet::from([format!("{PREFIX}/")]);
     let mut open: Vec<String> = found.iter().cloned().collect();
@@ -51,7 +51,8 @@ async fn all_links_and_forms_stay_below_the_path_of_a_proxy() {
         }
     }
     for known in ["/topics/t/0/0/value", "/topics/t/change", "/group?id=g", "/group/delete", "/style.css", "/metrics"] {
-        assert!(found.contains(&format!("{PREFIX}{known}")), "{known} is not in {found:?}");
+        let is_known = |link: &String| link.split("?v=").next() == Some(&format!("{PREFIX}{known}"));
+        assert!(found.iter().any(is_known), "{known} is not in {found:?}");
     }
     let sent = post(&broker, "/topics/t/send", "partition=&coding=text&key=k&value=v&headers=").await;
     assert!(sent.0 == 303 && sent.1.contains("location: ../../topics/t/0/1\r\n"), "{}", sent.1);

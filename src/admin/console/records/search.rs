@@ -1,28 +1,27 @@
 //! Searches the records of a topic.
 //!
 //! Invariants:
-//! * a search runs on its own thread, which yields to the broker's threads, and only [`SEARCHES_MAX`] run at a time;
-//! * its memory is bounded by the number of records that it shows, not by the number that it reads;
+//! * the memory of a search is bounded by the number of records that it shows, not by the number that it reads;
 //! * it ends when the browser disconnects, when the broker stops and after [`TIME_MAX`]; it can be continued from there.
 
-use super::super::lag::header_at;
-use super::record::{Detail, Record, Unreadable, read, verified};
+use super::conditions::Conditions;
+use super::presenter::Presenter;
+use super::read::{Unreadable, offset_at, read, verified};
+use super::record::{Detail, Record};
+use crate::admin::lag::header_at;
 use crate::config::TimestampType;
-use crate::partition::{Bound, Partition};
+use crate::partition::Partition;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::types::{Offset, TimestampMs};
-use parking_lot::Mutex;
 use serde_json_path::JsonPath;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// Concurrent searches.
-const SEARCHES_MAX: usize = 4;
 /// Time limit of a search.
 const TIME_MAX: Duration = Duration::from_secs(60);
-/// Time limit of a search that tails a topic or copies records.
+/// Time limit of a search that tails a topic, or downloads or copies records.
 const LONG_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 /// Matching records per partition and read, at most.
 const MATCHES_PER_READ_MAX: usize = 100;
@@ -36,45 +35,6 @@ const WINDOW_MAX: i64 = 100_000;
 const FOLLOW_PAUSE: Duration = Duration::from_millis(200);
 /// The interval of progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
-/// At this niceness, a thread gets about a tenth of a busy processor.
-const NICENESS: i32 = 10;
-
-/// The running searches.
-#[derive(Debug, Default)]
-pub(in super::super) struct Searches(Mutex<(u64, HashMap<u64, CancellationToken>)>);
-
-impl Searches {
-    /// Registers a new search and returns the token that stops it; `None` if too many are running.
-    fn register(self: &Arc<Searches>, stop: &CancellationToken) -> Option<(SearchSlot, CancellationToken)> {
-        let (last, running) = &mut *self.0.lock();
-        if running.len() >= SEARCHES_MAX {
-            return None;
-        }
-        *last += 1;
-        let token = stop.child_token();
-        running.insert(*last, token.clone());
-        Some((SearchSlot { number: *last, searches: self.clone() }, token))
-    }
-
-    /// Stops a search if it is still running.
-    pub(super) fn stop(&self, number: u64) {
-        if let Some(token) = self.0.lock().1.get(&number) {
-            token.cancel();
-        }
-    }
-}
-
-/// The registration of a running search, removed on drop.
-struct SearchSlot {
-    number: u64,
-    searches: Arc<Searches>,
-}
-
-impl Drop for SearchSlot {
-    fn drop(&mut self) {
-        self.searches.0.lock().1.remove(&self.number);
-    }
-}
 
 /// Where a search starts, and in which direction it goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,50 +51,15 @@ pub(super) enum StartAt {
     Now,
 }
 
-/// The conditions that a record must meet. Empty texts match all records.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Filter {
-    pub(super) key: String,
-    pub(super) value: String,
-    pub(super) header: String,
-    pub(super) path: Option<JsonPath>,
-}
-
-impl Filter {
-    pub(super) fn matches_all(&self) -> bool {
-        self.key.is_empty() && self.value.is_empty() && self.header.is_empty() && self.path.is_none()
-    }
-
-    fn matches(&self, record: &RecordView<'_>) -> bool {
-        let has = |bytes: Option<&[u8]>, text: &str| {
-            text.is_empty() || bytes.is_some_and(|bytes| memchr::memmem::find(bytes, text.as_bytes()).is_some())
-        };
-        has(record.key, &self.key)
-            && (self.header.is_empty() || { record.headers }
-                .any(|(key, value)| has(Some(key), &self.header) || has(value, &self.header)))
-            && match &self.path {
-                None => has(record.value, &self.value),
-                Some(path) => record.value.is_some_and(|value| self.matches_at(value, path)),
-            }
-    }
-
-    /// Whether `path` selects something in a JSON value that contains the text in `self.value`.
-    fn matches_at(&self, value: &[u8], path: &JsonPath) -> bool {
-        let Ok(json) = serde_json::from_slice(value) else { return false };
-        path.query(&json).iter().any(|found| match found {
-            _ if self.value.is_empty() => true,
-            serde_json::Value::String(text) => text.contains(&self.value),
-            other => other.to_string().contains(&self.value),
-        })
-    }
-}
-
 /// A search and its limits.
 #[derive(Debug)]
 pub(super) struct Search {
     pub(super) partitions: Vec<Arc<Partition>>,
     pub(super) start_at: StartAt,
-    pub(super) filter: Filter,
+    pub(super) conditions: Conditions,
+    pub(super) presenter: Presenter,
+    /// The fields of values that get columns of their own.
+    pub(super) columns: Vec<JsonPath>,
     pub(super) limit: usize,
     pub(super) detail: Detail,
 }
@@ -151,8 +76,6 @@ pub(super) struct Progress {
 /// An event of a search.
 #[derive(Debug)]
 pub(super) enum SearchEvent {
-    /// The search has started; the number identifies it in [`Searches::stop`].
-    Started(u64),
     Found(Box<Record>),
     /// Some records could not be read and were skipped.
     Unreadable(Unreadable),
@@ -174,22 +97,19 @@ type EventSink<'a> = &'a mut dyn FnMut(SearchEvent) -> Result<(), Disconnected>;
 #[derive(Debug)]
 pub(super) struct Disconnected;
 
-/// Starts a search on its own thread. Returns `false` if too many are running.
-pub(super) fn start(
-    searches: &Arc<Searches>,
-    stop: &CancellationToken,
-    search: Search,
-    mut emit: impl FnMut(SearchEvent) -> Result<(), Disconnected> + Send + 'static,
-) -> bool {
-    let Some((slot, token)) = searches.register(stop) else { return false };
-    let work = move || {
-        // If this fails, the search merely competes with the broker's threads.
-        let _ = rustix::process::nice(NICENESS);
-        // If the browser has disconnected, nobody needs the result.
-        let _ = emit(SearchEvent::Started(slot.number)).and_then(|()| SearchRun::new(&search, token).run(&mut emit));
-        drop(slot);
-    };
-    std::thread::Builder::new().name("search".into()).spawn(work).is_ok()
+impl Search {
+    /// Runs the search until it ends, `stop` is cancelled or `emit` fails.
+    pub(super) fn run(&self, stop: CancellationToken, emit: EventSink<'_>) -> Result<(), Disconnected> {
+        SearchRun::new(self, stop).run(emit)
+    }
+
+    /// The record as it is kept, if it meets the conditions.
+    fn keep(&self, partition: i32, batch: &BatchInfo, stored: &RecordView<'_>) -> Option<Record> {
+        self.presenter.present(stored, |shown| {
+            let kept = || Record::new(partition, batch, shown, self.detail).with_columns(shown, &self.columns);
+            self.conditions.matches(&shown.record).then(kept)
+        })
+    }
 }
 
 /// The range of offsets to search in one partition.
@@ -326,10 +246,7 @@ impl<'a> SearchRun<'a> {
         let start = match &self.search.start_at {
             StartAt::Oldest(from) => from.get(&index_of(partition)).copied().unwrap_or(0),
             StartAt::Offset(offset) => *offset,
-            StartAt::Time(at) => {
-                let found = partition.offset_for_timestamp(*at, Bound::HighWatermark, None).ok().flatten();
-                found.map_or(positions.high_watermark.offset.0, |found| found.offset.0)
-            }
+            StartAt::Time(at) => offset_at(partition, *at).unwrap_or(positions.high_watermark.offset).0,
             StartAt::Newest(_) | StartAt::Now => positions.high_watermark.offset.0,
         };
         start.max(positions.log_start.0)
@@ -401,7 +318,7 @@ impl<'a> SearchRun<'a> {
                 emit(SearchEvent::Found(Box::new(record)))?;
             }
             self.progress.left = parts.iter().map(|part| u64::try_from(part.end - start(part)).unwrap_or(0)).sum();
-            if !self.search.filter.matches_all() {
+            if !self.search.conditions.matches_all() {
                 window = (window * 4).min(WINDOW_MAX);
             }
         }
@@ -494,8 +411,8 @@ impl<'a> SearchRun<'a> {
                         return Ok(());
                     }
                     self.progress.records += 1;
-                    if self.search.filter.matches(&record) {
-                        found.push(Record::new(self.search.detail, index, info, &record));
+                    if let Some(kept) = self.search.keep(index, info, &record) {
+                        found.push(kept);
                         // One batch may hold millions of records.
                         if let Wanted::Newest(count) = wanted
                             && found.len() > 2 * count

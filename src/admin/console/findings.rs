@@ -1,0 +1,298 @@
+//! What needs attention: the findings on the first page, each with its next step.
+//!
+//! To report something new, write a function like those below and add it to [`CHECKS`].
+
+use super::address::of_group;
+use super::text::{bytes, count, counted, duration, name};
+use super::transactions;
+use super::visit::Visit;
+use crate::admin::history::grows;
+use crate::admin::lag::GroupLag;
+use crate::admin::snapshot::{PartitionState, Snapshot};
+use crate::security::{ListenerSecurity, Resource};
+use crate::storage::Leftovers;
+use crate::types::{GroupId, TimestampMs, TopicPartition};
+use serde::Serialize;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// A growing group is reported when its oldest unread record is older than this. Members commit only every few seconds.
+const LAGS: Duration = Duration::from_secs(30);
+/// A group without members is reported when it is this far behind, whether or not its lag grows.
+const ABANDONED: Duration = Duration::from_secs(3600);
+/// A certificate is reported when it expires within this time.
+const EXPIRES_SOON: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The disk is reported as too slow when records wait this long to be flushed.
+const UNSYNCED: Duration = Duration::from_secs(10);
+/// The disk is reported when less than this part of it is free.
+const FREE_PERCENT_MIN: u64 = 10;
+/// Groups that are reported by name.
+const NAMED_MAX: usize = 5;
+
+type Check = fn(&Visit, &Snapshot) -> Vec<Finding>;
+
+/// The checks of the broker, for viewers who may describe the cluster. Findings of equal harm appear in this order.
+const CHECKS: [Check; 4] = [check_broker, check_partitions, check_disk, check_logins];
+/// The checks of resources, for all viewers. Each leaves out what the viewer may not see.
+const CHECKS_FOR_ALL: [Check; 2] = [check_transactions, check_groups];
+
+/// How much harm a finding does, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Harm {
+    /// Clients fail now.
+    Outage,
+    /// Clients will fail, or records can be lost, unless somebody acts.
+    Risk,
+    /// Records are processed late.
+    Delay,
+    /// Nothing fails.
+    Notice,
+}
+
+/// Something that needs attention.
+#[derive(Debug, Serialize)]
+pub(super) struct Finding {
+    pub(super) harm: Harm,
+    /// The name by which programs recognize it.
+    kind: &'static str,
+    pub(super) problem: String,
+    pub(super) next_step: String,
+    /// The page with the details.
+    pub(super) link: Option<String>,
+}
+
+impl Harm {
+    fn finding(self, kind: &'static str, problem: impl Into<String>, next_step: impl Into<String>) -> Finding {
+        Finding { harm: self, kind, problem: problem.into(), next_step: next_step.into(), link: None }
+    }
+}
+
+impl Finding {
+    fn at(self, link: impl Into<String>) -> Finding {
+        Finding { link: Some(link.into()), ..self }
+    }
+}
+
+/// All findings, in the order of their harm. `snapshot` has only the groups that the viewer may see.
+pub(super) fn find(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+    let of_broker: &[Check] = if visit.sees(Resource::Cluster) { &CHECKS } else { &[] };
+    let mut findings: Vec<Finding> =
+        of_broker.iter().chain(&CHECKS_FOR_ALL).flat_map(|check| check(visit, snapshot)).collect();
+    findings.sort_by_key(|finding| finding.harm);
+    findings
+}
+
+fn check_broker(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if snapshot.space.is_none() {
+        findings.push(Harm::Outage.finding(
+            "data_directory",
+            "The data directory does not respond.",
+            "Check its disk and mount.",
+        ));
+    }
+    if visit.running.parts.is_fenced() {
+        let problem = "This broker is fenced: the controllers do not let it lead partitions.";
+        let next_step = "Check that it can reach the controllers. Its log has the reason.";
+        findings.push(Harm::Outage.finding("fenced", problem, next_step).at("cluster"));
+    }
+    findings
+}
+
+fn check_partitions(_: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let topic = |first: &TopicPartition| format!("topics/{}", first.topic);
+    let leaderless = snapshot.leaderless();
+    if let Some(first) = snapshot.offline.first() {
+        let problem = format!("Offline on this broker: {}.", partitions(snapshot.offline.len(), first));
+        let next_step =
+            "Find the failed disk or damaged file in the broker's log, and check the logs with klamm log verify.";
+        findings.push(Harm::Outage.finding("offline_partitions", problem, next_step).at(topic(first)));
+    } else if leaderless > 0 {
+        let problem = format!("Without a leader in the cluster: {}.", counted(leaderless, "partition"));
+        findings.push(
+            Harm::Outage.finding("no_leader", problem, "Start the brokers that hold their replicas.").at("cluster"),
+        );
+    }
+    let lacking = snapshot.partitions.iter().filter(|state| state.is_under_replicated());
+    let (too_few, enough): (Vec<&PartitionState>, Vec<_>) = lacking.partition(|state| state.in_sync().is_lt());
+    let next_step = "Start the brokers that are down, or check the disks and network of those that lag.";
+    if let Some(first) = too_few.first() {
+        let partitions = partitions(too_few.len(), first.name());
+        let problem = format!("Writes with acks=all fail in {partitions}: fewer than min.insync.replicas are in sync.");
+        findings.push(Harm::Outage.finding("under_min_isr", problem, next_step).at("cluster"));
+    }
+    if let Some(first) = enough.first() {
+        let problem = format!("Under-replicated: {}.", partitions(enough.len(), first.name()));
+        findings.push(Harm::Risk.finding("under_replicated", problem, next_step).at("cluster"));
+    }
+    findings
+}
+
+/// A number of partitions and the name of the first.
+fn partitions(number: usize, first: &TopicPartition) -> String {
+    format!("{} ({first}{})", counted(number, "partition"), if number > 1 { ", …" } else { "" })
+}
+
+fn check_disk(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+    let (mut findings, parts) = (Vec::new(), &visit.running.parts);
+    if let Some(space) = snapshot.space.filter(|space| space.free_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN) {
+        let problem =
+            format!("The disk is nearly full: {} of {} are free.", bytes(space.free_bytes), bytes(space.total_bytes));
+        let next_step = "Lower the retention of the largest topics, or enlarge the disk.";
+        findings.push(Harm::Risk.finding("disk_full", problem, next_step).at("topics?sort=-size"));
+    }
+    // With a flush_delay of 0, the operating system decides when to write records to disk.
+    let is_synced = parts.services.config.storage.flush_delay.is_some();
+    if let Some(age) = parts.maintenance.oldest_unsynced().filter(|age| is_synced && *age > UNSYNCED) {
+        let problem =
+            format!("Records have waited {} to be flushed: the disk is slower than the producers.", duration(age));
+        let next_step = "Set a quota for the busiest producers, or use a faster disk.";
+        findings.push(Harm::Risk.finding("slow_disk", problem, next_step).at("topics?sort=-written"));
+    }
+    if let uncleanable @ 1.. = parts.maintenance.uncleanable_count() {
+        let problem = format!("{} cannot be cleaned and will keep growing.", counted(uncleanable, "compacted log"));
+        findings.push(Harm::Risk.finding("uncleanable", problem, "See the broker's log for the reason."));
+    }
+    if let Some(state) = snapshot.partitions.iter().find(|state| state.partition.is_retention_blocked()) {
+        let problem =
+            format!("A record in {} has a timestamp in the future, which stops retention by time.", state.name());
+        let next_step = "Correct the producer's clock, and set retention.bytes or delete the records.";
+        let settings = format!("topics/{}/settings", state.name().topic);
+        findings.push(Harm::Risk.finding("retention_blocked", problem, next_step).at(settings));
+    }
+    let Leftovers { lost_files, strays, .. } = visit.running.history.lock().leftovers();
+    if lost_files > 0 {
+        let problem = format!("Files ending in .lost, with data cut from damaged logs: {}.", count(lost_files));
+        findings.push(Harm::Notice.finding("lost_files", problem, "Inspect them, then delete them."));
+    }
+    if strays > 0 {
+        let problem =
+            format!("Directories ending in -stray, with partitions that are not in the metadata: {}.", count(strays));
+        findings.push(Harm::Notice.finding("stray_directories", problem, "Delete them if their topics were deleted."));
+    }
+    findings
+}
+
+fn check_logins(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
+    let (parts, now) = (&visit.running.parts, visit.now());
+    let expiry = |security: &Arc<ListenerSecurity>| expiry(&security.name, security.tls.as_ref()?.expires_at(), now);
+    let failed = visit.running.history.lock().refused_by_listener(parts);
+    let failed = failed.into_iter().map(|(listener, logins)| {
+        let problem = format!("{} on listener {listener} in the last hour.", counted(logins, "failed login"));
+        Harm::Notice.finding("failed_logins", problem, "See the broker's log for addresses, users and reasons.")
+    });
+    parts.listener_security.iter().filter_map(expiry).chain(failed).collect()
+}
+
+/// Reports a certificate that has expired or will expire soon.
+fn expiry(listener: &str, expires_at: SystemTime, now: TimestampMs) -> Option<Finding> {
+    let expires_at = expires_at.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = Duration::from_millis(u64::try_from(now.0).unwrap_or(0));
+    let (harm, when) = match expires_at.checked_sub(now).filter(|left| !left.is_zero()) {
+        None => {
+            (Harm::Outage, format!("expired {} ago, so clients reject it", duration(now.saturating_sub(expires_at))))
+        }
+        Some(left) if left < EXPIRES_SOON => (Harm::Risk, format!("expires in {}", duration(left))),
+        Some(_) => return None,
+    };
+    let problem = format!("The certificate of listener {listener} {when}.");
+    Some(harm.finding("certificate", problem, "Replace its file. The broker needs no restart."))
+}
+
+fn check_transactions(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
+    let hanging = transactions::count_hanging(visit);
+    let problem = format!("Open for longer than transaction.max.timeout.ms: {}.", counted(hanging, "transaction"));
+    let next_step = "Abort them: consumers of committed records cannot read past an open transaction.";
+    Vec::from_iter(
+        (hanging > 0).then(|| Harm::Outage.finding("hanging_transactions", problem, next_step).at("transactions")),
+    )
+}
+
+fn check_groups(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+    let history = visit.running.history.lock();
+    lagging_groups(&snapshot.groups, |group| history.lags_of(group).is_some_and(grows), visit.now())
+}
+
+/// Reports groups that fall behind or were abandoned, the largest lag first. `grows` returns whether a group's lag is growing.
+fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> bool, now: TimestampMs) -> Vec<Finding> {
+    let check = |group| {
+        let time = GroupLag::time(group, None, now).filter(|time| *time > LAGS)?;
+        let grows = grows(&group.id);
+        (grows || group.members == 0 && time > ABANDONED).then_some((group, time, grows))
+    };
+    let mut lagging: Vec<(&GroupLag, Duration, bool)> = groups.iter().filter_map(check).collect();
+    lagging.sort_by_cached_key(|(group, ..)| std::cmp::Reverse(group.records(None)));
+    let named = lagging.iter().take(NAMED_MAX).map(|(group, time, grows)| {
+        let problem = format!(
+            "Group {} {}: {}, the oldest written {} ago.",
+            name(group.id.as_str()),
+            if *grows { "is falling behind" } else { "is behind" },
+            counted(group.records(None), "unread record"),
+            duration(*time)
+        );
+        let next_step = match group.members {
+            0 => "It has no members. Start its consumers, or delete the group if nobody needs it.",
+            _ => "Add consumers, or find the one that is stuck. The group's page names the likely cause.",
+        };
+        Harm::Delay.finding("group_lag", problem, next_step).at(of_group(group.id.as_str()))
+    });
+    let mut findings: Vec<Finding> = named.collect();
+    if let others @ 1.. = lagging.len().saturating_sub(NAMED_MAX) {
+        let problem = format!("More groups that are falling behind or have no members: {}.", count(others));
+        findings.push(Harm::Delay.finding("more_groups", problem, "Start with the largest lag.").at("groups"));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::lag::PartitionLag;
+    use crate::types::{Offset, PartitionIndex, TopicName};
+
+    const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
+
+    fn group(id: &str, members: usize, behind: Duration) -> GroupLag {
+        let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
+        let unread_since = Some(TimestampMs(NOW.0 - behind.as_millis() as i64));
+        let lag = PartitionLag { partition, committed: Offset(3), end: Some(Offset(1203)), unread_since };
+        GroupLag { id: id.into(), state: "Stable", members, partitions: vec![lag] }
+    }
+
+    #[test]
+    fn lagging_and_abandoned_groups_are_reported() {
+        let (minutes, hours) = (Duration::from_secs(120), Duration::from_secs(7200));
+        let groups = [
+            group("growing", 2, minutes),
+            group("steady", 2, hours),
+            group("growing-but-prompt", 2, Duration::from_secs(5)),
+            group("stopped", 0, minutes),
+            group("<b>", 0, hours),
+        ];
+        let grows = |id: &GroupId| id.as_str().starts_with("growing");
+        let found = lagging_groups(&groups, grows, NOW);
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found[0].problem.starts_with("Group growing is falling behind: 1,200 unread records"), "{found:?}");
+        assert_eq!(found[1].problem, "Group <b> is behind: 1,200 unread records, the oldest written 2 h ago.");
+        assert!(found[1].next_step.starts_with("It has no members. Start its consumers"), "{found:?}");
+        assert_eq!(found[1].link.as_deref(), Some("group?id=%3Cb%3E"));
+        let many: Vec<GroupLag> = (0..8).map(|number| group(&number.to_string(), 0, hours)).collect();
+        let found = lagging_groups(&many, grows, NOW);
+        assert_eq!(found.len(), NAMED_MAX + 1);
+        assert_eq!(found[NAMED_MAX].problem, "More groups that are falling behind or have no members: 3.");
+    }
+
+    #[test]
+    fn expired_and_soon_expiring_certificates_are_reported() {
+        let day = Duration::from_secs(86_400);
+        let now = UNIX_EPOCH + Duration::from_millis(NOW.0 as u64);
+        let expiry = |expires_at| expiry("TLS", expires_at, NOW).map(|found| (found.harm, found.problem));
+        let expired = "The certificate of listener TLS expired 3 d ago, so clients reject it.";
+        assert_eq!(expiry(now - 3 * day), Some((Harm::Outage, expired.into())));
+        let soon = "The certificate of listener TLS expires in 2 d.";
+        assert_eq!(expiry(now + 2 * day), Some((Harm::Risk, soon.into())));
+        assert_eq!(expiry(now + 30 * day), None);
+    }
+}

@@ -1,0 +1,285 @@
+//! The page of a group: its members, its lag and the likely cause.
+//!
+//! Each part of the page is a field of [`GroupPage`] with a function that renders it.
+
+use super::find;
+use super::list::{GroupRow, behind, rows, state};
+use crate::admin::console::chart::{Chart, Unit, charts};
+use crate::admin::console::clients::software;
+use crate::admin::console::form::{Form, hidden};
+use crate::admin::console::layout::{Head, Section, live, tile};
+use crate::admin::console::page::Page;
+use crate::admin::console::problem::Problem;
+use crate::admin::console::table::{Column, first, paged, table};
+use crate::admin::console::text::{count, name};
+use crate::admin::console::visit::Visit;
+use crate::admin::lag::{GroupLag, PartitionLag};
+use crate::coordinator::{DescribedGroup, DescribedMember};
+use crate::security::{Operation, Resource};
+use crate::types::TopicPartition;
+use crate::wire::assigned_partitions;
+use axum::http::StatusCode;
+use maud::{Markup, html};
+use serde::Serialize;
+use std::collections::{BTreeSet, HashMap};
+
+/// The modes of a reset, which are those of `kafka-consumer-groups --reset-offsets`.
+const MODES: [(&str, &str); 6] = [
+    ("earliest", "the first offset"),
+    ("latest", "the end offset"),
+    ("time", "a time"),
+    ("offset", "an offset"),
+    ("shift", "the current offset plus a number"),
+    ("current", "the current offset"),
+];
+
+#[derive(Serialize)]
+pub(super) struct GroupPage {
+    group: GroupRow,
+    assignor: String,
+    diagnosis: String,
+    charts: Vec<Chart>,
+    members: Vec<MemberRow>,
+    /// The largest lag first.
+    partitions: Vec<PartitionRow>,
+}
+
+#[derive(Serialize)]
+struct MemberRow {
+    id: String,
+    client_id: String,
+    instance_id: Option<String>,
+    address: String,
+    software: Option<String>,
+    partitions: usize,
+}
+
+#[derive(Serialize)]
+struct PartitionRow {
+    topic: String,
+    partition: i32,
+    committed_offset: i64,
+    /// `None`, like the lag, if this broker has no replica of the partition.
+    end_offset: Option<i64>,
+    lag: Option<i64>,
+    lag_seconds: Option<f64>,
+    /// The client ID of the member to which the partition is assigned.
+    client_id: Option<String>,
+}
+
+pub(super) fn build(visit: &Visit) -> Result<GroupPage, Problem> {
+    let lag = find(visit)?;
+    let id = &lag.id;
+    let described = visit.services().groups.describe(id).map_err(|error| {
+        let sentence = format!("Could not describe group {id}: {error}. Try again in a moment.");
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+    })?;
+    let described = described.ok_or_else(|| Problem::unknown(&format!("group {id}")))?;
+    let (course, end): (Vec<i64>, _) = {
+        let history = visit.running.history.lock();
+        (history.lags_of(id).into_iter().flatten().copied().collect(), history.sampled_at())
+    };
+    Ok(GroupPage {
+        group: rows(visit, std::slice::from_ref(&lag), None).remove(0),
+        diagnosis: diagnosis(&described, &lag, &course),
+        charts: vec![Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64))],
+        members: members(visit, &described.members),
+        partitions: partitions(visit, &lag.partitions, &owners(&described.members)),
+        assignor: described.protocol,
+    })
+}
+
+/// The likely cause of the group's lag.
+fn diagnosis(group: &DescribedGroup, lag: &GroupLag, course: &[i64]) -> String {
+    let unread = lag.records(None);
+    if unread == 0 {
+        return "The group has read all records.".into();
+    }
+    if group.members.is_empty() {
+        return "The group has no members, so nothing is being read. Start its consumers.".into();
+    }
+    let owned = owners(&group.members);
+    let orphans =
+        lag.partitions.iter().filter(|lag| lag.records().is_some_and(|n| n > 0) && !owned.contains_key(&lag.partition));
+    let orphans = orphans.count();
+    if group.state != "Stable" {
+        return "The group is rebalancing, and reads nothing until that is complete. If this continues, look for members that \
+                join and leave in the broker's log."
+            .into();
+    }
+    if orphans > 0 {
+        return format!(
+            "{orphans} partitions with unread records are not assigned to any member. The members may have changed their subscriptions."
+        );
+    }
+    let worst = lag.partitions.iter().max_by_key(|lag| lag.records());
+    let is_uneven = worst.is_some_and(|worst| {
+        let topic = &worst.partition.topic;
+        let others = lag.partitions.iter().filter(|lag| lag.partition.topic == *topic).count() - 1;
+        others > 0 && worst.records().unwrap_or(0) * 10 > lag.records(Some(topic)) * 9
+    });
+    if is_uneven {
+        return "Nearly all unread records are in one partition. Its consumer may be slow or stuck at a record, or most records have the \
+                same key."
+            .into();
+    }
+    match course.get(course.len().saturating_sub(30)) {
+        Some(before) if unread < *before => "The group is catching up: it reads faster than producers write.".into(),
+        Some(before) if unread > *before => {
+            "The group reads more slowly than producers write. Start more consumers, up to the number of partitions."
+                .into()
+        }
+        _ => "The lag is stable: the group reads as fast as producers write.".into(),
+    }
+}
+
+/// The member to which each partition is assigned.
+fn owners(members: &[DescribedMember]) -> HashMap<TopicPartition, &DescribedMember> {
+    let of = |member: &DescribedMember| assigned_partitions(&member.assignment);
+    members.iter().flat_map(|member| of(member).into_iter().map(move |partition| (partition, member))).collect()
+}
+
+fn members(visit: &Visit, members: &[DescribedMember]) -> Vec<MemberRow> {
+    // A member has no link to its connection, so its software is only known if all clients at its address use the same.
+    let mut used = HashMap::<String, BTreeSet<String>>::new();
+    for client in visit.running.parts.server.clients() {
+        used.entry(client.host().to_string()).or_default().extend(software(&client));
+    }
+    let row = |member: &DescribedMember| {
+        let address = member.client_host.trim_start_matches('/');
+        MemberRow {
+            id: member.id.to_string(),
+            client_id: member.client_id.to_string(),
+            instance_id: member.instance_id.as_deref().map(str::to_owned),
+            address: address.to_owned(),
+            software: used.get(address).filter(|used| used.len() == 1).and_then(|used| used.first().cloned()),
+            partitions: assigned_partitions(&member.assignment).len(),
+        }
+    };
+    members.iter().map(row).collect()
+}
+
+fn partitions(
+    visit: &Visit,
+    lags: &[PartitionLag],
+    owners: &HashMap<TopicPartition, &DescribedMember>,
+) -> Vec<PartitionRow> {
+    let now = visit.now();
+    let row = |lag: &PartitionLag| PartitionRow {
+        topic: lag.partition.topic.to_string(),
+        partition: lag.partition.partition.0,
+        committed_offset: lag.committed.0,
+        end_offset: lag.end.map(|end| end.0),
+        lag: lag.records(),
+        lag_seconds: lag.time(now).map(|time| time.as_secs_f64()),
+        client_id: owners.get(&lag.partition).map(|member| member.client_id.to_string()),
+    };
+    let mut rows: Vec<PartitionRow> = lags.iter().map(row).collect();
+    rows.sort_by_key(|row| std::cmp::Reverse(row.lag));
+    rows
+}
+
+impl Page for GroupPage {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Groups, name(&self.group.id))
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        html! {
+            (live("figures", html! {
+                p.diagnosis { (self.diagnosis) }
+                dl.tiles {
+                    (tile("State", state(self.group.state)))
+                    (tile("Members", count(self.group.members)))
+                    (tile("Unread records", count(self.group.lag)))
+                    (tile("Behind", behind(self.group.lag_seconds)))
+                    (tile("Assignor", if self.assignor.is_empty() { "–" } else { self.assignor.as_str() }))
+                }
+            }))
+            (live("charts", charts(&visit.address, "Lag", &self.charts)))
+            (live("partitions", self.render_partitions(visit)))
+            (live("members", self.render_members()))
+            (self.change_forms(visit))
+        }
+    }
+}
+
+impl GroupPage {
+    fn render_partitions(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 7] = [
+            Column::text("Topic"),
+            Column::number("Partition"),
+            Column::number("Committed offset"),
+            Column::number("End offset"),
+            Column::number("Unread records"),
+            Column::number("Behind"),
+            Column::text("Assigned to"),
+        ];
+        let (rows, links) = paged(&visit.address, &self.partitions);
+        html! {
+            h2 { "Partitions" }
+            @if rows.is_empty() { p.empty { "The group has not committed any offset." } } @else {
+                (table("Partitions", &COLUMNS, html! { @for row in rows { tr {
+                    th scope="row" { a href=(format!("topics/{}", row.topic)) { (row.topic) } }
+                    td.number { (row.partition) }
+                    td.number {
+                        @if row.lag > Some(0) && visit.allows(Operation::Read, Resource::Topic(&row.topic)) {
+                            a href=(format!("topics/{}/{}/{}", row.topic, row.partition, row.committed_offset))
+                                title="Open the first unread record" { (count(row.committed_offset)) }
+                        } @else { (count(row.committed_offset)) }
+                    }
+                    @for number in [row.end_offset, row.lag] { td.number { (number.map_or("–".into(), count)) } }
+                    td.number { (behind(row.lag_seconds)) }
+                    td.name { (row.client_id.as_deref().map_or("–".into(), name)) }
+                } } }))
+                (links)
+            }
+        }
+    }
+
+    fn render_members(&self) -> Markup {
+        const COLUMNS: [Column; 4] = [
+            Column::text("Client ID"),
+            Column::text("Address"),
+            Column::text("Software"),
+            Column::number("Partitions"),
+        ];
+        let (rows, more) = first(&self.members);
+        html! {
+            h2 { "Members" }
+            @if rows.is_empty() { p.empty { "This group has no members. Start a consumer with this group.id to add one." } } @else {
+                (table("Members", &COLUMNS, html! { @for row in rows { tr {
+                    th scope="row" { (name(&row.client_id)) small { (name(row.instance_id.as_ref().unwrap_or(&row.id))) } }
+                    td { (row.address) }
+                    td.name { (row.software.as_deref().unwrap_or("–")) }
+                    td.number { (count(row.partitions)) }
+                } } }))
+                (more)
+            }
+        }
+    }
+
+    fn change_forms(&self, visit: &Visit) -> Markup {
+        let (id, reset, delete) = (&self.group.id, Form::new(visit, "reset"), Form::new(visit, "delete"));
+        let topics: BTreeSet<&str> = self.partitions.iter().map(|row| row.topic.as_str()).collect();
+        html! {
+            @if visit.may_change(Operation::Read, Resource::Group(id)) {
+                (reset.panel("Reset offsets", reset.get("group/reset", html! {
+                    (hidden("id", id))
+                    (reset.field("to", "Reset offsets to").class("wide").select(MODES))
+                    (reset.field("at", "Time, offset or number").hint("2026-12-24 18:30, 15min, 42, -10").class("wide time").text())
+                    (reset.field("topic", "Topic").select([("", "all")].into_iter().chain(topics.iter().map(|topic| (*topic, *topic)))))
+                    button { "Preview reset" }
+                })))
+            }
+            @if visit.may_change(Operation::Delete, Resource::Group(id)) {
+                (delete.panel("Delete group", delete.post("group/delete", html! {
+                    (hidden("id", id))
+                    p.whole { "This deletes the group and its committed offsets. It cannot be undone." }
+                    (delete.field("name", "Type the group's name to confirm").class("wide").text())
+                    button.danger { "Delete group" }
+                })))
+            }
+        }
+    }
+}

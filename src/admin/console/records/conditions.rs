@@ -1,0 +1,78 @@
+//! The conditions of a search.
+
+use crate::admin::console::address::Fields;
+use crate::admin::console::problem::Problem;
+use crate::filter::Filter;
+use crate::record::RecordView;
+use memchr::memmem::Finder;
+use serde_json_path::JsonPath;
+
+/// Conditions in the field `where`, at most.
+const FILTERS_MAX: usize = 10;
+
+type Text = Option<Finder<'static>>;
+
+/// The conditions that a record must meet. Those that are `None` match all records.
+#[derive(Debug)]
+pub(super) struct Conditions {
+    /// The conditions of `klamm consume --where`.
+    filters: Vec<Filter>,
+    /// A text in the key, the value or a header.
+    text: Text,
+    key: Text,
+    /// A text in the value, or in the part of it that `path` selects.
+    value: Text,
+    path: Option<JsonPath>,
+    header: Text,
+}
+
+impl Conditions {
+    pub(super) fn parse(query: &Fields) -> Result<Conditions, Problem> {
+        let filters: Vec<&str> = query.all("where").map(str::trim).filter(|text| !text.is_empty()).collect();
+        if filters.len() > FILTERS_MAX {
+            return Err(Problem::bad("where", format!("Enter at most {FILTERS_MAX} conditions.")));
+        }
+        let filters = filters.into_iter().map(Filter::parse).collect::<Result<_, _>>();
+        let path = Some(query.get("path").trim()).filter(|path| !path.is_empty()).map(JsonPath::parse).transpose();
+        let text =
+            |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(|text| Finder::new(text).into_owned());
+        Ok(Conditions {
+            filters: filters.map_err(|error| Problem::bad("where", error))?,
+            text: text("text"),
+            key: text("key"),
+            value: text("value"),
+            path: path
+                .map_err(|error| Problem::bad("path", format!("Enter a JSONPath such as $.customer.id: {error}.")))?,
+            header: text("header"),
+        })
+    }
+
+    pub(super) fn matches_all(&self) -> bool {
+        let texts = [&self.text, &self.key, &self.value, &self.header];
+        self.filters.is_empty() && self.path.is_none() && texts.iter().all(|text| text.is_none())
+    }
+
+    pub(super) fn matches(&self, record: &RecordView<'_>) -> bool {
+        let has = |bytes: Option<&[u8]>, text: &Finder<'_>| bytes.is_some_and(|bytes| text.find(bytes).is_some());
+        let in_headers =
+            |text: &Finder<'_>| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
+        self.text.as_ref().is_none_or(|text| has(record.value, text) || has(record.key, text) || in_headers(text))
+            && self.key.as_ref().is_none_or(|text| has(record.key, text))
+            && self.header.as_ref().is_none_or(in_headers)
+            && match &self.path {
+                None => self.value.as_ref().is_none_or(|text| has(record.value, text)),
+                Some(path) => record.value.is_some_and(|value| self.matches_at(value, path)),
+            }
+            && self.filters.iter().all(|filter| filter.matches(record))
+    }
+
+    /// Whether `path` selects something in a JSON value that contains the text in `self.value`.
+    fn matches_at(&self, value: &[u8], path: &JsonPath) -> bool {
+        let Ok(json) = serde_json::from_slice(value) else { return false };
+        path.query(&json).iter().any(|found| match (found, &self.value) {
+            (_, None) => true,
+            (serde_json::Value::String(found), Some(text)) => text.find(found.as_bytes()).is_some(),
+            (other, Some(text)) => text.find(other.to_string().as_bytes()).is_some(),
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! Downloads all records that match a search, as JSON lines or CSV.
+//!
+//! Invariant: a download that is incomplete breaks off, so that the client reports a failure.
+
+use super::columns;
+use super::query::whole_search;
+use super::record::{Detail, Record};
+use super::search::SearchEvent;
+use super::searches::SearchSlot;
+use super::stream::Stream;
+use crate::admin::console::problem::Problem;
+use crate::admin::console::text::iso_time;
+use crate::admin::console::visit::Visit;
+use axum::extract::Path;
+use axum::http::header::CONTENT_DISPOSITION;
+use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::Value;
+use std::io;
+
+/// Lines are sent in chunks of this size.
+const CHUNK_BYTES: usize = 64 << 10;
+/// Without it, Excel does not read CSV as UTF-8.
+const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+type Line = fn(&Record, &str) -> String;
+
+pub(super) async fn download(visit: Visit, Path(topic): Path<String>) -> Result<Response, Problem> {
+    let search = whole_search(&visit, &topic, &visit.address.query, Detail::Whole)?;
+    search.presenter.check_visible("download them")?;
+    let format = visit.param("format");
+    let (content_type, start, line): (_, _, Line) = match format {
+        "jsonl" => {
+            ("application/jsonl", String::new(), |record, topic| format!("{}\n", Value::from(record.to_json(topic))))
+        }
+        "csv" => {
+            let heads = ["partition", "offset", "time", "key", "value", "headers"]
+                .into_iter()
+                .chain(columns::names(visit.param("columns")));
+            ("text/csv; charset=utf-8", BYTE_ORDER_MARK.to_owned() + &csv_line(heads), |record, _| csv_record(record))
+        }
+        _ => return Err(Problem::bad("format", "Choose a format: jsonl or csv.")),
+    };
+    let file = [(CONTENT_DISPOSITION, format!("attachment; filename=\"{topic}.{format}\""))];
+    let (stream, mut chunk) = (Stream { slot: SearchSlot::take(&visit)?, search, content_type, start }, String::new());
+    let response = stream.respond(move |event| match event {
+        SearchEvent::Found(record) => {
+            chunk += &line(record, &topic);
+            Ok(if chunk.len() < CHUNK_BYTES { String::new() } else { std::mem::take(&mut chunk) })
+        }
+        SearchEvent::Unreadable(unreadable) => Err(io::Error::other(unreadable.to_string())),
+        SearchEvent::Ended { next_start: Some(_), .. } => Err(io::ErrorKind::TimedOut.into()),
+        SearchEvent::Progress(_) | SearchEvent::Idle | SearchEvent::Ended { .. } => Ok(std::mem::take(&mut chunk)),
+    });
+    Ok((file, response?).into_response())
+}
+
+fn csv_record(record: &Record) -> String {
+    let text = |bytes: &Option<Vec<u8>>| {
+        let bytes = bytes.as_deref().unwrap_or_default();
+        let text = std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
+        text.map_or_else(|| format!("base64:{}", BASE64_STANDARD.encode(bytes)), str::to_owned)
+    };
+    let mut cells =
+        vec![record.partition.to_string(), record.offset.to_string(), iso_time(record.time).unwrap_or_default()];
+    if let Some(content) = &record.content {
+        let headers: Vec<String> =
+            content.headers.iter().map(|(name, value)| format!("{name}: {}", text(value))).collect();
+        cells.extend([text(&content.key), text(&content.value), headers.join("\n")]);
+    }
+    cells.extend(record.cells.iter().map(|cell| cell.as_ref().map_or_else(String::new, columns::text)));
+    csv_line(cells.iter().map(String::as_str))
+}
+
+/// A line as in RFC 4180. A text that a spreadsheet would run as a formula gets an apostrophe in front.
+fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
+    let cell = |text: &str| {
+        let is_formula =
+            text.trim_start().starts_with(['=', '+', '-', '@']) && !text.parse::<f64>().is_ok_and(f64::is_finite);
+        let guard = if is_formula || text.starts_with(['\t', '\r']) { "'" } else { "" };
+        match text.contains([',', ';', '"', '\t', '\r', '\n']) {
+            true => format!("\"{guard}{}\"", text.replace('"', "\"\"")),
+            false => format!("{guard}{text}"),
+        }
+    };
+    cells.map(cell).collect::<Vec<_>>().join(",") + "\r\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_in_csv_stays_text() {
+        let line = csv_line(["a", "b,\"c\"\n", "=1+1", " @x", "-1.5", "-1+cmd", "x;=1", ""].into_iter());
+        assert_eq!(line, "a,\"b,\"\"c\"\"\n\",'=1+1,' @x,-1.5,'-1+cmd,\"x;=1\",\r\n");
+    }
+}

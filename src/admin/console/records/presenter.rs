@@ -1,0 +1,211 @@
+//! Turns stored records into those that viewers see: decoded with their schemas, then masked.
+//!
+//! Invariant: if a rule masks fields of a value that cannot be parsed, and the value could have fields, all of it is masked.
+
+use crate::admin::console::problem::Problem;
+use crate::admin::console::visit::Visit;
+use crate::config::MaskedField;
+use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
+use crate::schema::{self, Registry, SchemaId};
+use crate::types::{Offset, TimestampMs};
+use serde_json::Value;
+use serde_json_path::JsonPath;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// Replaces what is masked.
+const MASK: &str = "***";
+
+/// How a key or value in Confluent's format was decoded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Encoding {
+    pub(super) id: SchemaId,
+    /// `None` without a registry.
+    pub(super) decoded: Option<Result<schema::Format, schema::Error>>,
+}
+
+impl Encoding {
+    pub(super) fn is_decoded(&self) -> bool {
+        matches!(self.decoded, Some(Ok(_)))
+    }
+
+    /// Such as `Avro, schema 42`.
+    pub(super) fn label(&self) -> String {
+        match &self.decoded {
+            Some(Ok(format)) => format!("{format}, schema {}", self.id),
+            Some(Err(_)) | None => format!("Confluent format, schema {}", self.id),
+        }
+    }
+}
+
+/// A record as viewers see it.
+pub(super) struct Shown<'a> {
+    pub(super) record: RecordView<'a>,
+    pub(super) key_encoding: Option<Encoding>,
+    pub(super) value_encoding: Option<Encoding>,
+    pub(super) stored: &'a RecordView<'a>,
+    /// Whether viewers see nothing but the size.
+    pub(super) is_hidden: bool,
+}
+
+/// Presents the records of one topic.
+#[derive(Debug, Default)]
+pub(super) struct Presenter {
+    registry: Option<Arc<Result<Registry, schema::Error>>>,
+    masks: Vec<MaskedField>,
+    pub(super) hides_records: bool,
+}
+
+impl Presenter {
+    pub(super) fn new(visit: &Visit, topic: &str) -> Presenter {
+        let admin = &visit.services().config.admin;
+        Presenter {
+            registry: visit.running.registry.clone().filter(|_| admin.shows_records),
+            masks: admin.masks.iter().filter(|mask| mask.applies_to(topic)).map(|mask| mask.field.clone()).collect(),
+            hides_records: !admin.shows_records,
+        }
+    }
+
+    pub(super) fn has_masks(&self) -> bool {
+        !self.masks.is_empty()
+    }
+
+    /// Rejects an action that needs the content of records, if that is hidden. `action` completes “you cannot …”.
+    pub(super) fn check_visible(&self, action: &str) -> Result<(), Problem> {
+        match self.hides_records {
+            true => Err(Problem::forbidden(format!(
+                "Records are hidden (records = false under [admin]), so you cannot {action}."
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    /// Rejects an action that needs the stored bytes, if parts of them are masked.
+    pub(super) fn check_unmasked(&self, action: &str) -> Result<(), Problem> {
+        match self.has_masks() {
+            true => Err(Problem::forbidden(format!(
+                "These records have masked fields (mask under [admin]), so you cannot {action}."
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    /// Rejects an action that would show the stored bytes, unless viewers may see all of them.
+    pub(super) fn check_unchanged(&self, action: &str) -> Result<(), Problem> {
+        self.check_visible(action).and_then(|()| self.check_unmasked(action))
+    }
+
+    /// Calls `work` with the record as viewers see it. May wait for the schema registry.
+    pub(super) fn present<T>(&self, stored: &RecordView<'_>, work: impl FnOnce(&Shown<'_>) -> T) -> T {
+        let ((mut key, mut key_encoding), (mut value, mut value_encoding)) =
+            (self.decode(stored.key), self.decode(stored.value));
+        if self.masks.contains(&MaskedField::Key) {
+            (key, key_encoding) = (key.and(Some(MASK.as_bytes().into())), None);
+        }
+        if let Some(masked) = value.as_deref().and_then(|value| self.mask_value(value)) {
+            value = Some(masked.into());
+            // The error of a value that could not be decoded may quote it.
+            value_encoding = value_encoding.filter(Encoding::is_decoded);
+        }
+        let batch = self.mask_headers(stored);
+        let records =
+            batch.as_deref().map(|batch| BatchView::parse(batch).and_then(|view| view.records(DECOMPRESSED_BYTES_MAX)));
+        let mut records = records.map(|records| records.expect("a batch that was just built is valid"));
+        let masked =
+            records.as_mut().map(|records| records.next_record().and_then(Result::ok).expect("the batch has a record"));
+        let headers = masked.map_or(stored.headers, |masked| masked.headers);
+        let record = RecordView { key: key.as_deref(), value: value.as_deref(), headers, ..*stored };
+        work(&Shown { record, key_encoding, value_encoding, stored, is_hidden: self.hides_records })
+    }
+
+    fn decode<'a>(&self, stored: Option<&'a [u8]>) -> (Option<Cow<'a, [u8]>>, Option<Encoding>) {
+        let Some((bytes, id)) = stored.zip(stored.and_then(schema::schema_id)) else {
+            return (stored.map(Cow::from), None);
+        };
+        let decoded = self.registry.as_deref().map(|registry| registry.as_ref().map_err(Clone::clone)?.decode(bytes));
+        let (shown, decoded) = match decoded {
+            Some(Ok(decoded)) => (decoded.json.into_bytes().into(), Some(Ok(decoded.format))),
+            Some(Err(error)) => (bytes.into(), Some(Err(error))),
+            None => (bytes.into(), None),
+        };
+        (Some(shown), Some(Encoding { id, decoded }))
+    }
+
+    /// The masked value; `None` if no rule changes it.
+    fn mask_value(&self, value: &[u8]) -> Option<Vec<u8>> {
+        if self.masks.contains(&MaskedField::Value) {
+            return Some(MASK.into());
+        }
+        let paths =
+            self.masks.iter().filter_map(|mask| if let MaskedField::Path(path) = mask { Some(path) } else { None });
+        let paths: Vec<&JsonPath> = paths.collect();
+        if paths.is_empty() {
+            return None;
+        }
+        let Ok(mut json) = serde_json::from_slice::<Value>(value) else {
+            let is_plain =
+                |letter: char| !matches!(letter, '{' | '[' | '<') && (letter.is_whitespace() || !letter.is_control());
+            return (!std::str::from_utf8(value).is_ok_and(|text| text.chars().all(is_plain))).then(|| MASK.into());
+        };
+        // All paths select before any replaces, because one may depend on a field that another masks.
+        let selected = paths.iter().flat_map(|path| path.query_located(&json).all());
+        let pointers: Vec<String> = selected.map(|node| node.location().to_json_pointer()).collect();
+        for pointer in &pointers {
+            json.pointer_mut(pointer).into_iter().for_each(|node| *node = MASK.into());
+        }
+        (!pointers.is_empty()).then(|| json.to_string().into_bytes())
+    }
+
+    /// A batch with one record that has the masked headers; `None` if no rule changes them.
+    fn mask_headers(&self, stored: &RecordView<'_>) -> Option<Vec<u8>> {
+        let is_masked = |name: &[u8]| {
+            self.masks
+                .iter()
+                .any(|mask| matches!(mask, MaskedField::Header(masked) if name.eq_ignore_ascii_case(masked.as_bytes())))
+        };
+        if !self.has_masks() || !{ stored.headers }.any(|(name, _)| is_masked(name)) {
+            return None;
+        }
+        let masked = stored.headers.map(|(name, value)| {
+            (String::from_utf8_lossy(name), if is_masked(name) { Some(MASK.as_bytes()) } else { value })
+        });
+        let masked: Vec<_> = masked.collect();
+        let headers: Vec<(&str, Option<&[u8]>)> = masked.iter().map(|(name, value)| (&**name, *value)).collect();
+        Some(BatchBuilder::new(Offset::ZERO).append(TimestampMs(0), None, None, &headers).build().to_vec())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn masked(paths: &[&str], value: &[u8]) -> String {
+        let masks = paths.iter().map(|path| MaskedField::Path(JsonPath::parse(path).unwrap())).collect();
+        let masked = Presenter { masks, ..Presenter::default() }.mask_value(value);
+        String::from_utf8(masked.unwrap_or_else(|| value.to_vec())).unwrap()
+    }
+
+    #[test]
+    fn paths_mask_what_they_select() {
+        assert_eq!(
+            masked(&["$..pin"], br#"{"a":[{"pin":1}],"a/~":{"pin":{"pin":2}}}"#),
+            r#"{"a":[{"pin":"***"}],"a/~":{"pin":"***"}}"#
+        );
+        assert_eq!(masked(&["$[*].k", "$[?@.k=='pin'].v"], br#"[{"k":"pin","v":1}]"#), r#"[{"k":"***","v":"***"}]"#);
+        assert_eq!(masked(&["$.pin"], br#"{"z": 1.10, "a": 2}"#), r#"{"z": 1.10, "a": 2}"#);
+    }
+
+    #[test]
+    fn a_value_that_could_have_fields_but_cannot_be_parsed_is_masked_as_a_whole() {
+        for value in [
+            &br#"{"pin": 1234"#[..],
+            b"\0\0\0\0\x071234",
+            b"\xef\xbb\xbf{\"pin\":1234}",
+            b"<pin>1234</pin>",
+            b"\xff1234",
+        ] {
+            assert_eq!(masked(&["$.pin"], value), MASK);
+        }
+        assert_eq!(masked(&["$.pin"], b"plain text\n"), "plain text\n");
+    }
+}

@@ -1,0 +1,57 @@
+//! The running searches, of which only a few are allowed at a time.
+
+use crate::admin::console::address::Fields;
+use crate::admin::console::problem::Problem;
+use crate::admin::console::visit::Visit;
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+/// Concurrent searches.
+const SEARCHES_MAX: usize = 4;
+
+/// The running searches. Their ids are random, so that only its viewer can stop one.
+#[derive(Debug, Default)]
+pub(in crate::admin) struct Searches(Mutex<HashMap<Uuid, CancellationToken>>);
+
+/// The registration of a running search, removed on drop.
+pub(super) struct SearchSlot {
+    pub(super) id: Uuid,
+    /// Cancelled when the search must end.
+    pub(super) stop: CancellationToken,
+    searches: Arc<Searches>,
+}
+
+impl SearchSlot {
+    /// Registers a new search, unless too many are running.
+    pub(super) fn take(visit: &Visit) -> Result<SearchSlot, Problem> {
+        let searches = visit.running.searches.clone();
+        let mut running = visit.running.searches.0.lock();
+        if running.len() >= SEARCHES_MAX {
+            let sentence = "Too many searches are running. Stop one of them, or try again in a moment.";
+            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+        }
+        let (id, stop) = (Uuid::new_v4(), visit.state.stop.child_token());
+        running.insert(id, stop.clone());
+        Ok(SearchSlot { id, stop, searches })
+    }
+}
+
+impl Drop for SearchSlot {
+    fn drop(&mut self) {
+        self.searches.0.lock().remove(&self.id);
+    }
+}
+
+/// Stops a search if it is still running. Its page stays open and is completed.
+pub(super) async fn stop(visit: Visit, form: Bytes) -> StatusCode {
+    let id = Fields::parse(&form).get("search").parse().unwrap_or_default();
+    if let Some(stop) = visit.running.searches.0.lock().get(&id) {
+        stop.cancel();
+    }
+    StatusCode::NO_CONTENT
+}

@@ -1,0 +1,92 @@
+//! The page of one record, and its value as a download.
+
+use super::presenter::Presenter;
+use super::read::{find_partition, with_record};
+use super::record::{Detail, Record};
+use crate::admin::console::layout::{Head, Precision, moment, tile};
+use crate::admin::console::page::{self, Page};
+use crate::admin::console::problem::Problem;
+use crate::admin::console::text::bytes;
+use crate::admin::console::topics;
+use crate::admin::console::visit::Visit;
+use crate::security::{Operation, Resource};
+use crate::storage::Positions;
+use crate::types::Offset;
+use axum::extract::Path;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use maud::{Markup, html};
+use serde::{Serialize, Serializer};
+
+/// A topic, a partition and an offset.
+type Location = (String, i32, i64);
+
+struct RecordPage {
+    topic: String,
+    record: Record,
+    positions: Positions,
+    /// Whether the viewer may see the stored bytes.
+    is_unchanged: bool,
+}
+
+impl Serialize for RecordPage {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.record.to_page_json(&self.topic).serialize(serializer)
+    }
+}
+
+pub(super) async fn show(visit: Visit, Path((topic, index, offset)): Path<Location>) -> Response {
+    let build = move |visit: &Visit| {
+        let (partition, presenter) = (find_partition(visit, &topic, index)?, Presenter::new(visit, &topic));
+        let record = with_record(&partition, Offset(offset), |batch, stored| {
+            presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page))
+        })?;
+        let is_unchanged = !presenter.hides_records && !presenter.has_masks();
+        Ok(RecordPage { topic, record, positions: partition.positions(), is_unchanged })
+    };
+    page::show(visit, build).await
+}
+
+impl Page for RecordPage {
+    fn head(&self, visit: &Visit) -> Head {
+        topics::head(visit, &self.topic, "Records")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        let (topic, Record { partition, offset, .. }) = (&self.topic, &self.record);
+        let address = |offset: i64| format!("topics/{topic}/{partition}/{offset}");
+        html! {
+            dl.tiles {
+                (tile("Partition", partition))
+                (tile("Offset", offset))
+                (tile("Time", moment(self.record.time, Precision::Millisecond)))
+                (tile("Size of the value", bytes(self.record.value_bytes as u64)))
+                @if self.record.is_transactional { (tile("Written", "in a transaction")) }
+            }
+            nav.actions aria-label="Record" {
+                @if *offset > self.positions.log_start.0 { a.button.secondary rel="prev" href=(address(offset - 1)) { "← Previous" } }
+                @if offset + 1 < self.positions.high_watermark.offset.0 { a.button.secondary rel="next" href=(address(offset + 1)) { "Next →" } }
+                @if self.is_unchanged {
+                    a.button.secondary href=(address(*offset) + "/value") { "Download value" }
+                    @if visit.may_change(Operation::Write, Resource::Topic(topic)) {
+                        a.button.secondary href=(format!("topics/{topic}/send?partition={partition}&offset={offset}")) { "Edit and resend" }
+                    }
+                }
+            }
+            (self.record.render_content())
+        }
+    }
+}
+
+/// The stored value of a record.
+pub(super) async fn value(visit: Visit, Path((topic, index, offset)): Path<Location>) -> Result<Response, Problem> {
+    let read = move |visit: &Visit| {
+        let partition = find_partition(visit, &topic, index)?;
+        Presenter::new(visit, &topic).check_unchanged("download the stored value")?;
+        let value = with_record(&partition, Offset(offset), |_, record| record.value.map(<[u8]>::to_vec))?;
+        value.ok_or_else(|| Problem::unknown("value at this offset"))
+    };
+    // Sent as a download, because a browser might execute a value that contains HTML.
+    let headers = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment; filename=\"value\"")];
+    Ok((headers, visit.blocking(read).await?).into_response())
+}

@@ -1,0 +1,57 @@
+//! The console of a broker in a cluster.
+
+use crate::http::each;
+use crate::start;
+use crate::support::batch::Batch;
+use crate::support::broker::Broker;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, metadata_request, produce, topic_name};
+use crate::support::wait_until;
+use serde_json::{Value, json};
+
+#[test]
+fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
+    let settings = "[node]\nid = 100\n[kafka]\n\"process.roles\" = \"controller\"\n\"controller.listener.names\" = \"CONTROLLER\"\n";
+    let controller = Broker::start_listening(
+        tempfile::tempdir().unwrap(),
+        &["CONTROLLER"],
+        &format!("[admin]\nlisten = \"\"\n{settings}"),
+    );
+    let [(one, console), (mut two, other)] = [1, 2].map(|id| {
+        start(&format!(
+            "[node]\nid = {id}\n[kafka]\n\"process.roles\" = \"broker\"\n\"controller.quorum.bootstrap.servers\" = {:?}",
+            controller.address()
+        ))
+    });
+    for name in ["relaxed", "strict", "gone"] {
+        console.change("/topics", &format!("name={name}&partitions=2&replicas=2"));
+    }
+    console.change("/topics/strict/change", "what=set&name=min.insync.replicas&value=2");
+    let settings = console.json("/topics/strict/settings");
+    let own: Vec<&Value> =
+        settings["settings"].as_array().unwrap().iter().filter(|setting| setting["source"] == "topic").collect();
+    assert_eq!((&own[0]["name"], &own[0]["value"]), (&json!("min.insync.replicas"), &json!("2")));
+    console.change("/topics/relaxed/change", "what=grow&value=3");
+    console.change("/topics/gone/change", "what=delete&name=gone");
+    console.change("/users", "user=ada&password=secret");
+    assert_eq!(each(&console.json("/topics")["topics"], "partitions"), json!([3, 2]));
+    wait_until("the other broker has the user", || each(&other.json("/users")["users"], "name") == json!(["ada"]));
+    assert_eq!(each(&console.json("/cluster")["nodes"], "id"), json!([1, 2, 100]));
+
+    // The follower of a partition finds records by their time, too.
+    let (mut client, name) = (Client::connect(one.address()), topic_name("strict"));
+    let found = client.call(&metadata_request(&[&name]), 12).topics.remove(0);
+    let led = found.partitions.iter().find(|partition| partition.leader_id.0 == 1).unwrap().partition_index;
+    let topic = Topic { name, id: found.topic_id };
+    for second in 1..=5 {
+        assert_eq!(produce(&mut client, 9, &topic, led, Batch::at(&["v"], second * 1000).build()).error_code, 0);
+    }
+    let later = "/topics/strict/messages?from=time&at=1970-01-01+00:00:03.500";
+    wait_until("the follower shows the records", || each(&other.json(later)["records"], "offset") == json!([3, 4]));
+
+    two.stop();
+    wait_until("the first page reports the missing replicas", || {
+        let kinds = each(&console.json("/")["findings"], "kind");
+        kinds.as_array().unwrap().starts_with(&[json!("under_min_isr"), json!("under_replicated")])
+    });
+}
