@@ -17,6 +17,7 @@ async fn open(path: &Path, clock: Clock, settings: ClusterSettings) -> Controlle
         local: node_id,
         topic: Arc::new(|_| Ok(())),
         group: Arc::new(|_| Ok(())),
+        dead_letter_topic: Arc::new(|_, _, _| Ok(())),
         list_default: Arc::new(|_, _| None),
         broker: Arc::new(|_, _, _| Ok(())),
     };
