@@ -260,6 +260,7 @@ impl GroupCoordinator {
     /// sender of `images` is dropped.
     pub async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         let mut known = topics(&images.borrow_and_update());
+        let mut group_configs = images.borrow().group_configs.clone();
         loop {
             let image = images.borrow_and_update().clone();
             self.runtime.partitions().wait_applied(image.position.offset).await;
@@ -271,6 +272,10 @@ impl GroupCoordinator {
                 self.delete_topics(&deleted);
             }
             known = now;
+            if !Arc::ptr_eq(&group_configs, &image.group_configs) {
+                self.report_new_delays(&group_configs, &image);
+                group_configs = image.group_configs.clone();
+            }
             self.followed.send_replace(image.position.offset);
             if images.changed().await.is_err() {
                 return;

@@ -16,6 +16,8 @@ use super::share_group::record::ShareGroupRecord;
 use super::share_group::{DescribedShareGroup, ShareGroup, ShareGroupContext, ShareHeartbeat};
 use super::share_state::{ShareKey, StateError, StateStore};
 use super::{GroupCoordinator, GroupError, Unavailable};
+use crate::config::{LogConfig, RecordSelection};
+use crate::metadata::ClusterImage;
 use crate::types::{GroupId, MemberEpoch, Offset, PartitionIndex, TopicId};
 use futures_util::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -193,6 +195,27 @@ impl GroupCoordinator {
             ))
         });
         true
+    }
+
+    /// Warns of the retention of their topics if groups of this coordinator have delayed records now, which they had not `before`.
+    pub(super) fn report_new_delays(&self, before: &BTreeMap<String, BTreeMap<String, String>>, image: &ClusterImage) {
+        let has_delays = |configs| RecordSelection::of(configs).time_header.is_some();
+        let new =
+            image.group_configs.iter().filter(|(id, now)| has_delays(now) && !before.get(*id).is_some_and(has_delays));
+        for (group, _) in new {
+            let topics = self
+                .describe_share_group(&group.as_str().into())
+                .into_iter()
+                .flat_map(|found| found.partitions.into_keys());
+            for topic in topics.filter_map(|id| image.topic_by_id(id)) {
+                let config = LogConfig::resolve(&topic.configs, &self.runtime.partitions().config());
+                if let Some(retention) = config.ok().filter(|config| config.deletes).and_then(|config| config.retention)
+                {
+                    let (topic, seconds) = (&topic.name, retention.as_secs());
+                    warn!(%group, %topic, seconds, "records that are delayed for longer than retention.ms are deleted before their delivery");
+                }
+            }
+        }
     }
 
     async fn turn_of(&self, group: &GroupId) -> MutexGuard<'_, ()> {

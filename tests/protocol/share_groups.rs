@@ -141,6 +141,15 @@ fn a_timer_wakes_a_fetch_for_a_delayed_record_and_an_acknowledgement_for_the_nex
 }
 
 #[test]
+fn retention_is_reported_when_a_group_gets_delays() {
+    let mut fixture = Fixture::start(&[]);
+    assert_eq!(fixture.configure(SELECTING[0].0, SELECTING[0].1), None);
+    let reported =
+        format!("are deleted before their delivery group={GROUP} topic={} seconds=604800", &*fixture.topic.name);
+    wait_until("the log names the topic and its retention", || fixture.broker.log().contains(&reported));
+}
+
+#[test]
 fn kip_1191_a_dead_letter_that_cannot_be_written_holds_its_record() {
     let mut fixture = Fixture::start(&[("errors.deadletterqueue.copy.record.enable", "true")]);
     let dead_letters = Topic::create(&mut fixture.client, 1, &[]);
