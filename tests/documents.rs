@@ -60,7 +60,8 @@ const NOT_SETTINGS: &[&str] = &[
 const FILE_ENDINGS: &[&str] = &["log", "md", "py", "rs", "toml", "txt", "xml", "yaml"];
 
 /// Programs of other projects, whose flags are not checked.
-const OTHER_PROGRAMS: &[&str] = &["valgrind", "cargo", "config/debian/", "docker", "kcat", "kafka-", "kubectl", "maturin", "node", "systemctl"];
+const OTHER_PROGRAMS: &[&str] =
+    &["valgrind", "cargo", "config/debian/", "docker", "kcat", "kafka-", "kubectl", "maturin", "node", "systemctl"];
 
 /// Options of `cargo bench --bench brokers`, which docs/testing.md lists.
 const BENCHMARK_FLAGS: &[&str] = &["--directory", "--jvm", "--klamm", "--peer", "--row", "--runs", "--tools"];
