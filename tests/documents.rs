@@ -50,6 +50,8 @@ const NOT_SETTINGS: &[&str] = &[
     "sasl.username",
     "security.protocol",
     "server.properties",
+    "share.acknowledgement.mode",
+    "share.acquire.mode",
     "share.version",
     "ssl.ca.location",
     "streams.version",

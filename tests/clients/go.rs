@@ -45,7 +45,7 @@ pub fn program_for(wanted_for: &str) -> Option<PathBuf> {
 fn program() -> PathBuf {
     let source = kept::client_files().join("go");
     let version = run(Command::new("go").arg("version"), b"", PROGRAM_TIMEOUT).expect_success("go version");
-    let files = ["go.mod", "go.sum", "main.go", "franz.go", "logins.go", "members.go", "sarama.go"];
+    let files = ["go.mod", "go.sum", "main.go", "franz.go", "logins.go", "members.go", "queues.go", "sarama.go"];
     let texts = files.map(|file| std::fs::read_to_string(source.join(file)).expect("the file is in the repository"));
     let folder = kept::folder("go", "exactlyonce", &(version + &texts.concat()), |folder| {
         let packages = folder.parent().expect("the directory is in target");

@@ -18,6 +18,8 @@ mod image;
 mod kcat;
 mod package;
 mod python;
+mod queue_examples;
+mod queues;
 mod quotas;
 mod records;
 mod security;

@@ -59,6 +59,11 @@ impl Tools {
         &self.version
     }
 
+    /// The class path with all archives.
+    pub fn class_path(&self) -> String {
+        format!("{}/*", self.archives.display())
+    }
+
     /// Runs a tool, given by its main class, with `input` on standard input.
     pub fn run(&self, main_class: &str, arguments: &[&str], input: &str) -> Finished {
         run(self.command(main_class).args(arguments), input.as_bytes(), TOOL_TIMEOUT)
@@ -86,7 +91,7 @@ impl Tools {
     pub fn program(&self, name: &str) -> Command {
         let source = kept::client_files().join(format!("{name}.java"));
         let recipe = std::fs::read_to_string(&source).expect("the program is in the repository");
-        let archives = format!("{}/*", self.archives.display());
+        let archives = self.class_path();
         let classes = kept::folder("java", name, &recipe, |folder| {
             let mut command = Command::new("javac");
             command.args(["-cp", &archives, "-d"]).arg(folder).arg(&source);
@@ -176,7 +181,7 @@ fn read_answer(from: &mut impl BufRead) -> Option<Finished> {
 }
 
 /// Options for a small virtual machine that starts quickly: these programs run for seconds.
-fn java(class_path: &str) -> Command {
+pub fn java(class_path: &str) -> Command {
     let mut command = Command::new("java");
     command.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", class_path]);
     command

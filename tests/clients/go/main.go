@@ -68,6 +68,10 @@ func main() {
 		share(ctx, address)
 		return
 	}
+	if name == "queues" {
+		useQueues(ctx, address)
+		return
+	}
 	t := &task{address: address, name: name, in: name + "-in", out: name + "-out", chance: rand.New(rand.NewPCG(7, 7))}
 	expected := map[string][]string{}
 	given := make([]*kgo.Record, records)
