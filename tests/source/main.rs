@@ -43,13 +43,35 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("controller", &[COMMON, &["wire", "quota", "client", "quorum", "kraft"]]),
     ("replication", &[COMMON, &["wire", "quota", "client", "kraft", "partition"]]),
     ("coordinator", &[COMMON, &["wire", "client", "kraft", "partition"]]),
-    ("handlers", &[COMMON, &["wire", "security", "quota", "kraft", "partition", "controller", "coordinator"]]),
+    (
+        "share",
+        &[
+            LOWEST,
+            &[
+                "runtime",
+                "config",
+                "record",
+                "metadata",
+                "wire",
+                "quota",
+                "client",
+                "partition",
+                "controller",
+                "coordinator",
+            ],
+        ],
+    ),
+    (
+        "handlers",
+        &[COMMON, &["wire", "security", "quota", "client", "kraft", "partition", "controller", "coordinator", "share"]],
+    ),
     ("server", &[COMMON, &["wire", "security", "quota", "net", "handlers"]]),
     (
         "admin",
         &[
             COMMON,
             &["wire", "security", "quota", "storage", "kraft", "partition", "controller", "coordinator", "handlers"],
+            &["share"],
             &["client", "filter", "schema", "balance", "server"],
         ],
     ),
