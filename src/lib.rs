@@ -44,6 +44,8 @@ pub mod quota;
 #[doc(hidden)]
 pub mod record;
 #[doc(hidden)]
+pub mod redrive;
+#[doc(hidden)]
 pub mod replication;
 #[doc(hidden)]
 pub mod runtime;

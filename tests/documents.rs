@@ -22,6 +22,7 @@ mod getting_started;
 /// Names that look like settings and are not: files, keys of files, features of the protocol, and values.
 const NOT_SETTINGS: &[&str] = &[
     "auto.offset.reset",
+    "basic.auth.user.info",
     "bootstrap.checkpoint",
     "bootstrap.servers",
     "client.properties",
@@ -48,6 +49,8 @@ const NOT_SETTINGS: &[&str] = &[
     "sasl.mechanism",
     "sasl.password",
     "sasl.username",
+    "schema.registry.ssl.ca.location",
+    "schema.registry.url",
     "security.protocol",
     "server.properties",
     "share.acknowledgement.mode",

@@ -73,11 +73,13 @@ enum Command {
     Produce(cluster_commands::Produce),
     /// Read records from topics.
     Consume(cluster_commands::Consume),
-    /// List and inspect consumer groups; reset, export and import their offsets.
+    /// List and inspect consumer and share groups; reset, export and import their offsets.
     #[command(alias = "groups")]
     Group(cluster_commands::ClusterCommand<cluster_commands::group::Command>),
-    /// Show how far consumer groups are behind.
+    /// Show how far consumer and share groups are behind.
     Lag(cluster_commands::lag::Arguments),
+    /// Send the dead letters of a share group back.
+    Redrive(cluster_commands::redrive::Arguments),
     /// List and set client quotas.
     #[command(alias = "quotas")]
     Quota(cluster_commands::ClusterCommand<cluster_commands::quota::Command>),
@@ -141,6 +143,7 @@ pub fn run(started: Instant) -> ExitCode {
         Command::Consume(arguments) => cluster_commands::consume(&arguments),
         Command::Group(arguments) => cluster_commands::group::run(&arguments),
         Command::Lag(arguments) => cluster_commands::lag::run(&arguments),
+        Command::Redrive(arguments) => cluster_commands::redrive::run(&arguments),
         Command::Quota(arguments) => cluster_commands::quota::run(&arguments),
         Command::Acl(arguments) => cluster_commands::acl::run(&arguments),
         Command::User(arguments) => cluster_commands::user::run(&arguments),

@@ -20,7 +20,7 @@ script.
 const CONNECTION: &str = "
 ## Connect to a cluster
 
-These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produce`, `consume`, `group`, `lag`, `quota`, `acl`, `user`,
+These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produce`, `consume`, `group`, `lag`, `redrive`, `quota`, `acl`, `user`,
 `cluster`, `txn`, `bench`, `debug`, `config show` and `config set`. They share these options, which can stand before, between or after the
 names of commands:
 

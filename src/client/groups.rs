@@ -32,6 +32,15 @@ impl Cluster {
     /// # Errors
     /// The coordinator refuses the request or does not respond.
     pub async fn committed(&mut self, group: &str) -> Result<BTreeMap<Partition, i64>, Error> {
+        let committed = self.committed_with_metadata(group).await?;
+        Ok(committed.into_iter().map(|(partition, (offset, _))| (partition, offset)).collect())
+    }
+
+    /// Like [`committed`](Cluster::committed), with the metadata of each offset.
+    ///
+    /// # Errors
+    /// The coordinator refuses the request or does not respond.
+    pub async fn committed_with_metadata(&mut self, group: &str) -> Result<BTreeMap<Partition, (i64, String)>, Error> {
         let deadline = Instant::now() + self.settings().timeout;
         loop {
             match self.fetch_committed(group).await {
@@ -43,7 +52,7 @@ impl Cluster {
         }
     }
 
-    async fn fetch_committed(&mut self, group: &str) -> Result<BTreeMap<Partition, i64>, Error> {
+    async fn fetch_committed(&mut self, group: &str) -> Result<BTreeMap<Partition, (i64, String)>, Error> {
         let id = GroupId(text(group));
         let request = |version| match version {
             ..VERSION_MANY_GROUPS => OffsetFetchRequest::default().with_group_id(id).with_topics(None),
@@ -57,17 +66,23 @@ impl Cluster {
         check(response.error_code, None, format!("group {group}"))?;
         let mut committed = BTreeMap::new();
         for topic in response.topics {
-            let offsets = topic.partitions.into_iter().map(|p| (p.partition_index, p.committed_offset));
+            let offsets = topic
+                .partitions
+                .into_iter()
+                .map(|p| (p.partition_index, (p.committed_offset, p.metadata.unwrap_or_default().to_string())));
             committed.extend(offsets.map(|(index, offset)| ((topic.name.to_string(), index), offset)));
         }
         for group_response in response.groups {
             check(group_response.error_code, None, format!("group {group}"))?;
             for topic in group_response.topics {
-                let offsets = topic.partitions.into_iter().map(|p| (p.partition_index, p.committed_offset));
+                let offsets = topic
+                    .partitions
+                    .into_iter()
+                    .map(|p| (p.partition_index, (p.committed_offset, p.metadata.unwrap_or_default().to_string())));
                 committed.extend(offsets.map(|(index, offset)| ((topic.name.to_string(), index), offset)));
             }
         }
-        committed.retain(|_, offset| *offset >= 0);
+        committed.retain(|_, (offset, _)| *offset >= 0);
         Ok(committed)
     }
 
@@ -81,13 +96,27 @@ impl Cluster {
         claim: Committer<'_>,
         offsets: &BTreeMap<Partition, i64>,
     ) -> Result<(), Error> {
+        let offsets = offsets.iter().map(|(partition, offset)| (partition, *offset, String::new()));
+        self.commit_with_metadata(group, claim, offsets.collect::<Vec<_>>()).await
+    }
+
+    /// Like [`commit`](Cluster::commit), with metadata for each offset.
+    ///
+    /// # Errors
+    /// The coordinator refuses one of them or does not respond.
+    pub async fn commit_with_metadata(
+        &mut self,
+        group: &str,
+        claim: Committer<'_>,
+        offsets: impl IntoIterator<Item = (&Partition, i64, String)>,
+    ) -> Result<(), Error> {
         let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-        for ((topic, partition), offset) in offsets {
+        for ((topic, partition), offset, metadata) in offsets {
             let committed = OffsetCommitRequestPartition::default()
                 .with_partition_index(*partition)
-                .with_committed_offset(*offset)
+                .with_committed_offset(offset)
                 .with_committed_leader_epoch(-1)
-                .with_committed_metadata(Some(text("")));
+                .with_committed_metadata(Some(text(&metadata)));
             topics.entry(topic).or_default().push(committed);
         }
         let topics = topics.into_iter().map(|(name, parts)| {

@@ -17,7 +17,7 @@ mod reader;
 mod registry_settings;
 mod scram;
 mod settings;
-mod timestamps;
+mod single_records;
 mod tls;
 
 pub use cluster::{Cluster, Destination, IfMissing, address};

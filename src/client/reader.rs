@@ -273,6 +273,11 @@ impl Chunk {
         }
     }
 
+    /// Whether a record with this offset is in the chunk, if it exists.
+    pub fn covers(&self, offset: i64) -> bool {
+        (self.from..self.next_offset).contains(&offset)
+    }
+
     /// Calls `show` for each record, until it breaks.
     ///
     /// # Errors

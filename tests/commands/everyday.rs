@@ -1,11 +1,11 @@
 //! Settings with units, aliases, the order of options, output on terminals, and completion.
 
 use crate::shell::Shell;
-use crate::support::apache_kafka::ApacheKafka;
+use crate::support::apache_kafka::{ALONE, ApacheKafka};
 use crate::support::broker::Broker;
 use crate::support::process::{print_skipped, works};
 use crate::support::wait_until;
-use crate::{lag, records};
+use crate::{lag, queues, records};
 use serde_json::json;
 
 pub const QUICK_GROUPS: &str = "group.initial.rebalance.delay.ms=0";
@@ -62,7 +62,8 @@ fn settings_have_units_and_topics_have_sizes() {
 
 #[test]
 fn everyday_tasks_work_with_apache_kafka() {
-    let settings = [QUICK_GROUPS, "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1"];
+    let settings =
+        [ALONE, &["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"]].concat();
     let Some(kafka) = ApacheKafka::start("everyday tasks with Apache Kafka", &settings, &[]) else { return };
     let shell = Shell::new(kafka.address());
     set_values_with_units(&shell);
@@ -71,6 +72,7 @@ fn everyday_tasks_work_with_apache_kafka() {
     lag::export_and_import(&shell);
     records::read_the_last_records(&shell);
     records::read_by_pattern(&shell);
+    queues::inspect_and_reset_a_share_group(&shell);
     shell.output("klamm debug report.tar.gz; tar xzf report.tar.gz; grep -q size-b klamm-debug/partitions.txt");
     assert_eq!(shell.output("klamm __complete 'klamm consume size-'"), "size-a\nsize-b\n");
 }

@@ -7,6 +7,7 @@ mod debug;
 mod everyday;
 mod lag;
 mod profiles;
+mod queues;
 mod records;
 mod registries;
 mod schemas;

@@ -77,7 +77,7 @@ impl Shell {
     pub fn start(&self, line: &str) -> Running {
         let mut command = self.command("bash");
         let mut child =
-            command.args(["-c", line]).stdin(Stdio::null()).stdout(Stdio::piped()).process_group(0).spawn().unwrap();
+            command.args(["-c", line]).stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0).spawn().unwrap();
         let (output, (sender, lines)) = (BufReader::new(child.stdout.take().unwrap()), mpsc::channel());
         std::thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
         Running { child, lines }
@@ -89,6 +89,10 @@ impl Shell {
 }
 
 impl Running {
+    pub fn close_input(&mut self) {
+        self.child.stdin = None;
+    }
+
     pub fn next_line(&self) -> String {
         self.lines.recv_timeout(TIMEOUT).expect("the command prints another line")
     }

@@ -32,6 +32,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("quota", &[LOWEST, &["runtime", "metadata"]]),
     ("net", &[LOWEST, &["runtime", "metrics", "config", "wire", "security"]]),
     ("filter", &[&["record"]]),
+    ("redrive", &[&["record", "wire", "filter"]]),
     ("schema", &[&["config", "security"]]),
     ("client", &[LOWEST, &["config", "record", "wire", "security", "schema"]]),
     ("balance", &[]),
@@ -72,7 +73,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             COMMON,
             &["wire", "security", "quota", "storage", "kraft", "partition", "controller", "coordinator", "handlers"],
             &["share"],
-            &["client", "filter", "schema", "balance", "server"],
+            &["client", "filter", "redrive", "schema", "balance", "server"],
         ],
     ),
     (
@@ -87,7 +88,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         "cli",
         &[
             &["types", "runtime", "config", "record", "wire", "net", "filter", "schema", "client", "balance"],
-            &["storage", "adoption", "broker"],
+            &["redrive", "storage", "adoption", "broker"],
         ],
     ),
 ];

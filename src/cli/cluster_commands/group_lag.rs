@@ -1,5 +1,6 @@
 //! The groups of a cluster, and their lag per partition.
 
+use super::share_group::{self, SharePosition};
 use super::{Failure, position};
 use crate::client::{Cluster, Destination, Error, Isolation, OffsetSpec, Partition, check};
 use crate::wire::ErrorCode;
@@ -15,12 +16,19 @@ pub(super) struct PartitionLag {
     pub(super) end: Option<i64>,
     /// The age of the oldest record that the group has not read, or 0. Only [`add_seconds`] sets it.
     pub(super) seconds: Option<i64>,
+    /// Set for a share group, whose start offset is in `committed`.
+    pub(super) share: Option<SharePosition>,
 }
 
 impl PartitionLag {
-    /// The number of offsets between the committed offset and the end.
+    /// The number of offsets between the committed offset and the end, without those that a share group has finished.
     pub(super) fn records(&self) -> Option<i64> {
-        Some((self.end? - self.committed?).max(0))
+        self.share.and_then(|share| share.lag).or_else(|| Some((self.end? - self.committed?).max(0)))
+    }
+
+    /// A number that grows with each record that the group finishes.
+    pub(super) fn finished(&self) -> Option<i64> {
+        self.share.and_then(|_| Some(self.end? - self.records()?)).or(self.committed)
     }
 }
 
@@ -58,9 +66,46 @@ fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Option<&'
     (distance <= name.chars().count().div_ceil(3)).then_some(nearest)
 }
 
+/// How a group stores its position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum GroupKind {
+    /// Committed offsets. Also a group that does not exist.
+    Consumer,
+    /// Start offsets.
+    Share,
+}
+
+/// The committed offsets of a group. `None` if it is a share group.
+async fn committed_unless_shared(
+    cluster: &mut Cluster,
+    group: &str,
+) -> Result<Option<BTreeMap<Partition, i64>>, Failure> {
+    let committed = cluster.committed(group).await;
+    let has_none = committed.as_ref().map_or_else(|error| error.code().is_some(), BTreeMap::is_empty);
+    if has_none && share_group::described(cluster, group).await.is_some() { Ok(None) } else { Ok(Some(committed?)) }
+}
+
+/// The committed offsets of a consumer group, or the start offsets of a share group.
+pub(super) async fn offsets_of(
+    cluster: &mut Cluster,
+    group: &str,
+) -> Result<(GroupKind, BTreeMap<Partition, i64>), Failure> {
+    if let Some(committed) = committed_unless_shared(cluster, group).await? {
+        return Ok((GroupKind::Consumer, committed));
+    }
+    let positions = share_group::positions(cluster, group).await?.into_iter();
+    Ok((GroupKind::Share, positions.filter_map(|(partition, position)| Some((partition, position.start?))).collect()))
+}
+
 /// The lag of a group in each partition for which it has a committed offset.
 pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<PartitionLag>, Failure> {
-    let committed = cluster.committed(group).await?;
+    let committed: BTreeMap<Partition, _> = match committed_unless_shared(cluster, group).await? {
+        Some(committed) => committed.into_iter().map(|(partition, offset)| (partition, (Some(offset), None))).collect(),
+        None => {
+            let positions = share_group::positions(cluster, group).await?.into_iter();
+            positions.map(|(partition, position)| (partition, (position.start, Some(position)))).collect()
+        }
+    };
     let mut names: Vec<&str> = committed.keys().map(|(topic, _)| topic.as_str()).collect();
     names.dedup();
     if names.is_empty() {
@@ -75,11 +120,12 @@ pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<Pa
     existing.retain(|partition| committed.contains_key(partition));
     let ends = existing.into_iter().map(|partition| (partition, OffsetSpec::End));
     let ends = cluster.offsets(ends.collect::<Vec<_>>(), Isolation::ReadUncommitted).await?;
-    let lag = |(partition, committed)| PartitionLag {
+    let lag = |(partition, (committed, share))| PartitionLag {
         end: ends.get(&partition).copied(),
         partition,
-        committed: Some(committed),
+        committed,
         seconds: None,
+        share,
     };
     Ok(committed.into_iter().map(lag).collect())
 }
@@ -90,6 +136,7 @@ pub(super) async fn add_seconds(cluster: &mut Cluster, lags: &mut [PartitionLag]
     let (oldest, now) = (cluster.first_timestamps(unread.collect()).await?, position::now());
     for lag in lags.iter_mut().filter(|lag| lag.records().is_some()) {
         lag.seconds = match oldest.get(&lag.partition) {
+            _ if lag.records() == Some(0) => Some(0),
             None => Some(0),
             // The record has no timestamp.
             Some(..0) => None,

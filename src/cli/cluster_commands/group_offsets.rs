@@ -1,9 +1,9 @@
 //! The commands of `klamm group` that read and change committed offsets.
 
-use super::group_lag::check_exists;
+use super::group_lag::{GroupKind, check_exists, offsets_of};
 use super::output::{Output, Table, report_done};
 use super::position::{Position, offsets_at};
-use super::{Confirmation, Failure, offsets_file, usage};
+use super::{Confirmation, Failure, offsets_file, share_group, usage};
 use crate::cli::units::counted;
 use crate::client::{
     Cluster, Committer, Destination, Error, IfMissing, Isolation, OffsetSpec, Partition, Refused, check, text,
@@ -47,7 +47,7 @@ pub(super) async fn seek(
     topics: &[String],
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
-    let committed = cluster.committed(group).await?;
+    let (_, committed) = offsets_of(cluster, group).await?;
     let partitions = match topics {
         [] => committed.keys().cloned().collect(),
         topics => partitions_of(cluster, topics).await?,
@@ -84,7 +84,7 @@ pub(super) async fn export(
     group: &str,
     topics: &[String],
 ) -> Result<(), Failure> {
-    let mut committed = cluster.committed(group).await?;
+    let (_, mut committed) = offsets_of(cluster, group).await?;
     if !topics.is_empty() {
         let wanted = partitions_of(cluster, topics).await?;
         committed.retain(|partition, _| wanted.contains(partition));
@@ -135,7 +135,7 @@ async fn reset(
     targets: &BTreeMap<Partition, i64>,
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
-    let committed = cluster.committed(group).await?;
+    let (kind, committed) = offsets_of(cluster, group).await?;
     let mut table = Table::new(&["topic", "partition", "from", "to"]);
     for ((topic, index), target) in targets {
         let from = committed.get(&(topic.clone(), *index)).copied();
@@ -144,17 +144,24 @@ async fn reset(
     output.print(&table)?;
     let preview = format!("This resets the committed offsets of group {group}.");
     if confirmation.confirm(&preview, "Reset these offsets?")? {
-        match cluster.commit(group, Committer::ADMINISTRATOR, targets).await {
-            // Kafka's name for this refusal does not say what is wrong.
-            Err(Error::Refused(refused)) if refused.code == ErrorCode::UnknownMemberId.code() => {
-                let message = Some("the group has members. Stop its consumers first".to_owned());
-                return Err(Error::from(Refused { message, ..refused }).into());
-            }
-            committed => committed?,
+        match kind {
+            GroupKind::Consumer => commit(cluster, group, targets).await?,
+            GroupKind::Share => share_group::reset(cluster, group, targets).await?,
         }
         report_done(format_args!("reset the offsets of group {group} in {}", counted(targets.len(), "partition")));
     }
     Ok(())
+}
+
+async fn commit(cluster: &mut Cluster, group: &str, targets: &BTreeMap<Partition, i64>) -> Result<(), Failure> {
+    match cluster.commit(group, Committer::ADMINISTRATOR, targets).await {
+        // Kafka's name for this refusal does not say what is wrong.
+        Err(Error::Refused(refused)) if refused.code == ErrorCode::UnknownMemberId.code() => {
+            let message = Some("the group has members. Stop its consumers first".to_owned());
+            Err(Error::from(Refused { message, ..refused }).into())
+        }
+        committed => Ok(committed?),
+    }
 }
 
 pub(super) async fn delete_offsets(
@@ -164,14 +171,26 @@ pub(super) async fn delete_offsets(
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
     let partitions = partitions_of(cluster, topics).await?;
-    let committed = cluster.committed(group).await?;
+    let (kind, committed) = offsets_of(cluster, group).await?;
+    if kind == GroupKind::Share {
+        share_group::check_whole_topics(topics)?;
+    }
     let count = partitions.iter().filter(|partition| committed.contains_key(*partition)).count();
     let preview = format!("This deletes the committed offsets of group {group} for {count} partitions.");
     if !confirmation.confirm(&preview, "Delete these offsets?")? {
         return Ok(());
     }
+    match kind {
+        GroupKind::Consumer => delete_committed(cluster, group, &partitions).await?,
+        GroupKind::Share => share_group::delete_offsets(cluster, group, topics).await?,
+    }
+    report_done(format_args!("deleted the offsets of group {group} in {}", counted(count, "partition")));
+    Ok(())
+}
+
+async fn delete_committed(cluster: &mut Cluster, group: &str, partitions: &[Partition]) -> Result<(), Failure> {
     let mut by_topic: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
-    for (topic, index) in &partitions {
+    for (topic, index) in partitions {
         let partition = OffsetDeleteRequestPartition::default().with_partition_index(*index);
         by_topic.entry(topic).or_default().push(partition);
     }
@@ -190,6 +209,5 @@ pub(super) async fn delete_offsets(
             )?;
         }
     }
-    report_done(format_args!("deleted the offsets of group {group} in {}", counted(count, "partition")));
     Ok(())
 }

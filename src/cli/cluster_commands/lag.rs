@@ -5,12 +5,13 @@
 use super::group_lag::{PartitionLag, add_seconds, add_seconds_if_allowed, check_exists, groups, lags_of};
 use super::lag_trend::{History, MEASURING_TIME_MAX, Sample};
 use super::output::{Output, Table};
-use super::{ConnectionOptions, Failure, with_cluster};
+use super::{ConnectionOptions, Failure, position, share_group, with_cluster};
 use crate::cli::{FAILED, printable, units};
-use crate::client::Cluster;
+use crate::client::{Cluster, Partition};
+use crate::wire::share_status::ShareStatus;
 use clap::Args;
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -24,8 +25,10 @@ const NOTABLE_SECONDS: i64 = 10;
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Lag in seconds is the age of the oldest record that a group has not read. It needs the permission to
-read the topic. The trend is caught up, shrinking, steady, growing or stalled (no commits); measuring
-it takes two commits of the group, and at most 12 seconds.
+read the topic. The lag of a share group is its unfinished records, including delayed ones.
+
+The trend is caught up, shrinking, steady, growing or stalled (no commits); measuring it takes two
+commits of the group, and at most 12 seconds.
 
 A terminal shows the seconds without an option, and then the trends of running groups that are more
 than ten seconds behind. With --watch, it shows the trends of the last minute.
@@ -85,6 +88,8 @@ impl Limit {
 struct GroupLag {
     name: String,
     partitions: Vec<PartitionLag>,
+    /// Only for a share group on a terminal.
+    statuses: BTreeMap<Partition, ShareStatus>,
 }
 
 impl GroupLag {
@@ -105,8 +110,7 @@ struct Trends {
 
 impl Trends {
     fn add(&mut self, group: &GroupLag) {
-        let committed =
-            group.partitions.iter().filter_map(|partition| partition.committed).fold(0, i64::saturating_add);
+        let committed = group.partitions.iter().filter_map(PartitionLag::finished).fold(0, i64::saturating_add);
         let sample = Sample { at: self.started.elapsed(), committed, lag: group.records() };
         self.histories.entry(group.name.clone()).or_default().add(sample);
     }
@@ -121,7 +125,11 @@ impl Trends {
             }
             tokio::time::sleep(SAMPLE_INTERVAL).await;
             for name in &names {
-                self.add(&GroupLag { name: name.clone(), partitions: lags_of(cluster, name).await? });
+                self.add(&GroupLag {
+                    name: name.clone(),
+                    partitions: lags_of(cluster, name).await?,
+                    statuses: BTreeMap::new(),
+                });
             }
         }
         Ok(())
@@ -182,7 +190,11 @@ async fn read(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<GroupL
         } else if arguments.output.is_for_people() {
             add_seconds_if_allowed(cluster, &mut partitions).await?;
         }
-        all.push(GroupLag { name, partitions });
+        let mut statuses = BTreeMap::new();
+        if arguments.output.is_for_people() && partitions.iter().any(|partition| partition.share.is_some()) {
+            statuses = share_group::statuses(cluster, &name).await;
+        }
+        all.push(GroupLag { name, partitions, statuses });
     }
     all.sort_by_key(|group| std::cmp::Reverse(group.records()));
     Ok(all)
@@ -195,22 +207,28 @@ fn table(arguments: &Arguments, all: &[GroupLag], trends: &Trends) -> Table {
     };
     // The group and the seconds of each row.
     let mut rows: Vec<(&str, Option<i64>)> = Vec::new();
+    let mut statuses: Vec<Vec<&ShareStatus>> = Vec::new();
     for group in all {
         let name = group.name.as_str();
         if arguments.groups.is_empty() {
             table.row([name.into(), group.records().into(), group.partitions.len().into()]);
             rows.push((name, group.seconds()));
+            statuses.push(group.statuses.values().collect());
             continue;
         }
         for lag in &group.partitions {
             let ((topic, index), committed, end) = (&lag.partition, lag.committed.into(), lag.end.into());
             table.row([name.into(), topic.clone().into(), (*index).into(), committed, end, lag.records().into()]);
             rows.push((name, lag.seconds));
+            statuses.push(group.statuses.get(&lag.partition).into_iter().collect());
         }
     }
     let is_for_people = arguments.output.is_for_people();
     if is_for_people || arguments.asks_for_seconds() {
         table.column("lag seconds", rows.iter().map(|(_, seconds)| (*seconds).into()));
+    }
+    if statuses.iter().any(|row| !row.is_empty()) {
+        share_group::add_columns(&mut table, &statuses);
     }
     if is_for_people && (arguments.trend || arguments.watch) {
         table.column("trend", rows.iter().map(|(name, _)| trends.describe(name).into()));
@@ -237,6 +255,18 @@ async fn follow_up(cluster: &mut Cluster, all: &[GroupLag], trends: &mut Trends)
     let (running, stopped): (Vec<&GroupLag>, Vec<&GroupLag>) = behind.into_iter().partition(is_running);
     let mut out = io::stdout();
     writeln!(out)?;
+    for group in stopped.iter().chain(&running) {
+        let oldest = group.partitions.iter().max_by_key(|lag| lag.seconds).map(|lag| &lag.partition);
+        if let Some(((topic, index), status)) = oldest.and_then(|partition| group.statuses.get_key_value(partition))
+            && let Some(reason) = share_group::explain(status, position::now())
+        {
+            writeln!(
+                out,
+                "{}",
+                printable(format_args!("{}: {topic}-{index} at offset {}: {reason}", group.name, status.start_offset))
+            )?;
+        }
+    }
     for group in stopped {
         writeln!(out, "{}: no members", printable(&group.name))?;
     }

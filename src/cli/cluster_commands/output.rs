@@ -11,7 +11,18 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 /// Columns with amounts. Offsets and IDs get no separators, because people copy them.
-const COUNTS: [&str; 6] = ["lag", "records", "offsets", "behind", "metadata lag", "records per second"];
+const COUNTS: &[&str] = &[
+    "in flight",
+    "waiting",
+    "redelivered",
+    "dead letters",
+    "lag",
+    "records",
+    "offsets",
+    "behind",
+    "metadata lag",
+    "records per second",
+];
 
 /// The option for the output format.
 #[derive(Args, Clone, Copy, Debug, Default)]

@@ -5,6 +5,7 @@
 //! * when the input pauses, buffered records are sent immediately, so that `tail -f` can be piped into the command;
 //! * while the broker is restarting, further input stays in the pipe.
 
+use super::delivery_time::DeliveryOptions;
 use super::encoding::{Encoders, EncodingOptions};
 use super::json_input::JsonRecord;
 use super::{ConnectionOptions, Failure, position, report_retries, usage, with_cluster};
@@ -83,6 +84,8 @@ pub(in crate::cli) struct Arguments {
     #[arg(short = 'J', long, conflicts_with_all = ["key", "key_delimiter", "delimiter"])]
     json: bool,
     #[command(flatten)]
+    delivery: DeliveryOptions,
+    #[command(flatten)]
     schemas: EncodingOptions,
 }
 
@@ -102,6 +105,7 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
         let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
         let mut producer = Producer::new(cluster, &arguments.topic).await?.on_wait(report_retries);
+        arguments.delivery.check_retention(cluster, &arguments.topic).await;
         let input = Input { arguments, headers, encoders };
         let produced = input.produce_all(cluster, &mut producer).await;
         if matches!(produced, Err(Failure::Client(Error::Usage(_)))) && input.encoders.expects_json() {
@@ -229,7 +233,12 @@ impl Input<'_> {
     async fn write(&self, cluster: &mut Cluster, producer: &mut Producer, message: Message<'_>) -> Result<(), Failure> {
         let [key, value] = self.encoders.encode([message.key, message.value])?;
         let message = Message { key: key.as_deref(), value: value.as_deref(), ..message };
-        Ok(producer.write(cluster, &message).await?)
+        let Some((name, time)) = self.arguments.delivery.header() else {
+            return Ok(producer.write(cluster, &message).await?);
+        };
+        let others = message.headers.iter().copied().filter(|(other, _)| *other != name);
+        let headers: Vec<_> = others.chain([(name, Some(time.as_bytes()))]).collect();
+        Ok(producer.write(cluster, &Message { headers: &headers, ..message }).await?)
     }
 
     async fn produce_json(&self, cluster: &mut Cluster, producer: &mut Producer, line: &[u8]) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 
 use super::output::{Output, Table, report_done};
 use super::secrets::{HIDDEN, is_secret};
-use super::{ConnectionOptions, Failure, usage, with_cluster};
+use super::{ConnectionOptions, Failure, share_group, usage, with_cluster};
 use crate::cli::{printable, units};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
 use crate::config::{GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings, unknown_name};
@@ -11,13 +11,17 @@ use clap::{Args, ValueEnum};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use std::collections::BTreeSet;
 use std::process::ExitCode;
+use std::time::Duration;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 /// The source of a setting that was not set explicitly.
 const SOURCE_DEFAULT: i8 = 5;
 
+/// The group setting that turns delays on.
+const DELIVERY_TIME_HEADER: &str = "share.delivery.time.header";
 const OF_TOPIC: &str = "topic";
 
 /// Types of resources that have settings.
@@ -54,6 +58,9 @@ impl ResourceType {
 
     /// Suggests a setting if `name` is unknown but similar to one of Kafka's.
     fn suggestion(self, name: &str) -> Option<String> {
+        if self == ResourceType::Topic && ["partitions", "replicas", "replication.factor"].contains(&name) {
+            return Some("set the numbers of partitions and replicas with --partitions and --replicas".into());
+        }
         let known: Vec<&'static str> = match self {
             ResourceType::Topic => TOPIC_SETTINGS.iter().map(|setting| setting.name).collect(),
             ResourceType::Broker => broker_settings().iter().map(|setting| setting.name).collect(),
@@ -201,6 +208,10 @@ fn source(code: i8) -> &'static str {
 pub(in crate::cli) fn set(arguments: &Set) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         alter(cluster, arguments.resource_type, &arguments.name, &arguments.changes).await?;
+        let mut changes = arguments.changes.iter().filter_map(|change| change.split_once('='));
+        if changes.any(|(name, value)| name.trim() == DELIVERY_TIME_HEADER && !value.is_empty()) {
+            report_retention(cluster, &arguments.name).await;
+        }
         Ok(ExitCode::SUCCESS)
     })
 }
@@ -252,4 +263,26 @@ pub(super) async fn alter(
     let resource = if name.is_empty() { "all brokers".to_owned() } else { format!("{} {name}", resource_type.name()) };
     report_done(format_args!("changed {resource}: {}", changes.join(", ")));
     Ok(())
+}
+
+/// The `retention.ms` of a topic. `None` if it is unlimited, or if the user may not read it.
+pub(super) async fn retention(cluster: &mut Cluster, topic: &str) -> Option<Duration> {
+    let settings = settings_of(cluster, ResourceType::Topic, topic).await.ok()?;
+    let milliseconds = settings.into_iter().find(|setting| setting.name == "retention.ms")?.value?.parse().ok()?;
+    Some(Duration::from_millis(milliseconds))
+}
+
+/// Names the longest possible delay in each topic of a group.
+async fn report_retention(cluster: &mut Cluster, group: &str) {
+    const CONSEQUENCE: &str = "records that are delayed for longer are deleted before their delivery";
+    let topics: BTreeSet<String> =
+        share_group::positions(cluster, group).await.unwrap_or_default().into_keys().map(|(topic, _)| topic).collect();
+    if topics.is_empty() {
+        eprintln!("klamm: check retention.ms of the topics that group {} will read: {CONSEQUENCE}", printable(group));
+    }
+    for topic in topics {
+        if let Some(time) = retention(cluster, &topic).await {
+            eprintln!("klamm: topic {topic} keeps records for {}: {CONSEQUENCE}", units::time(time));
+        }
+    }
 }

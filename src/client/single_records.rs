@@ -1,7 +1,8 @@
-//! The timestamps of records at given offsets. No API returns them, so the records are fetched.
+//! Records at given offsets, and their timestamps, which no other API returns.
 
 use super::reader::Chunk;
 use super::{Cluster, Destination, Error, Isolation, OffsetSpec, Partition, check, topic_name};
+use crate::wire::ErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest};
 use std::collections::{BTreeMap, HashMap};
@@ -13,6 +14,29 @@ const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 32 << 20;
 
 impl Cluster {
+    /// The batches from an offset on. `None` if the partition or the offset does not exist.
+    ///
+    /// # Errors
+    /// The partition has no leader, or cannot be read.
+    pub async fn fetch_at(&mut self, partition: &Partition, offset: i64) -> Result<Option<Chunk>, Error> {
+        let (topic, index) = partition;
+        let leader = match self.leaders([partition].into_iter()).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition.code()) => return Ok(None),
+            leaders => leaders?.get(partition).copied(),
+        };
+        let Some(leader) = leader else { return Ok(None) };
+        let request = fetch_request([(partition, offset)].into_iter(), FIRST_PARTITION_BYTES);
+        let response = self.ask(Destination::Broker(leader), |_| request).await?;
+        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+        let Some(data) = data.filter(|data| data.error_code != ErrorCode::OffsetOutOfRange.code()) else {
+            return Ok(None);
+        };
+        check(data.error_code, None, format!("could not read {topic}-{index}"))?;
+        let batches = data.records.filter(|batches| !batches.is_empty());
+        let chunk = |batches| Chunk::new(partition.clone(), offset, batches, Vec::new(), Isolation::ReadUncommitted);
+        Ok(batches.map(chunk).transpose()?)
+    }
+
     /// The timestamp of the first record in each range of offsets. A range without records, such as one with only the marker of a
     /// transaction, is missing in the result.
     ///
@@ -58,14 +82,7 @@ impl Cluster {
         if ranges.is_empty() {
             return Ok(false);
         }
-        let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-        for ((topic, index), range) in ranges.iter() {
-            let asked = FetchPartition::default().with_partition(*index).with_fetch_offset(range.start);
-            topics.entry(topic).or_default().push(asked.with_partition_max_bytes(partition_bytes));
-        }
-        let topic = |(name, parts)| FetchTopic::default().with_topic(topic_name(name)).with_partitions(parts);
-        let request = FetchRequest::default().with_replica_id(BrokerId(-1)).with_max_bytes(RESPONSE_BYTES_MAX);
-        let request = request.with_topics(topics.into_iter().map(topic).collect());
+        let request = fetch_request(ranges.iter().map(|(partition, range)| (partition, range.start)), partition_bytes);
         let mut has_read = false;
         for topic in self.ask(Destination::Broker(leader), |_| request).await?.responses {
             for data in topic.partitions {
@@ -84,4 +101,16 @@ impl Cluster {
         }
         Ok(has_read)
     }
+}
+
+/// A request that does not wait for records.
+fn fetch_request<'a>(offsets: impl Iterator<Item = (&'a Partition, i64)>, partition_bytes: i32) -> FetchRequest {
+    let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
+    for ((topic, index), offset) in offsets {
+        let asked = FetchPartition::default().with_partition(*index).with_fetch_offset(offset);
+        topics.entry(topic).or_default().push(asked.with_partition_max_bytes(partition_bytes));
+    }
+    let topic = |(name, parts)| FetchTopic::default().with_topic(topic_name(name)).with_partitions(parts);
+    let request = FetchRequest::default().with_replica_id(BrokerId(-1)).with_max_bytes(RESPONSE_BYTES_MAX);
+    request.with_topics(topics.into_iter().map(topic).collect())
 }
