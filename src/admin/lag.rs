@@ -3,7 +3,7 @@
 //! Invariant: for each committed offset, the timestamp of the next record is read from the log only once.
 
 use crate::config::TimestampType;
-use crate::coordinator::{GroupCoordinator, ListedGroup, TopicOffsets};
+use crate::coordinator::{GroupCoordinator, GroupKind, ListedGroup, TopicOffsets};
 use crate::partition::{HostedTopics, Partition, Read, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{GroupId, Offset, TimestampMs, TopicName, TopicPartition};
@@ -14,6 +14,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub(super) struct GroupLag {
     pub(super) id: GroupId,
+    pub(super) kind: GroupKind,
     pub(super) state: &'static str,
     pub(super) members: usize,
     /// The partitions with a committed offset, ordered by topic and partition.
@@ -71,10 +72,10 @@ pub(super) struct Lags {
 impl Lags {
     /// The lag of one group; `None` if it does not exist or is not loaded.
     pub(super) fn of(&self, id: &GroupId, groups: &GroupCoordinator, hosted: &HostedTopics) -> Option<GroupLag> {
-        let (state, (members, offsets)) =
-            (groups.list().ok()?.into_iter().find(|listed| listed.id == *id)?.state, groups.summary(id).ok()?);
+        let ListedGroup { kind, state, .. } = groups.list().ok()?.into_iter().find(|listed| listed.id == *id)?;
+        let (members, offsets) = groups.summary(id).ok()?;
         let partitions = lags(&offsets, self.last.get(id).map_or(&[], Vec::as_slice), hosted);
-        Some(GroupLag { id: id.clone(), state, members, partitions })
+        Some(GroupLag { id: id.clone(), kind, state, members, partitions })
     }
 
     /// The lag of all loaded groups, ordered by name.
@@ -86,7 +87,7 @@ impl Lags {
             let (members, offsets) = groups.summary(&listed.id).ok()?;
             let partitions = lags(&offsets, &last.remove(&listed.id).unwrap_or_default(), hosted);
             self.last.insert(listed.id.clone(), partitions.clone());
-            Some(GroupLag { id: listed.id, state: listed.state, members, partitions })
+            Some(GroupLag { id: listed.id, kind: listed.kind, state: listed.state, members, partitions })
         };
         listed.into_iter().filter_map(lag).collect()
     }

@@ -82,6 +82,8 @@ struct RunningBroker {
     searches: Arc<Searches>,
     /// The schema registry, or why its settings are invalid.
     registry: Option<Arc<Result<Registry, schema::Error>>>,
+    /// Held while dead letters are sent back.
+    redrive: Mutex<()>,
     runtime: Handle,
 }
 
@@ -154,8 +156,14 @@ impl Admin {
             let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
             Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });
-        let running =
-            Arc::new(RunningBroker { registry, parts, history, searches: Arc::default(), runtime: Handle::current() });
+        let running = Arc::new(RunningBroker {
+            registry,
+            parts,
+            history,
+            searches: Arc::default(),
+            redrive: Mutex::default(),
+            runtime: Handle::current(),
+        });
         let _ = self.state.running.set(running.clone());
         tokio::spawn(sample_history(running, self.state.stop.clone()));
     }

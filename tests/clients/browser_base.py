@@ -6,11 +6,14 @@ import shutil
 import urllib.request
 from typing import Any, Dict, List
 
+import harness
 from harness import eventually
 from selenium import webdriver
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webelement import WebElement
 
+# A case loads up to 15 pages.
+harness.CASE_SECONDS = 90
 CONSOLE = "http://" + os.environ["KLAMM_TEST_CONSOLE"]
 MARKUP = "<script>document.title = 'run'</script><b>\"it's\"</b> &amp; %3Cb%3E"
 
@@ -82,8 +85,9 @@ class Browser:
             if field.tag_name == "select":
                 field.find_element(By.CSS_SELECTOR, "[value=%s]" % json.dumps(text)).click()
             else:
-                field.clear()
-                field.send_keys(text)
+                # Like pasting. Single keys take ten times as long.
+                self.driver.execute_script("arguments[0].focus(); arguments[0].select()", field)
+                self.driver.execute_cdp_cmd("Input.insertText", {"text": text})
         self.follow(form.find_element(By.CSS_SELECTOR, button))
 
     def error(self, name: str) -> str:

@@ -173,6 +173,22 @@ def a_topic_is_created_changed_and_deleted() -> None:
 
 
 @case
+def dead_letters_are_sent_back_after_a_preview() -> None:
+    topic, letters = created_topic(), created_topic(errors_deadletterqueue_group_enable="true")
+    origin = {"__dlq.errors.topic": topic, "__dlq.errors.partition": "0", "__dlq.errors.offset": "0"}
+    delivered(producer(), letters, [b"stays", MARKUP.encode()], headers=origin)
+    PAGE.show("/topics/" + letters)
+    PAGE.click("Redrive")
+    PAGE.submit("select", where="value~script", to="missing")
+    assert PAGE.error("to") == "There is no topic missing."
+    PAGE.submit("select", to="")
+    assert PAGE.texts("td") == [MARKUP, "to %s-0" % topic]
+    PAGE.submit("redrive")
+    assert PAGE.texts(".well, .empty") == ["Sent 1 dead letter.", "There is nothing to send."]
+    assert [(sent.value(), sent.headers()) for sent in read_all(topic, 1)] == [(MARKUP.encode(), [("__dlq.redrive.count", b"1")])]
+
+
+@case
 def an_open_transaction_is_aborted() -> None:
     topic, client = created_topic(), producer(transactional_id=MARKUP)
     client.init_transactions(20)

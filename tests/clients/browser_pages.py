@@ -7,22 +7,24 @@ from typing import Dict
 from urllib.parse import quote
 
 from browser_base import MARKUP, Browser
-from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
+from confluent_kafka import ConsumerGroupTopicPartitions, ShareConsumer, TopicPartition
 from confluent_kafka.admin import NewTopic
 from confluent_kafka_base import admin, consumer, delivered, now_ms, producer
-from harness import case, cases_for, eventually, main
+from harness import BOOTSTRAP, case, cases_for, eventually, main
 
 AXE = pathlib.Path(os.environ["KLAMM_TEST_AXE"]).read_text(encoding="utf-8")
 # The longest name that a topic can have.
 TOPIC = "x" * 249
 HOSTILE = [MARKUP, "\u202eright-to-left\x07", "W" * 500, "..", " ", "javascript:alert(1)//?#"]
+SHARE_GROUP = "shared " + MARKUP
 PAGE = Browser()
 PAGE.pause_refreshing()
 
 
 def fill() -> list:
     """Fills the broker. Returns the clients that must stay connected."""
-    topics = [NewTopic("topic-%03d" % number, 1, 1) for number in range(999)] + [NewTopic(TOPIC, 3, 1)]
+    topics = [NewTopic("topic-%03d" % number, 1, 1) for number in range(998)] + [NewTopic(TOPIC, 3, 1)]
+    topics.append(NewTopic("dlq.x", 1, 1, config={"errors.deadletterqueue.group.enable": "true"}))
     for created in admin().create_topics(topics, operation_timeout=120, request_timeout=120).values():
         created.result(120)
     writer = producer(client_id=MARKUP)
@@ -40,6 +42,10 @@ def fill() -> list:
     in_transaction.init_transactions(20)
     in_transaction.begin_transaction()
     delivered(in_transaction, TOPIC, [b"open"], partition=1)
+    delivered(writer, "dlq.x", [MARKUP.encode()], headers={"__dlq.errors.topic": TOPIC, "__dlq.errors.partition": "0", "__dlq.errors.offset": "0"})
+    worker = ShareConsumer({"bootstrap.servers": BOOTSTRAP, "group.id": SHARE_GROUP, "client.id": MARKUP})
+    worker.subscribe(["topic-001"])
+    eventually(lambda: delivered(writer, "topic-001", [b"job"]) and list(worker.poll(0.2)))
     for address, form, fields in [
         ("/acls", "create", {"principal": MARKUP, "resource": TOPIC}),
         ("/users", "set", {"user": MARKUP, "password": "secret"}),
@@ -47,7 +53,7 @@ def fill() -> list:
     ]:
         PAGE.show(address)
         PAGE.submit(form, **fields)
-    return [writer, member, in_transaction]
+    return [writer, worker, member, in_transaction]
 
 
 CLIENTS = fill()
@@ -63,6 +69,8 @@ PAGES: Dict[str, str] = {
     "groups": "/groups",
     "group": "/group?id=" + quote(MARKUP),
     "reset": "/group/reset?to=latest&id=" + quote(MARKUP),
+    "share group": "/group?id=" + quote(SHARE_GROUP),
+    "redrive": "/topics/dlq.x/redrive",
     "transactions": "/transactions",
     "clients": "/clients",
     "brokers": "/cluster",
@@ -119,11 +127,11 @@ def a_thousand_topics_are_listed_in_pages() -> None:
 @case
 def the_link_of_each_hostile_group_opens_it() -> None:
     PAGE.show("/groups")
-    names = PAGE.texts("tbody th")
-    assert len(names) == len(HOSTILE) and "\\u{202e}right-to-left\\u{7}" in names, names
-    for name in names:
-        PAGE.show("/groups")
-        PAGE.click(name)
+    names = PAGE.texts("tbody th a")
+    assert len(names) == len(HOSTILE) + 1 and "\\u{202e}right-to-left\\u{7}" in names, names
+    links = PAGE.driver.execute_script("return [...document.querySelectorAll('tbody th a')].map((link) => link.href)")
+    for name, link in zip(names, links):
+        PAGE.driver.get(link)
         assert PAGE.texts("h1") == [name]
 
 

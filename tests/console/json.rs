@@ -20,6 +20,14 @@ fn add_fields(json: &Value, fields: &mut BTreeSet<String>) {
     }
 }
 
+#[track_caller]
+pub fn assert_documented(pages: &[Value]) {
+    let mut fields = BTreeSet::new();
+    pages.iter().for_each(|json| add_fields(json, &mut fields));
+    fields.retain(|field| !include_str!("../../docs/console.md").contains(&format!("`{field}`")));
+    assert_eq!(fields, BTreeSet::new(), "docs/console.md lacks these fields");
+}
+
 #[test]
 fn every_page_has_json_whose_fields_are_documented() {
     let (broker, console) =
@@ -61,14 +69,11 @@ fn every_page_has_json_whose_fields_are_documented() {
         ("/quotas", "quotas"),
         ("/settings", "settings"),
     ];
-    let (documentation, mut fields) = (include_str!("../../docs/console.md"), BTreeSet::new());
     for (path, filled) in pages {
         let json = console.json(path);
         assert!(filled.is_empty() || !json[filled][0].is_null(), "{path}: {json}");
-        add_fields(&json, &mut fields);
+        assert_documented(&[json]);
     }
-    fields.retain(|field| !documentation.contains(&format!("`{field}`")));
-    assert_eq!(fields, BTreeSet::new(), "docs/console.md lacks these fields");
     let findings = &console.json("/")["findings"];
     let lag = findings.as_array().unwrap().iter().find(|finding| finding["kind"] == "group_lag").unwrap();
     assert_eq!((&lag["harm"], &lag["link"]), (&json!("delay"), &json!(of_group[1..])));

@@ -8,6 +8,7 @@ mod cluster;
 mod http;
 mod json;
 mod permissions;
+mod queues;
 mod records;
 mod speed;
 

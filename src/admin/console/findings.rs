@@ -10,9 +10,11 @@ use crate::admin::history::grows;
 use crate::admin::lag::GroupLag;
 use crate::admin::snapshot::{PartitionState, Snapshot};
 use crate::security::{ListenerSecurity, Resource};
+use crate::share::LedSharePartition;
 use crate::storage::Leftovers;
 use crate::types::{GroupId, TimestampMs, TopicPartition};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -34,7 +36,7 @@ type Check = fn(&Visit, &Snapshot) -> Vec<Finding>;
 /// The checks of the broker, for viewers who may describe the cluster. Findings of equal harm appear in this order.
 const CHECKS: [Check; 4] = [check_broker, check_partitions, check_disk, check_logins];
 /// The checks of resources, for all viewers. Each leaves out what the viewer may not see.
-const CHECKS_FOR_ALL: [Check; 2] = [check_transactions, check_groups];
+const CHECKS_FOR_ALL: [Check; 3] = [check_transactions, check_share_groups, check_groups];
 
 /// How much harm a finding does, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -210,6 +212,34 @@ fn check_transactions(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
     )
 }
 
+fn check_share_groups(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
+    let mut findings = BTreeMap::new();
+    for LedSharePartition { group, partition, status, .. } in visit.services().shares.led(None) {
+        let (id, topic) = (group.as_str(), partition.topic.as_str());
+        let Some(status) = status.filter(|_| visit.sees(Resource::Group(id)) && visit.sees(Resource::Topic(topic)))
+        else {
+            continue;
+        };
+        if let Some(error) = status.dead_letter_error {
+            let problem = format!("Group {} cannot write dead letters: {error}.", name(id));
+            let next_step = "Create or repair the topic in errors.deadletterqueue.topic.name.";
+            findings
+                .insert(problem.clone(), Harm::Risk.finding("dead_letter_error", problem, next_step).at(of_group(id)));
+        }
+        if status.delay_exceeds_retention {
+            let problem =
+                format!("Retention may delete delayed records of {topic} before group {} gets them.", name(id));
+            let finding = Harm::Risk.finding(
+                "delay_exceeds_retention",
+                problem.clone(),
+                "Raise the topic's retention.ms above the longest delay.",
+            );
+            findings.insert(problem, finding.at(format!("topics/{topic}/settings")));
+        }
+    }
+    findings.into_values().collect()
+}
+
 fn check_groups(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
     let history = visit.running.history.lock();
     lagging_groups(&snapshot.groups, |group| history.lags_of(group).is_some_and(grows), visit.now())
@@ -250,6 +280,7 @@ fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> bool, now: Ti
 mod tests {
     use super::*;
     use crate::admin::lag::PartitionLag;
+    use crate::coordinator::GroupKind;
     use crate::types::{Offset, PartitionIndex, TopicName};
 
     const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
@@ -258,7 +289,7 @@ mod tests {
         let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
         let unread_since = Some(TimestampMs(NOW.0 - behind.as_millis() as i64));
         let lag = PartitionLag { partition, committed: Offset(3), end: Some(Offset(1203)), unread_since };
-        GroupLag { id: id.into(), state: "Stable", members, partitions: vec![lag] }
+        GroupLag { id: id.into(), kind: GroupKind::Classic, state: "Stable", members, partitions: vec![lag] }
     }
 
     #[test]

@@ -57,6 +57,12 @@ pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
         snapshot.groups.iter().map(|group| (group.records(None), group)).filter(|(lag, _)| *lag > 0).collect();
     lagging.sort_by_key(|(lag, _)| Reverse(*lag));
     let slowest: Vec<_> = lagging.iter().take(TOP).map(|(_, group)| (*group).clone()).collect();
+    let mut slowest = groups::rows(visit, &slowest, None);
+    let shared = Vec::from_iter(groups::share_rows(visit, None).into_iter().filter(|group| group.lag > 0));
+    let lagging_groups = lagging.len() + shared.len();
+    slowest.extend(shared);
+    slowest.sort_by_key(|group| Reverse(group.lag));
+    slowest.truncate(TOP);
     Ok(Overview {
         cluster_id: snapshot.image.cluster_id.to_string(),
         node_id: snapshot.node_id.0,
@@ -64,10 +70,10 @@ pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
         topics: listed.len(),
         partitions: listed.iter().map(|topic| topic.partitions.len()).sum(),
         groups: snapshot.groups.len(),
-        lagging_groups: lagging.len(),
+        lagging_groups,
         broker: visit.sees(Resource::Cluster).then(|| load(visit, &snapshot)),
         busiest_topics: busiest(visit, listed),
-        slowest_groups: groups::rows(visit, &slowest, None),
+        slowest_groups: slowest,
     })
 }
 

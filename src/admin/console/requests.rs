@@ -33,7 +33,7 @@ pub(super) fn client(visit: &Visit) -> Client {
     Client { principal: visit.viewer.principal(), ..Client::new("console", visit.viewer.peer, authorizer) }
 }
 
-/// Handles a request that changes metadata, and returns the response as soon as pages show the change.
+/// Handles a request that may change metadata, and returns the response as soon as pages show the change.
 pub(super) async fn send<R: Request>(visit: &Visit, version: i16, request: R) -> Result<R::Response, Problem> {
     let failed = |error: &dyn std::fmt::Display| Problem::refused(format!("Could not make the change: {error}."));
     let header = RequestHeader::default()

@@ -3,7 +3,8 @@
 //! Each part of the page is a field of [`GroupPage`] with a function that renders it.
 
 use super::find;
-use super::list::{GroupRow, behind, rows, state};
+use super::row::{GroupRow, behind, rows, state};
+use super::share_group::{self, SharePage};
 use crate::admin::console::chart::{Chart, Unit, charts};
 use crate::admin::console::clients::software;
 use crate::admin::console::form::{Form, hidden};
@@ -14,7 +15,7 @@ use crate::admin::console::table::{Column, first, paged, table};
 use crate::admin::console::text::{count, name};
 use crate::admin::console::visit::Visit;
 use crate::admin::lag::{GroupLag, PartitionLag};
-use crate::coordinator::{DescribedGroup, DescribedMember};
+use crate::coordinator::{DescribedGroup, DescribedMember, GroupKind};
 use crate::security::{Operation, Resource};
 use crate::types::TopicPartition;
 use crate::wire::assigned_partitions;
@@ -67,8 +68,40 @@ struct PartitionRow {
     client_id: Option<String>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<GroupPage, Problem> {
+/// The page of a group of any kind.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum AnyGroup {
+    Consumers(GroupPage),
+    Share(SharePage),
+}
+
+pub(super) fn build(visit: &Visit) -> Result<AnyGroup, Problem> {
     let lag = find(visit)?;
+    match lag.kind {
+        GroupKind::Classic | GroupKind::Consumer => build_for_consumers(visit, lag).map(AnyGroup::Consumers),
+        GroupKind::Share => share_group::build(visit, &lag.id).map(AnyGroup::Share),
+    }
+}
+
+impl Page for AnyGroup {
+    fn head(&self, visit: &Visit) -> Head {
+        match self {
+            AnyGroup::Consumers(page) => page.head(visit),
+            AnyGroup::Share(page) => page.head(visit),
+        }
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        let (content, id) = match self {
+            AnyGroup::Consumers(page) => (page.render(visit), &page.group.id),
+            AnyGroup::Share(page) => (page.render(visit), &page.group.id),
+        };
+        html! { (content) (delete_form(visit, id)) }
+    }
+}
+
+fn build_for_consumers(visit: &Visit, lag: GroupLag) -> Result<GroupPage, Problem> {
     let id = &lag.id;
     let described = visit.services().groups.describe(id).map_err(|error| {
         let sentence = format!("Could not describe group {id}: {error}. Try again in a moment.");
@@ -199,7 +232,7 @@ impl Page for GroupPage {
             (live("charts", charts(&visit.address, "Lag", &self.charts)))
             (live("partitions", self.render_partitions(visit)))
             (live("members", self.render_members()))
-            (self.change_forms(visit))
+            (self.reset_form(visit))
         }
     }
 }
@@ -259,8 +292,8 @@ impl GroupPage {
         }
     }
 
-    fn change_forms(&self, visit: &Visit) -> Markup {
-        let (id, reset, delete) = (&self.group.id, Form::new(visit, "reset"), Form::new(visit, "delete"));
+    fn reset_form(&self, visit: &Visit) -> Markup {
+        let (id, reset) = (&self.group.id, Form::new(visit, "reset"));
         let topics: BTreeSet<&str> = self.partitions.iter().map(|row| row.topic.as_str()).collect();
         html! {
             @if visit.may_change(Operation::Read, Resource::Group(id)) {
@@ -272,14 +305,20 @@ impl GroupPage {
                     button { "Preview reset" }
                 })))
             }
-            @if visit.may_change(Operation::Delete, Resource::Group(id)) {
-                (delete.panel("Delete group", delete.post("group/delete", html! {
-                    (hidden("id", id))
-                    p.whole { "This deletes the group and its committed offsets. It cannot be undone." }
-                    (delete.field("name", "Type the group's name to confirm").class("wide").text())
-                    button.danger { "Delete group" }
-                })))
-            }
+        }
+    }
+}
+
+fn delete_form(visit: &Visit, id: &str) -> Markup {
+    let delete = Form::new(visit, "delete");
+    html! {
+        @if visit.may_change(Operation::Delete, Resource::Group(id)) {
+            (delete.panel("Delete group", delete.post("group/delete", html! {
+                (hidden("id", id))
+                p.whole { "This deletes the group and its offsets. It cannot be undone." }
+                (delete.field("name", "Type the group's name to confirm").class("wide").text())
+                button.danger { "Delete group" }
+            })))
         }
     }
 }

@@ -3,6 +3,8 @@
 mod changes;
 mod group;
 mod list;
+mod row;
+mod share_group;
 
 use super::page::page;
 use super::problem::Problem;
@@ -12,7 +14,8 @@ use crate::admin::lag::GroupLag;
 use crate::security::{Operation, Resource};
 use axum::Router;
 use axum::routing::{get, post};
-pub(super) use list::{GroupRow, rows, table};
+pub(super) use row::{GroupRow, rows, table};
+pub(super) use share_group::rows as share_rows;
 use std::sync::Arc;
 
 pub(super) fn routes() -> Router<Arc<AdminState>> {

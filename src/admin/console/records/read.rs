@@ -9,6 +9,7 @@ use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 use axum::http::StatusCode;
 use std::fmt;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 /// Bytes per read from a partition.
@@ -77,32 +78,53 @@ pub(super) fn verified(bytes: &[u8]) -> Result<BatchView<'_>, Malformed> {
     if batch.verify_crc() { Ok(batch) } else { Err(Malformed::Checksum) }
 }
 
+/// Calls `work` with each record in a range of offsets, until it breaks or fails.
+pub(super) fn each_record(
+    partition: &Partition,
+    offsets: Range<Offset>,
+    mut work: impl FnMut(Offset, &BatchInfo, &RecordView<'_>) -> Result<ControlFlow<()>, Problem>,
+) -> Result<(), Problem> {
+    let mut next = offsets.start.max(partition.positions().log_start);
+    while next < offsets.end {
+        let (bytes, from) = (read(partition, next)?, next);
+        let mut rest = &bytes[..];
+        while !rest.is_empty() && next < offsets.end {
+            let start = rest;
+            let damaged = |fault| Unreadable::damaged(partition, from, start, fault);
+            let batch = verified(rest).map_err(damaged)?;
+            let info = batch.info();
+            (rest, next) = (&rest[info.size_bytes as usize..], info.next_offset().max(next));
+            if info.attributes.is_control() {
+                continue;
+            }
+            let mut records = batch.records(DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
+            while let Some(record) = records.next_record() {
+                let record = record.map_err(damaged)?;
+                let offset = Offset(info.base_offset.0 + i64::from(record.offset_delta));
+                if (from..offsets.end).contains(&offset) && work(offset, info, &record)?.is_break() {
+                    return Ok(());
+                }
+            }
+        }
+        if next == from {
+            break;
+        }
+    }
+    Ok(())
+}
+
 /// Calls `work` with the record at `offset`, or the next one.
 pub(super) fn with_record<T>(
     partition: &Partition,
     offset: Offset,
     work: impl FnOnce(&BatchInfo, &RecordView<'_>) -> T,
 ) -> Result<T, Problem> {
-    let bytes = read(partition, offset)?;
-    let mut rest = &bytes[..];
-    while !rest.is_empty() {
-        let start = rest;
-        let damaged = |fault| Unreadable::damaged(partition, offset, start, fault);
-        let batch = verified(rest).map_err(damaged)?;
-        let info = batch.info();
-        rest = &rest[info.size_bytes as usize..];
-        if info.attributes.is_control() {
-            continue;
-        }
-        let mut records = batch.records(DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
-        while let Some(record) = records.next_record() {
-            let record = record.map_err(damaged)?;
-            if info.base_offset.0 + i64::from(record.offset_delta) >= offset.0 {
-                return Ok(work(info, &record));
-            }
-        }
-    }
-    Err(Problem::unknown("record at or after this offset"))
+    let (mut work, mut result) = (Some(work), None);
+    each_record(partition, offset..partition.positions().high_watermark.offset, |_, batch, record| {
+        result = work.take().map(|work| work(batch, record));
+        Ok(ControlFlow::Break(()))
+    })?;
+    result.ok_or_else(|| Problem::unknown("record at or after this offset"))
 }
 
 /// A partition on this broker that the viewer may read.

@@ -16,11 +16,15 @@ pub(in crate::admin::console) fn find(visit: &Visit, name: &str, operation: Oper
 /// The head of a topic's pages, with the tabs that the viewer may open.
 pub(in crate::admin::console) fn head(visit: &Visit, name: &str, current: &'static str) -> Head {
     let topic = Resource::Topic(name);
+    let image = visit.services().image();
+    let setting = image.topic(name).and_then(|topic| topic.configs.get("errors.deadletterqueue.group.enable"));
+    let takes_dead_letters = setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     let tabs = [
         ("", "Overview", visit.sees(topic)),
         ("/messages", "Records", visit.allows(Operation::Read, topic)),
         ("/settings", "Settings", visit.allows(Operation::DescribeConfigs, topic)),
         ("/send", "Send a record", visit.may_change(Operation::Write, topic)),
+        ("/redrive", "Redrive", takes_dead_letters && visit.may_change(Operation::Read, topic)),
     ];
     let tabs = tabs.into_iter().filter(|tab| tab.2).map(|(path, title, _)| (format!("topics/{name}{path}"), title));
     Head::new(Section::Topics, name).with_tabs(tabs.collect(), current)

@@ -62,6 +62,7 @@ pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, Problem> {
     readers.retain(|group| group.partitions.iter().any(|lag| lag.partition.topic == topic.name));
     groups::keep_visible(visit, &mut readers);
     let mut groups = groups::rows(visit, &readers, Some(&topic.name));
+    groups.extend(groups::share_rows(visit, Some(&topic.name)));
     groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
     let (row, rates, end) = {
         let history = visit.running.history.lock();
@@ -147,7 +148,7 @@ impl Page for TopicPage {
             }))
             (live("charts", charts(&visit.address, "Traffic", &self.charts)))
             (live("groups", html! {
-                h2 { "Consumer groups" }
+                h2 { "Groups" }
                 @if self.groups.is_empty() { p.empty { "No group has committed an offset for this topic." } } @else {
                     @let (groups, more) = first(&self.groups);
                     (groups::table(groups, None)) (more)

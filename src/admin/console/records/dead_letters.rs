@@ -1,0 +1,203 @@
+//! Selects the dead letters of a topic for a redrive, by the rules of [`crate::redrive`], and stores which of them were sent.
+//!
+//! Invariant: conditions apply to the stored bytes, as in `klamm redrive`, so they are rejected where records are masked or hidden.
+
+use super::presenter::Presenter;
+use super::read::{each_record, find_partition, with_record};
+use super::record::RecordContent;
+use crate::admin::console::address::Fields;
+use crate::admin::console::problem::Problem;
+use crate::admin::console::topics::find;
+use crate::admin::console::visit::Visit;
+use crate::coordinator::{Claim, Commit, CommittedOffset, OFFSETS_TOPIC};
+use crate::filter::Filter;
+use crate::partition::Partition;
+use crate::record::{RecordView, partition_of};
+use crate::redrive::{self, GROUP, Origin, Progress};
+use crate::security::{Operation, Resource};
+use crate::types::{Generation, MemberId, Offset, PartitionIndex, TimestampMs};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// A dead letter that a redrive selects.
+pub(super) enum Selected {
+    Letter(Letter),
+    /// It cannot be sent, for this reason.
+    Skipped(&'static str),
+}
+
+/// A record to send.
+pub(super) struct Letter {
+    pub(super) topic: String,
+    pub(super) partition: PartitionIndex,
+    pub(super) content: RecordContent,
+    pub(super) time: TimestampMs,
+    /// Whether the viewer may see the content.
+    pub(super) is_visible: bool,
+}
+
+/// A partition of dead letters, and what was sent from it.
+pub(super) struct Source {
+    pub(super) partition: Arc<Partition>,
+    pub(super) progress: Progress,
+}
+
+/// The dead letters that the fields `where`, `to` and `again` select.
+pub(super) struct Selection<'a> {
+    visit: &'a Visit,
+    topic: &'a str,
+    pub(super) conditions: Vec<String>,
+    filters: Vec<Filter>,
+    to: Option<&'a str>,
+    includes_sent: bool,
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn new(visit: &'a Visit, topic: &'a str, fields: &'a Fields) -> Result<Selection<'a>, Problem> {
+        let conditions: Vec<String> =
+            fields.all("where").map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned).collect();
+        let filters = conditions.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
+        let to = Some(fields.get("to").trim()).filter(|to| !to.is_empty());
+        if to == Some(topic) {
+            return Err(Problem::bad("to", "Dead letters cannot be sent to their own topic."));
+        }
+        to.map(|to| find(visit, to, Operation::Write)).transpose().map_err(|problem| problem.in_field("to"))?;
+        let filters = filters.map_err(|error| Problem::bad("where", error))?;
+        let selection =
+            Selection { visit, topic, conditions, filters, to, includes_sent: !fields.get("again").is_empty() };
+        selection.check_masks(topic).map(|_| selection)
+    }
+
+    /// Rejects a redrive that could reveal hidden or masked content of a topic. Returns whether the viewer may see its records as they are.
+    fn check_masks(&self, topic: &str) -> Result<bool, Problem> {
+        let presenter = Presenter::new(self.visit, topic);
+        if !self.filters.is_empty() {
+            presenter.check_unchanged("select them by conditions")?;
+        }
+        if self.to.is_some() {
+            presenter.check_unmasked("send them to another topic")?;
+        }
+        Ok(!presenter.hides_records && !presenter.has_masks())
+    }
+
+    /// The partitions of the topic, in their order.
+    pub(super) fn sources(&self) -> Result<Vec<Source>, Problem> {
+        let (services, topic) = (self.visit.services(), find(self.visit, self.topic, Operation::Read)?);
+        let mut offsets = match services.image().topic(OFFSETS_TOPIC) {
+            Some(_) => services.groups.summary(&GROUP.into()).map_err(Problem::refused)?.1,
+            None => Default::default(),
+        };
+        let committed = offsets.remove(&topic.name).unwrap_or_default();
+        let source = |index| {
+            let partition = find_partition(self.visit, self.topic, index)?;
+            let stored = committed.get(&PartitionIndex(index));
+            let mut progress =
+                stored.map(|stored| Progress::load(stored.offset.0, &stored.metadata)).unwrap_or_default();
+            // Drops runs whose dead letters were deleted.
+            progress.add(&[], partition.positions().log_start.0);
+            let mut after = progress.clone();
+            after.add(&self.conditions, partition.positions().high_watermark.offset.0);
+            match after.fits() {
+                true => Ok(Source { partition, progress }),
+                false => Err(Problem::bad(
+                    "where",
+                    "Too many different conditions are stored. Send the rest without a condition.",
+                )),
+            }
+        };
+        (0..).take(topic.partitions.len()).map(source).collect()
+    }
+
+    /// Calls `handle` with each selected dead letter before `end`, until it breaks or fails. `next` follows the offsets that are done.
+    pub(super) fn scan(
+        &self,
+        source: &Source,
+        (next, end): (&mut i64, i64),
+        mut handle: impl FnMut(i64, Option<Selected>) -> Result<ControlFlow<()>, Problem>,
+    ) -> Result<(), Problem> {
+        *next = if self.includes_sent { 0 } else { source.progress.next_offset() };
+        let (from, mut is_complete) = (Offset(*next), true);
+        each_record(&source.partition, from..Offset(end), |offset, batch, letter| {
+            let flow = handle(offset.0, self.select(source, offset.0, letter, letter.timestamp(batch))?)?;
+            (*next, is_complete) = (offset.0 + 1, flow.is_continue());
+            Ok(flow)
+        })?;
+        *next = if is_complete { end.max(*next) } else { *next };
+        Ok(())
+    }
+
+    fn select(
+        &self,
+        source: &Source,
+        offset: i64,
+        letter: &RecordView<'_>,
+        time: TimestampMs,
+    ) -> Result<Option<Selected>, Problem> {
+        let origin = Origin::of(letter);
+        let is_origin_visible = origin.as_ref().map_or(Ok(true), |origin| self.check_masks(&origin.topic))?;
+        let is_visible = self.check_masks(self.topic)? && is_origin_visible;
+        let with_content = |content: &RecordView<'_>, time| {
+            let whole = RecordView { headers: letter.headers, ..*content };
+            let is_new = self.includes_sent || !source.progress.is_sent(offset, &whole);
+            let is_selected = is_new && self.filters.iter().all(|filter| filter.matches(&whole));
+            is_selected.then(|| self.address(content, (time, is_visible), origin.as_ref())).transpose()
+        };
+        let Some(origin) = origin.as_ref().filter(|_| redrive::lacks_content(letter)) else {
+            return with_content(letter, time);
+        };
+        self.visit.authorize(Operation::Read, Resource::Topic(&origin.topic))?;
+        let found = find_partition(self.visit, &origin.topic, origin.partition).and_then(|partition| {
+            with_record(&partition, Offset(origin.offset), |batch, record| {
+                let is_origin = batch.base_offset.0 + i64::from(record.offset_delta) == origin.offset;
+                (is_origin && redrive::can_be_origin(record.timestamp(batch).0, time.0))
+                    .then(|| with_content(record, record.timestamp(batch)))
+            })
+        });
+        match found {
+            Ok(Some(selected)) => selected,
+            Err(problem) if problem.status.is_server_error() => Err(problem),
+            Ok(None) | Err(_) => Ok(Some(Selected::Skipped("it has no content, and its record no longer exists"))),
+        }
+    }
+
+    /// Finds the topic and partition for a record.
+    fn address(
+        &self,
+        record: &RecordView<'_>,
+        (time, is_visible): (TimestampMs, bool),
+        origin: Option<&Origin>,
+    ) -> Result<Selected, Problem> {
+        let Some(topic) = self.to.or(origin.map(|origin| origin.topic.as_str())) else {
+            return Ok(Selected::Skipped("it has no headers that name its origin"));
+        };
+        let partitions = find(self.visit, topic, Operation::Write)?.partitions.len();
+        let (index, count) =
+            (origin.map_or(0, |origin| origin.partition), i32::try_from(partitions).unwrap_or(i32::MAX));
+        let partition = match record.key {
+            // A new topic with the old name can have fewer partitions.
+            Some(key) if self.to.is_some() || index >= count => partition_of(key, partitions),
+            Some(_) | None => PartitionIndex(index % count),
+        };
+        let content = RecordContent { headers: redrive::headers_to_send(record), ..RecordContent::of(record) };
+        Ok(Selected::Letter(Letter { topic: topic.to_owned(), partition, content, time, is_visible }))
+    }
+
+    /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.
+    pub(super) fn commit(&self, Source { partition, mut progress }: Source, until: i64) -> Result<(), Problem> {
+        progress.add(&self.conditions, until);
+        let (offset, metadata, committed_at) =
+            (Offset(progress.next_offset()), progress.metadata().into(), self.visit.now());
+        let committed = CommittedOffset { offset, leader_epoch: None, metadata, committed_at, expires_at: None };
+        let name = partition.topic_partition();
+        let commit = Commit { topic: name.topic.clone(), partition: name.partition, committed };
+        let (group, claim) =
+            (GROUP.into(), Claim { member_id: MemberId::default(), instance_id: None, generation: Generation::NONE });
+        let outcomes =
+            self.visit.running.runtime.block_on(self.visit.services().groups.commit(&group, &claim, vec![commit]));
+        outcomes.and_then(|outcomes| outcomes.into_iter().collect()).map_err(|error| {
+            Problem::refused(format!(
+                "Could not store which dead letters were sent, so another redrive would repeat them: {error}."
+            ))
+        })
+    }
+}
