@@ -69,10 +69,6 @@ impl Tools {
         run(self.command(main_class).args(arguments), input.as_bytes(), TOOL_TIMEOUT)
     }
 
-    pub fn class_path(&self) -> String {
-        format!("{}/*", self.archives.display())
-    }
-
     /// The command that runs this main class.
     pub fn command(&self, main_class: &str) -> Command {
         let mut command = java(&self.class_path());

@@ -123,7 +123,9 @@ impl World {
         let CoordinatorResult { records, reply, completion } = result;
         self.apply(records.into_iter().map(|record| match record {
             schema::Record::Consumer { record, .. } => record,
-            schema::Record::Offset { .. } | Record::Share { .. } | schema::Record::Group { .. } => panic!("{record:?}"),
+            schema::Record::Offset { .. } | schema::Record::Share { .. } | schema::Record::Group { .. } => {
+                panic!("{record:?}")
+            }
         }));
         match completion {
             GroupCompletion::Heartbeat { member, ack } => {
