@@ -167,10 +167,9 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
         (_, Some(reason)) => {
             format!("The oldest record of the partition with the largest lag is not finished: {reason}.")
         }
-        (lag, None) => format!(
-            "The group has {}. Their leaders' consoles and klamm lag have the details.",
-            counted(lag, "unfinished record")
-        ),
+        (lag, None) => {
+            format!("The group has {}, and no member fetches any from this broker.", counted(lag, "unfinished record"))
+        }
     }
 }
 
