@@ -2,77 +2,18 @@
 //!
 //! Invariant: a value that has no unit, or belongs to a setting without one, is passed on unchanged. The broker validates it.
 
-use bytesize::ByteSize;
+use crate::config::{Unit, can_be_unlimited, to_number};
 use std::time::Duration;
 
 const TIME_UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
 const SIZE_UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
 const RATE_UNITS: [&str; 7] = ["B/s", "kB/s", "MB/s", "GB/s", "TB/s", "PB/s", "EB/s"];
 
-/// The unit of a setting's number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Unit {
-    Time(Duration),
-    Bytes,
-    BytesPerSecond,
-}
-
-impl Unit {
-    /// Kafka's names contain the unit.
-    fn of(name: &str) -> Option<Unit> {
-        if [".bytes.per.second", ".throttled.rate", "_byte_rate"].iter().any(|end| name.ends_with(end)) {
-            return Some(Unit::BytesPerSecond);
-        }
-        Some(match name.rsplit('.').next()? {
-            "ms" => Unit::Time(Duration::from_millis(1)),
-            "seconds" => Unit::Time(Duration::from_secs(1)),
-            "minutes" => Unit::Time(Duration::from_secs(60)),
-            "hours" => Unit::Time(Duration::from_secs(3600)),
-            _ if name.split('.').any(|word| word == "bytes") || name.ends_with(".buffer.size") => Unit::Bytes,
-            _ => return None,
-        })
-    }
-}
-
-/// Whether −1 means that the setting sets no limit.
-fn can_be_unlimited(name: &str) -> bool {
-    name.trim_start_matches("log.").starts_with("retention.")
-}
-
-/// Converts a value with a unit, such as `7d` or `10MB/s`, to the number that the setting `name` takes.
-pub(super) fn to_number(name: &str, value: &str) -> Option<String> {
-    let (name, value) = (name.trim(), value.trim());
-    let unit = Unit::of(name).filter(|_| value.parse::<f64>().ok().is_none_or(f64::is_infinite))?;
-    if ["forever", "unlimited", "infinite"].contains(&value.to_ascii_lowercase().as_str()) {
-        return can_be_unlimited(name).then(|| "-1".to_owned());
-    }
-    let number = match unit {
-        Unit::Time(unit) => {
-            let nanos = humantime::parse_duration(value).ok()?.as_nanos();
-            nanos.is_multiple_of(unit.as_nanos()).then(|| nanos / unit.as_nanos())?
-        }
-        Unit::Bytes => value.parse::<ByteSize>().ok()?.0.into(),
-        Unit::BytesPerSecond => value.strip_suffix("/s").unwrap_or(value).parse::<ByteSize>().ok()?.0.into(),
-    };
-    i64::try_from(number).ok().map(|number| number.to_string())
-}
-
 /// `NAME=VALUE` with the value converted by [`to_number`], if it has a unit.
 pub(super) fn without_unit(setting: &str) -> String {
     let converted =
         setting.split_once('=').and_then(|(name, value)| Some(format!("{name}={}", to_number(name, value)?)));
     converted.unwrap_or_else(|| setting.to_owned())
-}
-
-/// Says what the setting takes, if `value` is neither a number nor has a valid unit.
-pub(super) fn hint(name: &str, value: &str) -> Option<String> {
-    let is_valid = value.is_empty() || value.trim().parse::<i64>().is_ok() || to_number(name, value).is_some();
-    let examples = match Unit::of(name).filter(|_| !is_valid)? {
-        Unit::Time(_) => "a time such as 30s, 15min or 7d",
-        Unit::Bytes => "a size such as 500MB or 2GiB",
-        Unit::BytesPerSecond => "a rate such as 10MB/s",
-    };
-    Some(format!("{name} takes a whole number or {examples}"))
 }
 
 /// The value of a setting with its unit. If that is rounded, the exact number comes first. `None` if there is no unit.
@@ -139,6 +80,7 @@ pub(super) fn counted(number: usize, noun: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::unit_hint;
 
     #[test]
     fn values_with_units_become_numbers() {
@@ -174,7 +116,7 @@ mod tests {
         ] {
             assert_eq!(without_unit(setting), setting);
         }
-        assert!(hint("retention.ms", "7GB").unwrap().contains("7d") && hint("retention.ms", "7d").is_none());
+        assert!(unit_hint("retention.ms", "7GB").unwrap().contains("7d") && unit_hint("retention.ms", "7d").is_none());
     }
 
     #[test]

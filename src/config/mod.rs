@@ -117,6 +117,6 @@ pub use throttles::Throttled;
 pub use tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
 pub use topic::{check_topic_configs, topic_list_default};
 pub use topic_table::SETTINGS as TOPIC_SETTINGS;
-pub use units::without_unit;
+pub use units::{Unit, can_be_unlimited, to_number, unit_hint, without_unit};
 pub use value::Kind;
 pub use voters::parse_voters;

@@ -1,4 +1,4 @@
-//! Parses the sizes and durations of Klamm's own keys.
+//! Parses the sizes and durations of Klamm's own keys, and those that users type for Kafka's settings.
 
 use std::time::Duration;
 
@@ -24,16 +24,81 @@ pub(super) fn bytes(text: &str) -> Result<i64, String> {
     i64::try_from(size.as_u64()).map_err(|_| format!("'{text}' is too large"))
 }
 
+/// The unit of a setting's number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    /// A number of these times.
+    Time(Duration),
+    /// A size.
+    Bytes,
+    /// A rate.
+    BytesPerSecond,
+}
+
+impl Unit {
+    /// The unit of a setting or quota, which Kafka's names contain.
+    pub fn of(name: &str) -> Option<Unit> {
+        if [".bytes.per.second", ".throttled.rate", "_byte_rate"].iter().any(|end| name.ends_with(end)) {
+            return Some(Unit::BytesPerSecond);
+        }
+        Some(match name.rsplit('.').next()? {
+            "ms" => Unit::Time(Duration::from_millis(1)),
+            "seconds" => Unit::Time(Duration::from_secs(1)),
+            "minutes" => Unit::Time(Duration::from_secs(60)),
+            "hours" => Unit::Time(Duration::from_secs(3600)),
+            _ if name.split('.').any(|word| word == "bytes") || name.ends_with(".buffer.size") => Unit::Bytes,
+            _ => return None,
+        })
+    }
+}
+
+/// Whether −1 means that the setting sets no limit.
+pub fn can_be_unlimited(name: &str) -> bool {
+    name.trim_start_matches("log.").starts_with("retention.")
+}
+
+/// Converts a value with a unit, such as `7d` or `10MB/s`, to the number that the setting `name` takes.
+pub fn to_number(name: &str, value: &str) -> Option<String> {
+    let (name, value) = (name.trim(), value.trim());
+    let unit = Unit::of(name).filter(|_| value.parse::<f64>().ok().is_none_or(f64::is_infinite))?;
+    if ["forever", "unlimited", "infinite"].contains(&value.to_ascii_lowercase().as_str()) {
+        return can_be_unlimited(name).then(|| "-1".to_owned());
+    }
+    let number = match unit {
+        Unit::Time(unit) => {
+            let nanos = humantime::parse_duration(value).ok()?.as_nanos();
+            nanos.is_multiple_of(unit.as_nanos()).then(|| nanos / unit.as_nanos())?
+        }
+        Unit::Bytes => value.parse::<bytesize::ByteSize>().ok()?.0.into(),
+        Unit::BytesPerSecond => value.strip_suffix("/s").unwrap_or(value).parse::<bytesize::ByteSize>().ok()?.0.into(),
+    };
+    i64::try_from(number).ok().map(|number| number.to_string())
+}
+
+/// Says what the setting takes, if `value` is neither a number nor has a valid unit.
+pub fn unit_hint(name: &str, value: &str) -> Option<String> {
+    let is_valid = value.is_empty() || value.trim().parse::<i64>().is_ok() || to_number(name, value).is_some();
+    let examples = match Unit::of(name).filter(|_| !is_valid)? {
+        Unit::Time(_) => "a time such as 30s, 15min or 7d",
+        Unit::Bytes => "a size such as 500MB or 2GiB",
+        Unit::BytesPerSecond => "a rate such as 10MB/s",
+    };
+    Some(format!("{name} takes a whole number or {examples}"))
+}
+
 /// The value of one of Kafka's settings as a plain number, if it is a time or size with a unit: `7d` for `retention.ms` is `604800000`.
 /// Other values stay as they are.
 ///
 /// # Errors
 /// The setting is a time or size, and the value is neither a number nor one with a unit.
 pub fn without_unit(name: &str, value: &str) -> Result<String, String> {
-    match name.rsplit('.').next() {
+    match (to_number(name, value), Unit::of(name)) {
+        (Some(number), _) => Ok(number),
         _ if value.parse::<f64>().is_ok() => Ok(value.to_owned()),
-        Some("ms") => milliseconds(value).map(|number| number.to_string()),
-        Some("bytes") => bytes(value).map(|number| number.to_string()),
-        _ => Ok(value.to_owned()),
+        (None, Some(Unit::Time(_))) => {
+            milliseconds(value).and(Err(format!("'{value}' is not a whole number of the setting's unit")))
+        }
+        (None, Some(Unit::Bytes | Unit::BytesPerSecond)) => bytes(value).map(|number| number.to_string()),
+        (None, None) => Ok(value.to_owned()),
     }
 }

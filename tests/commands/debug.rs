@@ -9,7 +9,7 @@ ssl.keystore.password=sesame-2
 listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
   user_ada="sesame-3"
   user_bob="sesame-4";
-sasl.oauthbearer.jwks.endpoint.url=https://ada:sesame-5@127.0.0.1:1/keys
+sasl.oauthbearer.jwks.endpoint.url=https://ada:a@,sesame-5@127.0.0.1:1/keys
 "#;
 
 #[test]

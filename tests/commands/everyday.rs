@@ -32,6 +32,7 @@ fn set_values_with_units(shell: &Shell) {
     shell.fails("klamm topic alter units retention.ms=7GB", 1, "a time such as 30s, 15min or 7d");
     shell.fails("klamm quota set --user a consumer_bytes_rate=1", 1, "did you mean 'consumer_byte_rate'?");
     shell.fails("klamm quota set --user a consumer_byte_rate=fast", 2, "a rate such as 10MB/s");
+    shell.fails("klamm topic create other partitions=3", 1, "with --partitions and --replicas");
     shell.fails("klamm topic create retention.ms=1d", 2, "no topic");
 }
 
@@ -46,8 +47,9 @@ fn list_topics_by_size(shell: &Shell) {
 
 #[test]
 fn settings_have_units_and_topics_have_sizes() {
-    let broker = Broker::start_ours(&[]);
+    let broker = Broker::start_ours(&["log.retention.ms=3d"]);
     let shell = Shell::new(broker.address());
+    assert!(shell.output("klamm config show broker 1").contains(" 259200000 "), "--override takes units");
     set_values_with_units(&shell);
     list_topics_by_size(&shell);
     shell.output("klamm topic copy units units-2 retention.bytes=1GB");

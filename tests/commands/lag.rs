@@ -5,6 +5,8 @@ use crate::shell::Shell;
 use crate::support::broker::Broker;
 use crate::support::commands::CONSUMER_GROUPS;
 use crate::support::java::Tools;
+use crate::support::process::{print_skipped, works};
+use crate::support::wait_until;
 use serde_json::json;
 
 /// Writes a record with this age in seconds.
@@ -71,6 +73,20 @@ fn lag_is_measured_in_seconds() {
         shown.starts_with("GROUP LAG PARTITIONS LAG TIME\nslow 4 3 1") && shown.ends_with("slow: no members\n"),
         "{shown}"
     );
+}
+
+#[test]
+fn the_marker_of_a_transaction_is_no_unread_record() {
+    if !works("kcat", &["-V"]) {
+        return print_skipped("lag behind a transaction: no kcat");
+    }
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create paid -p 1; seq 3 | kcat -b $KLAMM_BROKERS -P -t paid -X transactional.id=t");
+    shell.output("klamm group seek g -t paid --to 3 -y");
+    wait_until("the marker is written", || shell.json("klamm lag")[0]["lag"] == 1);
+    assert_eq!(shell.json("klamm lag --max 0s")[0]["lag_seconds"], 0);
+    assert_eq!(shell.output("klamm consume paid --last 2"), "2\n3\n");
 }
 
 #[test]

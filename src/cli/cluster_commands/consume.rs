@@ -35,6 +35,8 @@ FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t to
 CONDITION is key=TEXT, value~REGEX, header.NAME=TEXT, their negations with != and !~, or a JSONPath
 into the value, with or without a comparison. Records must match all conditions.
 
+With --last, records of different partitions with the same timestamp have no defined order.
+
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
 conditions apply to that. Topics that match a pattern later are read from their start.
 

@@ -8,9 +8,8 @@
 use super::output::{Table, report_done};
 use super::secrets::{HIDDEN, is_secret, without_credentials};
 use super::{ClusterCommand, Confirmation, Failure, profile_files, run_to_end, usage};
-use crate::cli::units::to_number;
 use crate::client::Settings;
-use crate::config::{Property, read_properties, read_text};
+use crate::config::{Property, read_properties, read_text, to_number};
 use clap::Subcommand;
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::Path;

@@ -2,9 +2,8 @@
 
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Failure, usage, with_cluster};
-use crate::cli::units;
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
-use crate::config::unknown_name;
+use crate::config::{to_number, unit_hint, unknown_name};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -102,9 +101,9 @@ async fn set(cluster: &mut Cluster, entity: &QuotaEntity, quotas: &[String]) -> 
         if value.is_empty() {
             return Ok(operation.with_remove(true));
         }
-        let number = units::to_number(name, value).unwrap_or_else(|| value.trim().to_owned());
+        let number = to_number(name, value).unwrap_or_else(|| value.trim().to_owned());
         let hint =
-            || suggestion(name).or_else(|| units::hint(name, value)).unwrap_or_else(|| "expected NAME=NUMBER".into());
+            || suggestion(name).or_else(|| unit_hint(name, value)).unwrap_or_else(|| "expected NAME=NUMBER".into());
         let value = number.parse().map_err(|_| usage(format!("'{quota}': {}", hint())))?;
         Ok::<_, Failure>(operation.with_value(value))
     };

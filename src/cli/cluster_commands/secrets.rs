@@ -14,7 +14,7 @@ const SECRET_WORDS: [&str; 9] =
 const SEARCHED_BYTES_MIN: usize = 4;
 
 static CREDENTIALS_IN_URL: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r#"://([^\s,"@]+)@"#).expect("the expression is valid"));
+    LazyLock::new(|| Regex::new(r#"://([^\s"]+)@"#).expect("the expression is valid"));
 /// An assignment in a login module or a log line, an HTTP credential, or a private key.
 static SECRET_IN_TEXT: LazyLock<Regex> = LazyLock::new(|| {
     let assignment = r#"((?:password|secret|token|user_\w+)\s*=\s*)(?:"[^"\n]*"|'[^'\n]*'|[^\s"']+)"#;
@@ -80,7 +80,7 @@ mod tests {
         assert!(!is_secret("ssl.keystore.location") && !is_secret("sasl.username") && !is_secret("log.dirs"));
         let mut secrets = Secrets::default();
         assert_eq!(secrets.hide("sasl.jaas.config", r#"M required user_ada="sesame";"#), HIDDEN);
-        let text = "a sesame b password='x y' https://u:p/w@host Authorization: Basic eA==\n\
+        let text = "a sesame b password='x y' https://u:p/,@w@host Authorization: Basic eA==\n\
                     -----BEGIN PRIVATE KEY-----\nMII\n-----END PRIVATE KEY----- c";
         let expected = "a (hidden) b password=(hidden) https://(hidden)@host Authorization: Basic (hidden)\n(hidden) c";
         assert_eq!(secrets.remove_from(text), expected);

@@ -5,7 +5,7 @@ use super::secrets::{HIDDEN, is_secret};
 use super::{ConnectionOptions, Failure, share_group, usage, with_cluster};
 use crate::cli::{printable, units};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
-use crate::config::{GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings, unknown_name};
+use crate::config::{GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings, to_number, unit_hint, unknown_name};
 use crate::wire::ErrorCode;
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -76,7 +76,7 @@ impl ResourceType {
         let Error::Refused(refused) = &error else { return error };
         let mut pairs = settings.iter().filter_map(|setting| setting.split_once('='));
         let hint =
-            pairs.find_map(|(name, value)| self.suggestion(name.trim()).or_else(|| units::hint(name.trim(), value)));
+            pairs.find_map(|(name, value)| self.suggestion(name.trim()).or_else(|| unit_hint(name.trim(), value)));
         let is_invalid = [ErrorCode::InvalidConfig.code(), ErrorCode::InvalidRequest.code()].contains(&refused.code);
         let Some(hint) = hint.filter(|_| is_invalid) else { return error };
         let message = refused.message.as_deref().unwrap_or_default().trim_end_matches('.');
@@ -256,7 +256,7 @@ pub(super) async fn alter(
             _ if is_secret(setting) => format!("{setting}={HIDDEN}"),
             _ => format!(
                 "{setting}={}",
-                units::to_number(setting, value).map_or(value.to_owned(), |number| format!("{number} ({value})"))
+                to_number(setting, value).map_or(value.to_owned(), |number| format!("{number} ({value})"))
             ),
         });
     }
