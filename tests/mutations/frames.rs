@@ -65,10 +65,12 @@ use klamm::wire::messages::{
 };
 
 use crate::node_frames::frame_for_controllers;
+use crate::share_frames::frame_for_share_groups;
 use crate::support::batch::{Batch, CONTROL, Record, TRANSACTIONAL, ZSTD};
 use crate::support::random::Random;
 use crate::support::raw::{as_known, with_length};
 use crate::support::requests::{Topic, fetch_request, metadata_request, produce_request, text, topic_name};
+use crate::support::share_requests::StateKeys;
 
 /// The APIs that a broker serves.
 pub fn apis_of_brokers() -> Vec<&'static Api> {
@@ -369,6 +371,9 @@ pub fn frame_of(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -
             let key = group(random).0;
             let request = FindCoordinatorRequest::default();
             match version {
+                6.. if random.one_in(2) => {
+                    encode(&StateKeys::new(&GroupId(key), topic, &[0, 7]).find_coordinator(), version)
+                }
                 4.. => encode(&request.with_coordinator_keys(vec![key; 2]), version),
                 _ => encode(&request.with_key(key), version),
             }
@@ -465,6 +470,18 @@ pub fn frame_of(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -
             let request = DescribeTopicPartitionsRequest::default().with_topics(topics).with_cursor(cursor);
             encode(&request.with_response_partition_limit(100), version)
         }
+        ApiKey::AlterShareGroupOffsets
+        | ApiKey::DeleteShareGroupOffsets
+        | ApiKey::DeleteShareGroupState
+        | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::InitializeShareGroupState
+        | ApiKey::ReadShareGroupState
+        | ApiKey::ReadShareGroupStateSummary
+        | ApiKey::ShareAcknowledge
+        | ApiKey::ShareFetch
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::ShareGroupHeartbeat
+        | ApiKey::WriteShareGroupState => frame_for_share_groups(random, topic, api, version),
         ApiKey::AlterPartition
         | ApiKey::Vote
         | ApiKey::BeginQuorumEpoch

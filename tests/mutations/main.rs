@@ -14,6 +14,7 @@ mod frames;
 mod healthy;
 mod mutate;
 mod node_frames;
+mod share_frames;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};

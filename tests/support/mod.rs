@@ -25,6 +25,7 @@ pub mod raw;
 pub mod registry;
 pub mod requests;
 pub mod secured;
+pub mod share_requests;
 pub mod share_session;
 pub mod transactions;
 pub mod vitals;

@@ -20,7 +20,7 @@ use klamm::wire::messages::{
 };
 use uuid::Uuid;
 
-use crate::support::requests::{Topic, text};
+use super::requests::{Topic, text};
 
 /// The types of acknowledgements.
 pub const GAP: i8 = 0;
