@@ -6,7 +6,7 @@ use klamm::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest}
 use klamm::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
 
 use crate::support::batch::Batch;
-use crate::support::broker::Broker;
+use crate::support::broker::{Broker, DATA, command};
 use crate::support::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values};
@@ -34,7 +34,10 @@ struct Member {
 
 impl Fixture {
     fn start(settings: &[(&str, &str)]) -> Fixture {
-        let broker = Broker::start_ours(&SETTINGS);
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = command(&directory.path().join(DATA), &SETTINGS);
+        command.args(["--admin-listen", "127.0.0.1:0"]);
+        let (broker, _) = Broker::start_by(directory, command);
         let mut client = Client::connect(broker.address());
         let topic = Topic::create(&mut client, 1, &[]);
         create_group(&[broker.address().to_owned()], GROUP, &topic, settings);
@@ -173,6 +176,16 @@ fn kip_1191_a_dead_letter_that_cannot_be_written_holds_its_record() {
     wait_until("the reason is known", || {
         fixture.status().dead_letter_error.is_some_and(|error| error.contains(TAKES_DEAD_LETTERS))
     });
+    let metrics = ureq::get(format!("http://{}/metrics", fixture.broker.console()))
+        .call()
+        .unwrap()
+        .into_body()
+        .read_to_string()
+        .unwrap();
+    for (name, value) in [("held", 1), ("rejected_total", 1), ("deleted_total", 0)] {
+        let line = format!("klamm_share_{name}{{group=\"{GROUP}\",topic=\"{}\"}} {value}\n", &*fixture.topic.name);
+        assert!(metrics.contains(&line), "{line}");
+    }
     fixture.broker.kill();
     fixture.broker.start_again_in_place_with(&SETTINGS);
     fixture.client = Client::connect(fixture.broker.address());

@@ -99,11 +99,13 @@ async fn metrics_report_traffic_and_lag() {
         include_str!("../../../docs/grafana.json"),
     ] {
         let asked = asked.lines().filter(|line| !line.starts_with('#')).flat_map(|line| names.find_iter(line));
-        // These only exist on listeners with TLS or SASL, or in a cluster.
+        // These only exist on listeners with TLS or SASL, in a cluster, or with share groups.
         let optional = [
             "klamm_certificate_expiry_seconds",
             "kafka_server_socket_server_metrics_failed_authentication_total",
             "klamm_replica_bytes",
+            "klamm_share_held",
+            "klamm_share_deleted_total",
         ];
         for name in asked.map(|found| found.as_str()).filter(|name| !optional.contains(name)) {
             let is_told =
