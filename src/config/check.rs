@@ -62,7 +62,7 @@ impl Check {
                 FirstOffset::parse(text).map(drop).ok_or_else(|| {
                     format!(
                         "Invalid value `{text}` for configuration {name}. The value must be either 'earliest', 'latest' or of \
-                         the format 'by_duration:<PnDTnHnMn.nS.>'."
+                         the format 'by_duration:<PnDTnHnMn.nS>'."
                     )
                 })
             }),

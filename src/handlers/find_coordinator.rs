@@ -46,7 +46,7 @@ pub(super) async fn handle(
         let found = find(services, call, request.key_type, request.key.as_str()).await;
         // Without an error, Kafka's message is "NONE".
         let message = found.as_ref().err().map_or("NONE", |code| sentence(*code));
-        let coordinator = coordinator(found);
+        let coordinator = coordinator(found, request.key_type);
         return FindCoordinatorResponse::default()
             .with_error_code(coordinator.error_code)
             .with_error_message((call.version >= 1).then(|| text(message)))
@@ -57,13 +57,14 @@ pub(super) async fn handle(
     let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
     for key in request.coordinator_keys {
         let found = find(services, call, request.key_type, key.as_str()).await;
-        coordinators.push(coordinator(found).with_key(key));
+        coordinators.push(coordinator(found, request.key_type).with_key(key));
     }
     FindCoordinatorResponse::default().with_coordinators(coordinators)
 }
 
 fn sentence(code: ErrorCode) -> &'static str {
     match code {
+        ErrorCode::ClusterAuthorizationFailed => "Cluster authorization failed.",
         ErrorCode::GroupAuthorizationFailed => "Group authorization failed.",
         ErrorCode::TransactionalIdAuthorizationFailed => "Transactional Id authorization failed.",
         ErrorCode::InvalidRequest => {
@@ -74,10 +75,13 @@ fn sentence(code: ErrorCode) -> &'static str {
     }
 }
 
-fn coordinator(found: Result<Found, ErrorCode>) -> Coordinator {
-    // As in Kafka, only INVALID_REQUEST has a message in the list of coordinators.
-    let message =
-        if matches!(found, Err(ErrorCode::InvalidRequest)) { sentence(ErrorCode::InvalidRequest) } else { "" };
+fn coordinator(found: Result<Found, ErrorCode>, key_type: i8) -> Coordinator {
+    // As in Kafka, only these errors have a message in the list of coordinators.
+    let message = match found {
+        Err(code @ ErrorCode::InvalidRequest) if key_type != SHARE => sentence(code),
+        Err(code @ ErrorCode::ClusterAuthorizationFailed) => sentence(code),
+        _ => "",
+    };
     let answer = Coordinator::default().with_error_message(Some(StrBytes::from_static_str(message)));
     match found {
         Ok((id, host, port)) => {

@@ -74,9 +74,6 @@ pub(super) async fn acknowledge(
         let outcome = async {
             let partition = find_partition(services, call, id)?;
             let acks = parse(&batches, may_renew).ok_or(plain(ErrorCode::InvalidRequest))?;
-            if acks.is_empty() {
-                return Ok(());
-            }
             services.shares.acknowledge(consumer, &partition, &acks).await.map_err(|error| share_refusal(&error))
         };
         (id, outcome.await)

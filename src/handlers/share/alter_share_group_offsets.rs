@@ -5,7 +5,7 @@
 //!
 //! Source: `KafkaApis.handleAlterShareGroupOffsetsRequest`, `GroupCoordinatorService.alterShareGroupOffsets`.
 
-use super::{Refusal, check_enabled, code_and_message, group_refusal, plain, state_error};
+use super::{Refusal, check_enabled, code_and_message, group_refusal, standard, state_error};
 use crate::handlers::find_coordinator::create_share_state_topic;
 use crate::handlers::{Call, Services};
 use crate::metadata::ClusterImage;
@@ -39,11 +39,11 @@ async fn alter(
     call: &Call<'_>,
     request: AlterShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, Refusal> {
-    check_enabled(services)?;
+    check_enabled(services).map_err(|(code, _)| standard(code))?;
     let group = GroupId::from(request.group_id.as_str());
-    call.authorize(Operation::Read, Resource::Group(group.as_str())).map_err(plain)?;
+    call.authorize(Operation::Read, Resource::Group(group.as_str())).map_err(standard)?;
     if group.as_str().is_empty() {
-        return Err(plain(ErrorCode::InvalidGroupId));
+        return Err(standard(ErrorCode::InvalidGroupId));
     }
     let image = services.image();
     let mut starts = BTreeMap::new();
@@ -56,7 +56,7 @@ async fn alter(
         });
         starts.extend(found.flatten());
     }
-    create_share_state_topic(services, call).await.map_err(plain)?;
+    create_share_state_topic(services, call).await.map_err(standard)?;
     let outcomes =
         services.groups.alter_share_offsets(&group, &starts, services.shares.states()).await.map_err(group_refusal)?;
     info!(%group, partitions = starts.len(), client_id = call.client_id, user = call.client.user(), "client set start offsets of a share group");
@@ -84,7 +84,7 @@ async fn alter(
 }
 
 fn find(call: &Call<'_>, image: &ClusterImage, topic: &str, index: i32) -> Result<PartitionId, Refusal> {
-    call.authorize(Operation::Read, Resource::Topic(topic)).map_err(plain)?;
+    call.authorize(Operation::Read, Resource::Topic(topic)).map_err(standard)?;
     let found = image.topic(topic).filter(|found| found.partition(PartitionIndex(index)).is_some());
-    Ok((found.ok_or(plain(ErrorCode::UnknownTopicOrPartition))?.id, PartitionIndex(index)))
+    Ok((found.ok_or(standard(ErrorCode::UnknownTopicOrPartition))?.id, PartitionIndex(index)))
 }

@@ -4,7 +4,7 @@
 //!
 //! Source: `KafkaApis.handleDeleteShareGroupOffsetsRequest`, `GroupCoordinatorService.deleteShareGroupOffsets`.
 
-use super::{Refusal, check_enabled, code_and_message, group_refusal, plain, state_error};
+use super::{Refusal, check_enabled, code_and_message, group_refusal, standard, state_error};
 use crate::handlers::{Call, Services};
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, PartitionIndex, TopicId};
@@ -32,16 +32,16 @@ async fn delete(
     call: &Call<'_>,
     request: DeleteShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, Refusal> {
-    check_enabled(services)?;
+    check_enabled(services).map_err(|(code, _)| standard(code))?;
     let group = GroupId::from(request.group_id.as_str());
-    call.authorize(Operation::Delete, Resource::Group(group.as_str())).map_err(plain)?;
+    call.authorize(Operation::Delete, Resource::Group(group.as_str())).map_err(standard)?;
     if group.as_str().is_empty() {
-        return Err(plain(ErrorCode::InvalidGroupId));
+        return Err(standard(ErrorCode::InvalidGroupId));
     }
     let image = services.image();
     let find = |name: &str| -> Result<TopicId, Refusal> {
-        call.authorize(Operation::Read, Resource::Topic(name)).map_err(plain)?;
-        image.topic(name).map(|topic| topic.id).ok_or(plain(ErrorCode::UnknownTopicOrPartition))
+        call.authorize(Operation::Read, Resource::Topic(name)).map_err(standard)?;
+        image.topic(name).map(|topic| topic.id).ok_or(standard(ErrorCode::UnknownTopicOrPartition))
     };
     let chosen: HashSet<TopicId> = request.topics.iter().filter_map(|topic| find(&topic.topic_name).ok()).collect();
     let deleted = services.groups.delete_share_offsets(&group, |id| chosen.contains(&id), services.shares.states());

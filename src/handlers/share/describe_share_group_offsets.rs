@@ -9,10 +9,9 @@
 //! Source: `KafkaApis.handleDescribeShareGroupOffsetsRequest`, `GroupCoordinatorService.describeShareGroupOffsets`.
 
 use super::lag::{SharePosition, share_positions};
-use super::{Refusal, check_enabled, code_and_message, group_refusal, plain, state_error};
+use super::{Refusal, check_enabled, code_and_message, group_refusal, plain, standard, state_error};
 use crate::coordinator::GroupError;
 use crate::coordinator::share_state::StateError;
-use crate::handlers::errors::TOPIC_AUTHORIZATION_FAILED;
 use crate::handlers::names::wire_name;
 use crate::handlers::{Call, Services};
 use crate::security::{Operation, Resource};
@@ -97,7 +96,7 @@ async fn describe(
             }
             None if may_see(&topic_name) => vec![Ok(UNKNOWN); indexes.len()],
             None => {
-                vec![Err((ErrorCode::TopicAuthorizationFailed, Some(TOPIC_AUTHORIZATION_FAILED.into()))); indexes.len()]
+                vec![Err(standard(ErrorCode::TopicAuthorizationFailed)); indexes.len()]
             }
         };
         let described = Topic::default()

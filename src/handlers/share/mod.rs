@@ -14,7 +14,7 @@ pub(super) mod share_group_state;
 pub use lag::{SharePosition, share_positions};
 
 use super::Services;
-use super::errors::{ApiError, group_error, unavailable};
+use super::errors::{ApiError, TOPIC_AUTHORIZATION_FAILED, group_error, unavailable};
 use crate::coordinator::ConsumerGroupError;
 use crate::coordinator::share_state::StateError;
 use crate::metadata::SHARE_VERSION;
@@ -34,6 +34,20 @@ fn check_enabled(services: &Services) -> Result<(), Refusal> {
 
 fn plain(code: ErrorCode) -> Refusal {
     (code, None)
+}
+
+/// An error with Kafka's standard message, for the APIs in which Kafka sends it.
+fn standard(code: ErrorCode) -> Refusal {
+    let message = match code {
+        ErrorCode::ClusterAuthorizationFailed => "Cluster authorization failed.",
+        ErrorCode::GroupAuthorizationFailed => "Group authorization failed.",
+        ErrorCode::TopicAuthorizationFailed => TOPIC_AUTHORIZATION_FAILED,
+        ErrorCode::InvalidGroupId => "The group id is invalid.",
+        ErrorCode::UnknownTopicOrPartition => "This server does not host this topic-partition.",
+        ErrorCode::UnsupportedVersion => "The version of API is not supported.",
+        _ => return plain(code),
+    };
+    (code, Some(message.into()))
 }
 
 fn group_refusal(ConsumerGroupError { error, text }: ConsumerGroupError) -> Refusal {

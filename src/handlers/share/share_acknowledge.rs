@@ -53,6 +53,8 @@ async fn respond(
                 .extend(acks);
         }
     }
+    // As in Kafka, partitions without acknowledgements are not in the response.
+    batches.retain(|_, acks| !acks.is_empty());
     let outcomes = acknowledge(services, call, &consumer, (batches, request.is_renew_ack)).await;
     let lock_duration = services.shares.lock_duration(&consumer.group);
     if epoch == CLOSING_EPOCH {

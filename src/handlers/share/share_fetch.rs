@@ -38,6 +38,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
 
+const WHOLE_BATCHES: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
 
 pub(in crate::handlers) async fn handle(
@@ -105,8 +106,11 @@ fn limits(services: &Services, call: &Call<'_>, request: &ShareFetchRequest) -> 
         .unwrap_or(0)
         .min(services.config.answers.fetch_bytes_max)
         .min(of_quota.unwrap_or(u32::MAX));
-    let mode =
-        if request.share_acquire_mode == RECORD_LIMIT { AcquireMode::RecordLimit } else { AcquireMode::WholeBatches };
+    let mode = match request.share_acquire_mode {
+        WHOLE_BATCHES => AcquireMode::WholeBatches,
+        RECORD_LIMIT => AcquireMode::RecordLimit,
+        mode => return Err((ErrorCode::InvalidRequest, Some(format!("ShareAcquireMode must be 0 or 1, not {mode}.")))),
+    };
     Ok(FetchLimits {
         budget: FetchBudget { records: request.max_records.into(), bytes: bytes as usize, mode, has_batch: false },
         bytes_min: u32::try_from(request.min_bytes).unwrap_or(0).min(bytes),

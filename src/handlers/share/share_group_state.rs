@@ -8,7 +8,7 @@
 //!
 //! Source: `ShareCoordinatorService`.
 
-use super::{Refusal, code_and_message, plain, state_error};
+use super::{Refusal, code_and_message, standard, state_error};
 use crate::coordinator::share_state::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::handlers::{Call, Services};
 use crate::security::{Operation, Resource};
@@ -177,7 +177,7 @@ pub(in crate::handlers) async fn read_summary(
 }
 
 fn check(call: &Call<'_>, key: &ShareKey) -> Result<(), Refusal> {
-    call.authorize(Operation::ClusterAction, Resource::Cluster).map_err(plain)?;
+    call.authorize(Operation::ClusterAction, Resource::Cluster).map_err(standard)?;
     not_negative("partition id", key.partition.0)
 }
 
