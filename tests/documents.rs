@@ -29,6 +29,7 @@ const NOT_SETTINGS: &[&str] = &[
     "client.rack",
     "cluster.id",
     "directory.id",
+    "dlq.",
     "eligible.leader.replicas.version",
     "group.protocol",
     "group.version",

@@ -3,8 +3,8 @@
 use kafka_protocol::messages::ApiKey;
 
 use super::cases::{
-    acls, clients, cluster, configs, consumers, groups, guarded, metadata, placement, producing, reading, tokens,
-    topics, transactions,
+    acls, clients, cluster, configs, consumers, groups, guarded, guarded_shares, metadata, placement, producing,
+    reading, share_fetch, share_groups, share_states, tokens, topics, transactions,
 };
 use super::scenario::{Run, Scenario};
 
@@ -62,6 +62,21 @@ pub static SCENARIOS: &[Scenario] = &[
     scenario("delete-groups", ApiKey::DeleteGroups, groups::delete),
     scenario("consumer-group-heartbeat", ApiKey::ConsumerGroupHeartbeat, consumers::heartbeat),
     scenario("consumer-group-describe", ApiKey::ConsumerGroupDescribe, consumers::describe),
+    scenario("share-group-heartbeat", ApiKey::ShareGroupHeartbeat, share_groups::heartbeat),
+    scenario("share-group-describe", ApiKey::ShareGroupDescribe, share_groups::describe),
+    scenario("describe-share-group-offsets", ApiKey::DescribeShareGroupOffsets, share_groups::describe_offsets),
+    scenario("alter-share-group-offsets", ApiKey::AlterShareGroupOffsets, share_groups::alter_offsets),
+    scenario("delete-share-group-offsets", ApiKey::DeleteShareGroupOffsets, share_groups::delete_offsets),
+    scenario("share-group-settings", ApiKey::IncrementalAlterConfigs, share_groups::settings),
+    scenario("share-fetch", ApiKey::ShareFetch, share_fetch::fetch),
+    scenario("share-sessions", ApiKey::ShareFetch, share_fetch::sessions),
+    scenario("share-acknowledge", ApiKey::ShareAcknowledge, share_fetch::acknowledge),
+    scenario("find-share-coordinator", ApiKey::FindCoordinator, share_states::find_coordinator),
+    scenario("initialize-share-state", ApiKey::InitializeShareGroupState, share_states::initialize),
+    scenario("read-share-state", ApiKey::ReadShareGroupState, share_states::read),
+    scenario("write-share-state", ApiKey::WriteShareGroupState, share_states::write),
+    scenario("delete-share-state", ApiKey::DeleteShareGroupState, share_states::delete),
+    scenario("read-share-state-summary", ApiKey::ReadShareGroupStateSummary, share_states::read_summary),
     scenario("describe-user-scram-credentials", ApiKey::DescribeUserScramCredentials, clients::describe_scram),
     scenario("alter-user-scram-credentials", ApiKey::AlterUserScramCredentials, clients::alter_scram),
     scenario("sasl-handshake", ApiKey::SaslHandshake, clients::handshake),
@@ -74,6 +89,9 @@ pub static SCENARIOS: &[Scenario] = &[
     scenario("create-acls", ApiKey::CreateAcls, acls::create),
     scenario("delete-acls", ApiKey::DeleteAcls, acls::delete),
 ];
+
+/// The scenario that runs after all others, because it affects the whole broker.
+pub static LAST: &[Scenario] = &[scenario("share-limits", ApiKey::ShareGroupHeartbeat, share_groups::limits)];
 
 /// The scenarios for brokers with an authorizer.
 pub static GUARDED: &[Scenario] = &[
@@ -99,6 +117,23 @@ pub static GUARDED: &[Scenario] = &[
     guarded("guarded-delete-groups", ApiKey::DeleteGroups, guarded::delete_groups),
     guarded("guarded-consumer-group-heartbeat", ApiKey::ConsumerGroupHeartbeat, guarded::consumer_group_heartbeat),
     guarded("guarded-consumer-group-describe", ApiKey::ConsumerGroupDescribe, guarded::consumer_group_describe),
+    guarded("guarded-share-group-heartbeat", ApiKey::ShareGroupHeartbeat, guarded_shares::heartbeat),
+    guarded("guarded-share-group-describe", ApiKey::ShareGroupDescribe, guarded_shares::describe),
+    guarded(
+        "guarded-describe-share-group-offsets",
+        ApiKey::DescribeShareGroupOffsets,
+        guarded_shares::describe_offsets,
+    ),
+    guarded("guarded-alter-share-group-offsets", ApiKey::AlterShareGroupOffsets, guarded_shares::alter_offsets),
+    guarded("guarded-delete-share-group-offsets", ApiKey::DeleteShareGroupOffsets, guarded_shares::delete_offsets),
+    guarded("guarded-share-fetch", ApiKey::ShareFetch, guarded_shares::fetch),
+    guarded("guarded-share-acknowledge", ApiKey::ShareAcknowledge, guarded_shares::acknowledge),
+    guarded("guarded-find-share-coordinator", ApiKey::FindCoordinator, guarded_shares::find_coordinator),
+    guarded("guarded-initialize-share-state", ApiKey::InitializeShareGroupState, guarded_shares::initialize_state),
+    guarded("guarded-read-share-state", ApiKey::ReadShareGroupState, guarded_shares::read_state),
+    guarded("guarded-write-share-state", ApiKey::WriteShareGroupState, guarded_shares::write_state),
+    guarded("guarded-delete-share-state", ApiKey::DeleteShareGroupState, guarded_shares::delete_state),
+    guarded("guarded-read-share-state-summary", ApiKey::ReadShareGroupStateSummary, guarded_shares::read_state_summary),
     guarded("guarded-find-coordinator", ApiKey::FindCoordinator, guarded::find_coordinator_of),
     guarded("guarded-join-group", ApiKey::JoinGroup, guarded::join_group),
     guarded("guarded-sync-group", ApiKey::SyncGroup, guarded::sync_group),

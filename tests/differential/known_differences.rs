@@ -18,7 +18,7 @@ pub struct Difference {
     pub reason: &'static str,
 }
 
-/// All accepted differences.
+/// The accepted differences, except those in `share_differences.rs`.
 pub const ACCEPTED: &[Difference] = &[
     accepted("create-topics", "*", "topics[*].configs[2].config_source", "3", "5", ELR),
     accepted(
@@ -146,14 +146,13 @@ const BATCH_MESSAGE: &str = "the message explains what is wrong with the batch; 
 const STRICTER: &str = "no client creates such a batch; Kafka changes and accepts it";
 const ONLY_MEMBER: &str = "an only member need not wait for the minimum time between assignments";
 const DENIED_MESSAGE: &str = "the message names what is denied, as in Kafka until 4.3";
-const FAILS: &str = "Kafka fails with an exception, UNKNOWN_SERVER_ERROR";
+pub const FAILS: &str = "Kafka fails with an exception, UNKNOWN_SERVER_ERROR";
 const RESOURCE_TYPE: &str = "the message names the unsupported type";
 const VOTER_MESSAGE: &str = "the message says what the voter lacks, or has the ID of the cluster";
 const LISTENER: &str = "there is no controller listener";
-const FEATURES: &str =
-    "Klamm only has group.version, metadata.version and transaction.version; the epoch is that of its metadata log";
+const FEATURES: &str = "Klamm only has group.version, metadata.version, share.version and transaction.version; the epoch is that of its metadata log";
 
-const fn accepted(
+pub const fn accepted(
     scenario: &'static str,
     step: &'static str,
     field: &'static str,

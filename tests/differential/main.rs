@@ -2,7 +2,8 @@
 //!
 //! * `tests/golden/answers` has the responses of Apache Kafka 4.4, so that the comparison runs on every machine. With Java and
 //!   Maven, the test also starts Apache Kafka, which must still give the recorded responses.
-//! * The table in `normalize.rs` replaces values that must differ, and `known_differences.rs` lists accepted differences.
+//! * The table in `normalize.rs` replaces values that must differ, and `known_differences.rs` and `share_differences.rs` list
+//!   accepted differences.
 //! * The supported ranges of versions are recorded too, and Klamm must have the same.
 //! * `KLAMM_GOLDEN=write` records everything again.
 //!
@@ -21,12 +22,13 @@ mod normalize;
 mod ranges;
 mod render;
 mod scenario;
+mod share_differences;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use catalogue::{GUARDED, SCENARIOS};
+use catalogue::{GUARDED, LAST, SCENARIOS};
 use golden::Answers;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use klamm::wire::ApiKey;
@@ -42,20 +44,31 @@ use support::raw::Client;
 const THREADS: usize = 4;
 
 /// The settings of both brokers.
-const SETTINGS: &[&str] = &["num.partitions=4", "group.initial.rebalance.delay.ms=0"];
+const SETTINGS: &[&str] = &[
+    "num.partitions=4",
+    "group.initial.rebalance.delay.ms=0",
+    "group.share.max.share.sessions=200",
+    "group.share.max.size=2",
+    "group.share.min.record.lock.duration.ms=1000",
+    "share.coordinator.state.topic.num.partitions=1",
+];
 
 /// Additional settings of Apache Kafka: one replica for internal topics, because there is one broker, and no delays.
 const SINGLE_BROKER: &[&str] = &[
     "offsets.topic.replication.factor=1",
     "transaction.state.log.replication.factor=1",
     "transaction.state.log.min.isr=1",
+    "share.coordinator.state.topic.replication.factor=1",
+    "share.coordinator.state.topic.min.isr=1",
     "controller.quorum.append.linger.ms=0",
+    "group.share.assignment.interval.ms=0",
 ];
 
 #[test]
 fn klamm_responds_like_apache_kafka() {
     let broker = Broker::start_ours(SETTINGS);
     compare(broker.address(), SCENARIOS);
+    compare(broker.address(), LAST);
 }
 
 #[test]
@@ -73,6 +86,7 @@ fn recorded_responses_match_apache_kafka() {
     let head = format!("# Recorded from Apache Kafka {}: key, API, lowest and highest version.\n", kafka.version());
     check(golden::folder().join(ranges::FILE), head + &ranges::advertised(kafka.address()));
     record(&kafka, SCENARIOS);
+    record(&kafka, LAST);
 }
 
 #[test]
@@ -96,11 +110,12 @@ fn compare(address: &str, scenarios: &'static [Scenario]) {
             known_differences::differences(scenario.name, &recorded(scenario), &answers[scenario.name])
         })
         .collect();
-    let explains = |found: &Found| ACCEPTED.iter().any(|difference| difference.explains(found));
+    let accepted = || ACCEPTED.iter().chain(share_differences::ACCEPTED);
+    let explains = |found: &Found| accepted().any(|difference| difference.explains(found));
     let unexplained = describe(found.iter().filter(|each| !explains(each)));
     assert!(unexplained.is_empty(), "{} fields differ:\n{}", unexplained.len(), unexplained.join("\n"));
     let is_gone = |difference: &&Difference| !found.iter().any(|each| difference.explains(each));
-    for obsolete in ACCEPTED.iter().filter(is_gone) {
+    for obsolete in accepted().filter(is_gone) {
         assert!(
             !served.iter().any(|scenario| scenario.name == obsolete.scenario),
             "no longer different: {}",

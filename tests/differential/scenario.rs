@@ -224,7 +224,12 @@ impl Run {
     {
         self.current_step = step.to_owned();
         let response = self.client.call(request, version);
-        let lines = lines(&response, &mut self.names);
+        self.record(step, &response);
+    }
+
+    /// Records the response to an earlier [`Run::call`].
+    pub fn record(&mut self, step: &str, response: &impl Debug) {
+        let lines = lines(response, &mut self.names);
         self.answers.push((step.to_owned(), lines));
     }
 
@@ -257,9 +262,30 @@ impl Run {
         let response = asker.call(request, self.version);
         let mut shown = response.clone();
         omit(&mut shown);
-        let lines = lines(&shown, &mut self.names);
-        self.answers.push((step.to_owned(), lines));
+        self.record(step, &shown);
         response
+    }
+
+    /// Like [`Run::step_of`], but sends requests until a response is right, and records only that one.
+    pub fn step_until<R: Request>(
+        &mut self,
+        step: &str,
+        mut request: impl FnMut() -> R,
+        is_right: impl Fn(&R::Response) -> bool,
+        omit: impl Fn(&mut R::Response),
+    ) where
+        R::Response: Debug,
+    {
+        self.current_step = step.to_owned();
+        wait_until("a response is right", || {
+            let mut response = self.client.call(&request(), self.version);
+            let is_done = is_right(&response);
+            if is_done {
+                omit(&mut response);
+                self.record(step, &response);
+            }
+            is_done
+        });
     }
 
     /// Sends a request that may close the connection, on its own connection, and records whether there is a response.

@@ -38,7 +38,7 @@ use crate::support::transactions::init;
 /// 14 November 2023.
 const TIME: i64 = 1_700_000_000_000;
 /// Existing resources and the permissions for them: none, describe only, all, and all except the denied ones.
-const EXISTING: [&str; 4] = ["hidden", "seen", "open", "barred"];
+pub const EXISTING: [&str; 4] = ["hidden", "seen", "open", "barred"];
 /// Resources that do not exist, with the same permissions.
 const MISSING: [&str; 3] = ["hidden-missing", "seen-missing", "open-missing"];
 /// The operations that are denied for "barred". Everything is allowed otherwise, which leaves describe.
@@ -53,7 +53,7 @@ const DENIED: [i8; 7] = [
 ];
 
 /// Creates the topics of a run, and ACLs for all resources with their names.
-fn create_topics_and_acls(run: &mut Run) -> Vec<Topic> {
+pub fn create_topics_and_acls(run: &mut Run) -> Vec<Topic> {
     let mut topics: Vec<Topic> = EXISTING.iter().map(|name| run.topic(name, 1, &[("retention.ms", "-1")])).collect();
     topics.extend(MISSING.iter().map(|name| run.missing(name)));
     let mut grants = Vec::new();
@@ -71,7 +71,7 @@ fn create_topics_and_acls(run: &mut Run) -> Vec<Topic> {
 }
 
 /// Sends a request without a permission for the cluster, and again with it. The request must change nothing.
-fn on_cluster<R: Request>(run: &mut Run, operation: i8, request: &R)
+pub fn on_cluster<R: Request>(run: &mut Run, operation: i8, request: &R)
 where
     R::Response: Debug + Clone,
 {

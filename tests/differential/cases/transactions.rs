@@ -49,7 +49,7 @@ fn wait_for_coordinator(run: &mut Run, name: &TransactionalId) {
 }
 
 /// Returns an initialized transactional producer.
-fn new_writer(run: &mut Run, of: &str) -> Transactor {
+pub fn new_writer(run: &mut Run, of: &str) -> Transactor {
     let name = name(run, of);
     wait_for_coordinator(run, &name);
     let request = init(&name);
