@@ -18,7 +18,7 @@ use tempfile::TempDir;
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The data directory, beside the log.
-const DATA: &str = "data";
+pub const DATA: &str = "data";
 const LOG_BYTES_PRINTED: usize = 64 << 10;
 
 /// A running broker.
