@@ -3,9 +3,9 @@
 //! Such a key or value is a zero byte, the id of its schema in four bytes, and data in Avro, Protobuf or JSON.
 //!
 //! Invariants:
-//! * no record causes a panic, and [`json`] limits the size and depth of its JSON;
+//! * no record causes a panic, and `json` limits the size and depth of its JSON;
 //! * the JSON of a decoded record is valid input for the [`Encoder`] of the same schema;
-//! * only [`api`] does I/O, and it blocks.
+//! * only `api` does I/O, and it blocks.
 
 mod api;
 mod avro;
