@@ -25,8 +25,11 @@ mod memory;
 mod peer;
 mod process;
 mod produce;
+mod queues;
 mod report;
 mod rows;
+#[path = "../../tests/support/share_session.rs"]
+mod share_session;
 mod tools;
 mod transactions;
 mod wire;

@@ -1,5 +1,5 @@
 //! The definition of a row, and what it needs to run. The rows themselves are in [`wire`], [`encryption`], [`process`],
-//! [`controller`], [`disk`], [`cleaning`] and [`tools`].
+//! [`controller`], [`disk`], [`cleaning`], [`queues`] and [`tools`].
 
 use crate::Result;
 use crate::admin::Admin;
@@ -8,7 +8,7 @@ use crate::peer::{self, Peer, Recipe};
 use crate::report::Better::Lower;
 use crate::report::Compared::{Best, Median};
 use crate::report::{Better, Bound, Compared, Figure};
-use crate::{cleaning, controller, disk, encryption, process, tools, wire};
+use crate::{cleaning, controller, disk, encryption, process, queues, tools, wire};
 use std::path::{Path, PathBuf};
 
 /// A row: the figures of one measurement.
@@ -37,7 +37,7 @@ pub struct Bench {
 
 /// All rows in the order of the table.
 pub fn all() -> impl Iterator<Item = &'static Row> {
-    let files = [process::ROWS, controller::ROWS, disk::ROWS, cleaning::ROWS, tools::ROWS];
+    let files = [process::ROWS, controller::ROWS, disk::ROWS, cleaning::ROWS, queues::ROWS, tools::ROWS];
     [wire::ROWS, encryption::ROWS].into_iter().chain(files).flatten()
 }
 
