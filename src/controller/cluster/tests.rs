@@ -19,13 +19,13 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// The features of a broker of Kafka 4.3.
+/// The features of a broker that supports the initial levels.
 const FEATURES: [(&str, i16, i16); 6] = [
     ("eligible.leader.replicas.version", 0, 1),
     ("group.version", 0, 1),
     ("kraft.version", 0, 1),
     ("metadata.version", 7, 30),
-    ("share.version", 0, 1),
+    ("share.version", 0, 2),
     ("transaction.version", 0, 2),
 ];
 
