@@ -34,7 +34,7 @@ impl Random {
 pub(super) enum Size {
     /// A few elements and short strings.
     Any,
-    /// The number of elements in arrays at the first, second and third level, and the length of strings.
+    /// The number of elements in arrays at the first, second and third level, and the length of strings. Deeper arrays have one element.
     Of([usize; 3], usize),
 }
 
@@ -141,7 +141,7 @@ impl Generator<'_> {
             Kind::Array(element) => {
                 let count = match self.size {
                     Size::Any => self.random.below(4),
-                    Size::Of(counts, _) => counts[self.depth],
+                    Size::Of(counts, _) => counts.get(self.depth).copied().unwrap_or(1),
                 };
                 self.length(kind, count);
                 self.depth += 1;
