@@ -3,7 +3,7 @@
 use super::output::{Output, Table};
 use super::subscription::pattern;
 use super::{Failure, nodes};
-use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
+use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use std::collections::HashMap;
@@ -80,8 +80,27 @@ pub(super) async fn bytes(cluster: &mut Cluster) -> Result<HashMap<Partition, u6
     Ok(partitions.filter_map(|(partition, state)| Some((partition, state.sizes.into_values().max()?))).collect())
 }
 
-/// The number of offsets in each partition that has a leader.
+/// The number of offsets in each partition that has a leader. Topics that are being created or deleted have none.
 async fn records(cluster: &mut Cluster, topics: &[MetadataResponseTopic]) -> Result<HashMap<Partition, u64>, Failure> {
+    let is_changing = |error: &Error| error.code().is_some() && error.is_retriable();
+    match count_offsets(cluster, topics).await {
+        Err(error) if is_changing(&error) => {}
+        counts => return Ok(counts?),
+    }
+    let mut counts = HashMap::new();
+    for topic in topics.chunks(1) {
+        match count_offsets(cluster, topic).await {
+            Err(error) if is_changing(&error) => {}
+            found => counts.extend(found?),
+        }
+    }
+    Ok(counts)
+}
+
+async fn count_offsets(
+    cluster: &mut Cluster,
+    topics: &[MetadataResponseTopic],
+) -> Result<HashMap<Partition, u64>, Error> {
     let mut led = Vec::new();
     for topic in topics {
         let partitions = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
