@@ -1,5 +1,7 @@
 //! Share groups in a cluster: leaders and share coordinators change under load, also between Klamm and Apache Kafka.
 
+use std::time::Instant;
+
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
@@ -101,7 +103,7 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
     let brokers = &[ours.address().to_owned(), kafka.address().to_owned()];
     create_group(brokers, GROUP, topic, &settings(dead_letters, false));
     let all = [topic, &state_topic(), dead_letters];
-    Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run(seed(), |progress| {
+    Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run_from(seed(), |progress| {
         progress();
         all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
         // Apache Kafka leads and coordinates everything.
@@ -116,6 +118,10 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
             progress();
         }
         drop(kafka.stop());
+        // Apache Kafka drops the dead letters that it cannot write, so only those of later rejections are certain.
+        let alone = Instant::now();
+        (0..3).for_each(|_| progress());
+        alone
     });
 }
 

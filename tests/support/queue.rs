@@ -101,6 +101,15 @@ impl Queue<'_> {
     /// Runs the clients during `faults`, which gets a function that waits until more records are finished. Then lets them finish all records,
     /// and checks the history.
     pub fn run(&self, seed: u64, faults: impl FnOnce(&dyn Fn())) {
+        self.run_from(seed, |progress| {
+            let begun = Instant::now();
+            faults(progress);
+            begun
+        });
+    }
+
+    /// Like [`Queue::run`], but only rejections after the time that `faults` returns must have a dead letter.
+    pub fn run_from(&self, seed: u64, faults: impl FnOnce(&dyn Fn()) -> Instant) {
         let (ledger, stops) = (Mutex::new(Ledger::default()), [AtomicBool::new(false), AtomicBool::new(false)]);
         let read = || ledger.lock().expect("no client panics");
         std::thread::scope(|scope| {
@@ -117,7 +126,7 @@ impl Queue<'_> {
                 let before = read().confirmed.len();
                 wait_until_within(PATIENCE, "records are finished", || read().confirmed.len() >= before + 100);
             };
-            faults(&progress);
+            let since = faults(&progress);
             progress();
             stop_producer.store(true, Ordering::Relaxed);
             producer.join().expect("the producer does not panic");
@@ -125,7 +134,7 @@ impl Queue<'_> {
                 let ledger = read();
                 ledger.produced.is_subset(&ledger.decided)
             });
-            self.expect_dead_letters(&read().rejected());
+            self.expect_dead_letters(&read().rejected(since));
         });
         let ledger = read();
         assert_eq!(ledger.violations, [""; 0], "seed {seed}");
@@ -204,9 +213,9 @@ impl Ledger {
         self.produced.len().saturating_sub(self.decided.len())
     }
 
-    /// The values of the records whose rejection was confirmed.
-    fn rejected(&self) -> BTreeSet<String> {
-        let rejected = self.confirmed.iter().filter(|(_, (_, is_rejected))| *is_rejected);
+    /// The values of the records whose rejection was confirmed after a time.
+    fn rejected(&self, since: Instant) -> BTreeSet<String> {
+        let rejected = self.confirmed.iter().filter(|(_, (at, is_rejected))| *is_rejected && *at >= since);
         rejected.map(|(offset, _)| self.delivered[offset].0.clone()).collect()
     }
 
