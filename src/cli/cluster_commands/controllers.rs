@@ -4,6 +4,7 @@
 
 use super::Failure;
 use crate::client::{Cluster, Destination, Error, check, quorum_request};
+use crate::wire::ErrorCode;
 use crate::wire::messages::add_raft_voter_request::Listener;
 use crate::wire::messages::{AddRaftVoterRequest, DescribeQuorumResponse, RemoveRaftVoterRequest};
 use kafka_protocol::messages::describe_quorum_response::{self, ReplicaState};
@@ -81,6 +82,12 @@ pub(super) async fn remove_voter(cluster: &mut Cluster, voter: &ReplicaState) ->
         .with_voter_id(id)
         .with_voter_directory_id(voter.replica_directory_id);
     let response = cluster.ask(Destination::AnyBroker, |_| request).await?;
+    // An active controller that removes itself steps down, and the broker may repeat the request at its successor.
+    if response.error_code == ErrorCode::VoterNotFound.code()
+        && find(&members(cluster).await?.current_voters, id).is_none()
+    {
+        return Ok(());
+    }
     check(response.error_code, response.error_message.as_deref(), format!("could not remove controller {id}"))?;
     Ok(())
 }
