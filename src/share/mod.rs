@@ -4,7 +4,7 @@
 //! the log, the share coordinator and waiting fetches. The group coordinator only decides which partitions a member fetches from.
 //!
 //! Invariants:
-//! * what a member is told about its acknowledgements is stored and replicated;
+//! * an acknowledgement is confirmed only after it is stored and replicated;
 //! * only the partition's leader writes the state. Reading it with a newer leader epoch fences the previous leader;
 //! * a share partition has a window only while its group has sessions on this broker, or while it has something left to write. So it
 //!   reads the state again after the offsets of the empty group were changed.

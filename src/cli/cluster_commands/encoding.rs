@@ -81,7 +81,7 @@ impl Encoders {
         self.0[1].as_ref().is_some_and(|encoder| !encoder.takes_a_string())
     }
 
-    /// Checks that there is a schema for a key and a value that were decoded.
+    /// Checks that a decoded key or value has a schema.
     pub(super) fn check_covers(&self, was_decoded: [bool; 2]) -> Result<(), Failure> {
         let Some(at) = (0..2).find(|at| was_decoded[*at] && self.0[*at].is_none()) else { return Ok(()) };
         Err(usage(format!(
