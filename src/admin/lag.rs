@@ -40,8 +40,7 @@ impl PartitionLag {
 
     /// The lag in time: the age of the first unread record.
     pub(super) fn time(&self, now: TimestampMs) -> Option<Duration> {
-        self.records()?;
-        let since = self.unread_since.map_or(0, |since| now.0.saturating_sub(since.0));
+        let since = if self.records()? == 0 { 0 } else { now.0.saturating_sub(self.unread_since?.0) };
         Some(Duration::from_millis(u64::try_from(since).unwrap_or(0)))
     }
 }
@@ -118,11 +117,15 @@ fn lags(offsets: &TopicOffsets, last: &[PartitionLag], hosted: &HostedTopics) ->
 
 /// The timestamp of the record at an offset, approximated by its batch.
 pub(super) fn time_of(partition: &Partition, offset: Offset) -> Option<TimestampMs> {
-    let batch = header_at(partition, offset)?;
-    Some(match batch.attributes.timestamp_type() {
+    header_at(partition, offset).as_ref().map(first_time)
+}
+
+/// The timestamp of a batch's first record, or a later one if the header lacks it.
+pub(super) fn first_time(batch: &BatchInfo) -> TimestampMs {
+    match batch.attributes.timestamp_type() {
         TimestampType::CreateTime if !batch.attributes.has_delete_horizon() => batch.base_timestamp,
         TimestampType::CreateTime | TimestampType::LogAppendTime => batch.max_timestamp,
-    })
+    }
 }
 
 /// The header of the batch that contains an offset, or of the next batch.

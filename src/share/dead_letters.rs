@@ -7,7 +7,6 @@
 use super::context::ShareContext;
 use super::window::Failure;
 use super::{ShareError, batches};
-use crate::client::topic_name;
 use crate::config::{DeadLetterSettings, LogConfig};
 use crate::controller::{Mode, NewTopic};
 use crate::metadata::Topic;
@@ -16,10 +15,7 @@ use crate::quota::MutationQuota;
 use crate::record::{BatchBuilder, DECOMPRESSED_BYTES_MAX, RecordView, Rules, Strictness, validate_produced};
 use crate::types::{GroupId, Offset, PartitionIndex, TimestampMs, TopicPartition};
 use crate::wire::dead_letter_headers as header;
-use crate::wire::name_of;
 use bytes::Bytes;
-use kafka_protocol::messages::ProduceRequest;
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,8 +114,8 @@ impl Letters<'_> {
     async fn copy_records(&mut self, cx: &ShareContext) -> Result<(), ShareError> {
         let now = cx.clock.now();
         while let Some(from) = self.next_offset() {
-            let read = match batches::read(self.source.partition, (from, Bound::HighWatermark), 0, &cx.cold_reads).await
-            {
+            // The record was delivered, but the high watermark of a new leader may still be below it.
+            let read = match batches::read(self.source.partition, (from, Bound::LogEnd), 0, &cx.cold_reads).await {
                 Err(ShareError::Read(ReadError::OutOfRange { log_start, .. })) => {
                     self.add_without_records(log_start.max(from.plus(1)), now);
                     continue;
@@ -195,35 +191,7 @@ async fn append(
         .and_then(|partition| partition.leader)
         .ok_or("the partition has no leader")?;
     if let Some(cluster) = cx.controller.member().filter(|cluster| cluster.membership().node_id != leader) {
-        let partition = PartitionProduceData::default().with_index(target.partition.0).with_records(Some(batch));
-        let data = TopicProduceData::default().with_partition_data(vec![partition]);
-        let request = |version| {
-            let data = if version >= 13 {
-                data.with_topic_id(topic.id.0)
-            } else {
-                data.with_name(topic_name(topic.name.as_str()))
-            };
-            let timeout_ms = i32::try_from(ACKNOWLEDGED_WITHIN.as_millis()).unwrap_or(i32::MAX);
-            ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms).with_topic_data(vec![data])
-        };
-        let response = cluster
-            .send_to_broker(leader, 2 * ACKNOWLEDGED_WITHIN, request)
-            .await
-            .map_err(|error| error.to_string())?;
-        let result = response
-            .responses
-            .iter()
-            .flat_map(|topic| &topic.partition_responses)
-            .next()
-            .ok_or("the response is empty")?;
-        return match result.error_code {
-            0 => Ok(()),
-            code => Err(format!(
-                "broker {leader} returned {} {}",
-                name_of(code),
-                result.error_message.as_deref().unwrap_or_default()
-            )),
-        };
+        return cluster.produce(topic, target.partition, batch, ACKNOWLEDGED_WITHIN).await.map(drop);
     }
     let now = cx.clock.now();
     let rules = Rules {

@@ -1,6 +1,6 @@
 //! The console of a broker in a cluster.
 
-use crate::http::each;
+use crate::http::{Console, each};
 use crate::start;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
@@ -9,20 +9,29 @@ use crate::support::requests::{Topic, metadata_request, produce, topic_name};
 use crate::support::wait_until;
 use serde_json::{Value, json};
 
-#[test]
-fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
+pub fn start_controller() -> Broker {
     let settings = "[node]\nid = 100\n[kafka]\n\"process.roles\" = \"controller\"\n\"controller.listener.names\" = \"CONTROLLER\"\n";
-    let controller = Broker::start_listening(
+    Broker::start_listening(
         tempfile::tempdir().unwrap(),
         &["CONTROLLER"],
         &format!("[admin]\nlisten = \"\"\n{settings}"),
-    );
-    let [(one, console), (mut two, other)] = [1, 2].map(|id| {
-        start(&format!(
-            "[node]\nid = {id}\n[kafka]\n\"process.roles\" = \"broker\"\n\"controller.quorum.bootstrap.servers\" = {:?}",
-            controller.address()
-        ))
-    });
+    )
+}
+
+/// Starts a broker whose internal topics have one partition with one replica. `admin` has settings of its console.
+pub fn start_broker(id: i32, controller: &Broker, admin: &str) -> (Broker, Console) {
+    let mut text = format!("{admin}\n[node]\nid = {id}\n[kafka]\n\"process.roles\" = \"broker\"\n");
+    text += &format!("\"controller.quorum.bootstrap.servers\" = {:?}\n", controller.address());
+    for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
+        text += &format!("\"{topic}.num.partitions\" = 1\n\"{topic}.replication.factor\" = 1\n");
+    }
+    start(&(text + "\"transaction.state.log.min.isr\" = 1\n\"share.coordinator.state.topic.min.isr\" = 1"))
+}
+
+#[test]
+fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
+    let controller = start_controller();
+    let [(one, console), (mut two, other)] = [1, 2].map(|id| start_broker(id, &controller, ""));
     for name in ["relaxed", "strict", "gone"] {
         console.change("/topics", &format!("name={name}&partitions=2&replicas=2"));
     }

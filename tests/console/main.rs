@@ -7,6 +7,7 @@ mod browser;
 mod cluster;
 mod http;
 mod json;
+mod other_brokers;
 mod permissions;
 mod queues;
 mod records;

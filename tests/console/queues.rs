@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const REJECT: i8 = 3;
 
 /// Sends what the preview of the topic `dlq.t` shows, and returns that preview.
-fn redrive(console: &Console, question: &str) -> Value {
+pub fn redrive(console: &Console, question: &str) -> Value {
     let preview = console.json(&format!("/topics/dlq.t/redrive?{question}"));
     console.change(
         "/topics/dlq.t/redrive",

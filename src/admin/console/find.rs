@@ -4,6 +4,7 @@ use super::address::{encoded, of_group};
 use super::layout::{Head, Section};
 use super::page::Page;
 use super::problem::Problem;
+use super::remote;
 use super::text::name;
 use super::visit::Visit;
 use crate::config::broker_entries;
@@ -38,10 +39,11 @@ pub(super) fn build(visit: &Visit) -> Result<Results, Problem> {
             link: link(name),
         }));
     };
-    let (image, groups) = (services.image(), services.groups.list().unwrap_or_default());
+    let (image, mut groups) = (services.image(), remote::groups::names(visit));
+    groups.extend(services.groups.list().unwrap_or_default().into_iter().map(|group| group.id));
     let topics = image.topics().map(|topic| topic.name.as_str()).filter(|name| visit.sees(Resource::Topic(name)));
     add("topic", topics.collect(), |name| format!("topics/{name}"));
-    let groups = groups.iter().map(|group| group.id.as_str()).filter(|id| visit.sees(Resource::Group(id)));
+    let groups = groups.iter().map(|id| id.as_str()).filter(|id| visit.sees(Resource::Group(id)));
     add("group", groups.collect(), of_group);
     if visit.sees(Resource::Cluster) {
         add("user", image.scram_users.keys().map(String::as_str).collect(), |name| {

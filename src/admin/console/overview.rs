@@ -2,7 +2,7 @@
 
 use super::chart::{Chart, Unit, charts};
 use super::findings::{self, Finding, Harm};
-use super::groups::{self, GroupRow};
+use super::groups::{self, GroupRow, Groups};
 use super::layout::{Head, Section, Tone, badge, live, tile};
 use super::page::Page;
 use super::problem::Problem;
@@ -49,7 +49,9 @@ struct Load {
 
 pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
     let mut snapshot = Snapshot::of(&visit.running);
-    groups::keep_visible(visit, &mut snapshot.groups);
+    let Groups { consumers, shared } = groups::all(visit, std::mem::take(&mut snapshot.groups), |_| true);
+    let group_count = consumers.len() + shared.len();
+    snapshot.groups = consumers;
     let is_listed = |name: &str| !topics::is_internal(name) && visit.sees(Resource::Topic(name));
     let listed: Vec<&Topic> =
         snapshot.image.topics().map(|topic| &**topic).filter(|topic| is_listed(topic.name.as_str())).collect();
@@ -58,7 +60,7 @@ pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
     lagging.sort_by_key(|(lag, _)| Reverse(*lag));
     let slowest: Vec<_> = lagging.iter().take(TOP).map(|(_, group)| (*group).clone()).collect();
     let mut slowest = groups::rows(visit, &slowest, None);
-    let shared = Vec::from_iter(groups::share_rows(visit, None).into_iter().filter(|group| group.lag > 0));
+    let shared = Vec::from_iter(groups::share_rows(visit, &shared, None).into_iter().filter(|group| group.lag > 0));
     let lagging_groups = lagging.len() + shared.len();
     slowest.extend(shared);
     slowest.sort_by_key(|group| Reverse(group.lag));
@@ -69,7 +71,7 @@ pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
         findings: findings::find(visit, &snapshot),
         topics: listed.len(),
         partitions: listed.iter().map(|topic| topic.partitions.len()).sum(),
-        groups: snapshot.groups.len(),
+        groups: group_count,
         lagging_groups,
         broker: visit.sees(Resource::Cluster).then(|| load(visit, &snapshot)),
         busiest_topics: busiest(visit, listed),

@@ -1,7 +1,7 @@
 //! Turns pages and errors into responses, as HTML or JSON.
 
 use super::address::Address;
-use super::layout::{Frame, Head, Section};
+use super::layout::{Frame, Head, Section, live};
 use super::problem::Problem;
 use super::visit::{Format, Visit};
 use crate::admin::AdminState;
@@ -42,6 +42,15 @@ pub(super) trait Page: Serialize + 'static {
     fn render(&self, visit: &Visit) -> Markup;
 }
 
+/// The JSON of a page, with the reasons why it may be incomplete.
+#[derive(Serialize)]
+struct Partial<P> {
+    #[serde(flatten)]
+    page: P,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    errors: Vec<String>,
+}
+
 /// The route of a page.
 pub(super) fn page<P: Page>(build: fn(&Visit) -> Result<P, Problem>) -> MethodRouter<Arc<AdminState>> {
     get(move |visit: Visit| show(visit, build))
@@ -62,7 +71,7 @@ pub(super) async fn show<P: Page>(
             let content = page.render(visit);
             (status(visit), whole(visit, &page.head(visit), &content)).into_response()
         }
-        (Ok(page), Format::Json) => json(&page),
+        (Ok(page), Format::Json) => json(&Partial { page, errors: errors(visit) }),
         // If the page of a rejected form is not available, the form's error is the more useful one.
         (Err(problem), _) => visit.rejection.as_ref().map_or(problem, |of| of.problem.clone()).into_response(),
     };
@@ -77,12 +86,18 @@ pub(super) fn status(visit: &Visit) -> StatusCode {
 /// A complete HTML page.
 pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
     let frame = Frame { address: &visit.address, root: &visit.root, access: Some((&visit.running, &visit.viewer)) };
-    match visit.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed)) {
-        Some(rejection) => {
-            frame.render(head, &html! { p.problem role="alert" { (rejection.problem.sentence) } (content) })
+    let rejection = visit.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));
+    frame.render(head, &html! {
+        @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.problem.sentence) } }
+        @if visit.services().controller.member().is_some() {
+            (live("errors", html! { @for error in errors(visit) { p.problem { (error) " This page may be incomplete." } } }))
         }
-        None => frame.render(head, content),
-    }
+        (content)
+    })
+}
+
+fn errors(visit: &Visit) -> Vec<String> {
+    visit.failed_brokers.lock().values().map(|problem| problem.sentence.clone()).collect()
 }
 
 fn json(value: &impl Serialize) -> Response {

@@ -66,6 +66,12 @@ impl Posted {
         }
     }
 
+    /// Runs `work` on a thread that may block.
+    pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Posted) -> T + Send + 'static) -> T {
+        let fields = self.fields.clone();
+        self.visit.blocking(move |visit| work(&Posted { visit: visit.clone(), fields })).await
+    }
+
     /// After a change, redirects to the address in `changed`. After an error, shows the page with the form again: it has the address `page`.
     pub(super) async fn answer<P: Page>(
         self,

@@ -42,6 +42,12 @@ impl Problem {
         Problem::new(StatusCode::CONFLICT, error.to_string())
     }
 
+    /// The sentence in the form that follows a colon in another one.
+    pub(super) fn cause(&self) -> String {
+        let mut letters = self.sentence.trim_end_matches('.').chars();
+        letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect()
+    }
+
     pub(super) fn in_field(self, field: &'static str) -> Problem {
         Problem { field: Some(field), ..self }
     }

@@ -1,4 +1,4 @@
-//! The transactions that this broker coordinates, the longest open first, and the form that aborts one.
+//! The transactions of the cluster, the longest open first, and the form that aborts one.
 
 use super::address::Address;
 use super::form::{Form, hidden};
@@ -6,12 +6,13 @@ use super::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::page::Page;
 use super::posted::Posted;
 use super::problem::Problem;
+use super::remote;
 use super::table::{Column, paged, table};
 use super::text::{counted, duration, list, name};
 use super::visit::Visit;
 use crate::coordinator::transaction::{ListedTransaction, TransactionError, TransactionState};
 use crate::security::{Operation, Resource};
-use crate::types::{TimestampMs, TransactionalId};
+use crate::types::{TimestampMs, TopicPartition, TransactionalId};
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
@@ -20,6 +21,14 @@ use tracing::info;
 
 /// Partitions that are named for each transaction.
 const NAMED_MAX: usize = 3;
+const OPEN: [TransactionState; 3] =
+    [TransactionState::Ongoing, TransactionState::PrepareCommit, TransactionState::PrepareAbort];
+
+/// A transactional ID, with the partitions of its open transaction.
+pub(super) struct Described {
+    pub(super) listed: ListedTransaction,
+    pub(super) partitions: Vec<TopicPartition>,
+}
 
 #[derive(Serialize)]
 pub(super) struct Transactions {
@@ -43,32 +52,33 @@ struct Row {
 
 /// How long a transaction has been open; `None` if none is open.
 fn open_for(transaction: &ListedTransaction, now: TimestampMs) -> Option<Duration> {
-    let is_open = match transaction.state {
-        TransactionState::Ongoing | TransactionState::PrepareCommit | TransactionState::PrepareAbort => true,
-        TransactionState::Empty | TransactionState::CompleteCommit | TransactionState::CompleteAbort => false,
-    };
-    let since = now.0.saturating_sub(transaction.started_at.filter(|_| is_open)?.0);
+    let since = now.0.saturating_sub(transaction.started_at.filter(|_| OPEN.contains(&transaction.state))?.0);
     Some(Duration::from_millis(u64::try_from(since).unwrap_or(0)))
 }
 
-fn visible(visit: &Visit) -> impl Iterator<Item = ListedTransaction> {
-    let listed = visit.services().transactions.list().unwrap_or_default();
-    listed.into_iter().filter(|listed| visit.sees(Resource::TransactionalId(listed.id.as_str())))
+/// The transactions in one of these states that the viewer may see.
+fn visible(visit: &Visit, states: &[TransactionState]) -> impl Iterator<Item = Described> {
+    let coordinator = &visit.services().transactions;
+    let local = coordinator.list().unwrap_or_default().into_iter().filter(|listed| states.contains(&listed.state));
+    let local = local.map(|listed| {
+        let open = OPEN.contains(&listed.state).then(|| coordinator.describe(&listed.id).ok().flatten()).flatten();
+        Described { listed, partitions: open.into_iter().flat_map(|open| open.partitions).collect() }
+    });
+    let all = local.chain(remote::transactions::all(visit, states));
+    all.filter(|described| visit.sees(Resource::TransactionalId(described.listed.id.as_str())))
 }
 
 /// The number of transactions that have been open for longer than `transaction.max.timeout.ms`.
 pub(super) fn count_hanging(visit: &Visit) -> usize {
     let (now, open_max) = (visit.now(), Duration::from_millis(visit.services().config.transactions.timeout_max_ms));
-    visible(visit).filter(|transaction| open_for(transaction, now).is_some_and(|time| time > open_max)).count()
+    visible(visit, &OPEN).filter(|open| open_for(&open.listed, now).is_some_and(|time| time > open_max)).count()
 }
 
 pub(super) fn build(visit: &Visit) -> Result<Transactions, Problem> {
     let (now, is_wanted) = (visit.now(), visit.name_filter());
-    let row = |listed: ListedTransaction| {
+    let row = |Described { listed, partitions }| {
         let open = open_for(&listed, now);
-        let described = open.and_then(|_| visit.services().transactions.describe(&listed.id).ok().flatten());
-        let partitions = described.iter().flat_map(|transaction| &transaction.partitions);
-        let partitions = partitions.filter(|partition| visit.sees(Resource::Topic(partition.topic.as_str())));
+        let partitions = partitions.iter().filter(|partition| visit.sees(Resource::Topic(partition.topic.as_str())));
         Row {
             id: listed.id.to_string(),
             state: listed.state.name(),
@@ -80,7 +90,8 @@ pub(super) fn build(visit: &Visit) -> Result<Transactions, Problem> {
             is_ongoing: listed.state == TransactionState::Ongoing,
         }
     };
-    let mut transactions: Vec<Row> = visible(visit).filter(|listed| is_wanted(listed.id.as_str())).map(row).collect();
+    let wanted = visible(visit, &TransactionState::ALL).filter(|described| is_wanted(described.listed.id.as_str()));
+    let mut transactions: Vec<Row> = wanted.map(row).collect();
     transactions
         .sort_by(|a, b| (a.started_ms.unwrap_or(i64::MAX), &a.id).cmp(&(b.started_ms.unwrap_or(i64::MAX), &b.id)));
     Ok(Transactions { transactions })
@@ -149,27 +160,36 @@ impl Row {
 }
 
 pub(super) async fn abort(posted: Posted) -> Response {
-    let aborted = try_abort(&posted).await;
+    let aborted = posted.blocking(try_abort).await;
     posted.answer(aborted, Address::new("transactions"), build).await
 }
 
-/// Aborts a transaction as a new producer with the same transactional ID would.
-async fn try_abort(posted: &Posted) -> Result<String, Problem> {
+fn try_abort(posted: &Posted) -> Result<String, Problem> {
     let (visit, id) = (&posted.visit, TransactionalId::from(posted.fields.get("id")));
     visit.authorize(Operation::Write, Resource::TransactionalId(id.as_str()))?;
-    let coordinator = &visit.services().transactions;
-    let (found, started) =
-        (coordinator.describe(&id).map_err(Problem::refused)?, posted.number("started", "the start")?);
-    let open = found.filter(|found| found.state == TransactionState::Ongoing && Some(found.started_at.0) == started);
-    let open =
-        open.ok_or_else(|| Problem::refused("This transaction has ended in the meantime. Nothing was aborted."))?;
-    match coordinator.begin(&id, open.timeout_ms, Some(open.producer), None).await {
-        // The coordinator reports the abort as a transaction in progress, after which a producer would try again.
-        Ok(_) | Err(TransactionError::Concurrent) => {}
-        Err(error) => return Err(Problem::refused(format!("Could not abort the transaction: {error}."))),
+    let started = posted.number("started", "the start")?;
+    let was_open = match remote::transactions::coordinator(visit, &id) {
+        Some(broker) => remote::transactions::abort(visit, broker, &id, started)?,
+        None => abort_here(visit, &id, started)?,
+    };
+    if !was_open {
+        return Err(Problem::refused("This transaction has ended in the meantime. Nothing was aborted."));
     }
     info!(transactional_id = %id, user = visit.viewer.user(), "transaction aborted from the console");
     Ok("transactions".into())
+}
+
+/// Aborts the transaction that began at `started`, as a new producer with the same transactional ID would. Returns false if it is not open.
+fn abort_here(visit: &Visit, id: &TransactionalId, started: Option<i64>) -> Result<bool, Problem> {
+    let coordinator = &visit.services().transactions;
+    let found = coordinator.describe(id).map_err(Problem::refused)?;
+    let open = found.filter(|found| found.state == TransactionState::Ongoing && Some(found.started_at.0) == started);
+    let Some(open) = open else { return Ok(false) };
+    match visit.wait(coordinator.begin(id, open.timeout_ms, Some(open.producer), None)) {
+        // The coordinator reports the abort as a transaction in progress, after which a producer would try again.
+        Ok(_) | Err(TransactionError::Concurrent) => Ok(true),
+        Err(error) => Err(Problem::refused(format!("Could not abort the transaction: {error}."))),
+    }
 }
 
 #[cfg(test)]

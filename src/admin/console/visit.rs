@@ -6,11 +6,13 @@ use crate::admin::viewer::Viewer;
 use crate::admin::{AdminState, RunningBroker};
 use crate::handlers::Services;
 use crate::security::{Operation, Resource};
-use crate::types::TimestampMs;
+use crate::types::{BrokerId, TimestampMs};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -56,6 +58,8 @@ pub(super) struct Visit {
     /// The relative path from the requested address to the start page.
     pub(super) root: String,
     pub(super) rejection: Option<Arc<Rejection>>,
+    /// The other brokers whose data is missing from the page, with the reasons.
+    pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, Problem>>>,
 }
 
 impl FromRequestParts<Arc<AdminState>> for Visit {
@@ -71,6 +75,7 @@ impl FromRequestParts<Arc<AdminState>> for Visit {
             root: address.root(),
             address,
             rejection: None,
+            failed_brokers: Arc::default(),
         })
     }
 }
@@ -131,6 +136,11 @@ impl Visit {
     pub(super) fn rejected(self, form: &str, fields: Fields, problem: Problem) -> Visit {
         let rejection = Rejection { form: form.to_owned(), fields, problem, is_shown: AtomicBool::new(false) };
         Visit { rejection: Some(Arc::new(rejection)), ..self }
+    }
+
+    /// Blocks the calling thread until `work` is complete.
+    pub(super) fn wait<T>(&self, work: impl Future<Output = T>) -> T {
+        self.running.runtime.block_on(work)
     }
 
     /// Runs `work` on a thread that may block.

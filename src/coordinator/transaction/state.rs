@@ -78,7 +78,8 @@ pub enum TransactionState {
 }
 
 impl TransactionState {
-    const ALL: [TransactionState; 6] = [
+    /// All states.
+    pub const ALL: [TransactionState; 6] = [
         TransactionState::Empty,
         TransactionState::Ongoing,
         TransactionState::PrepareCommit,

@@ -2,24 +2,27 @@
 //!
 //! The preview is editable, in the format of `kafka-consumer-groups --from-file`: TOPIC,PARTITION,OFFSET.
 
-use super::{find, group};
+use super::lookup::find;
+use super::{Position, commit, group};
 use crate::admin::console::address::{Address, of_group};
 use crate::admin::console::form::{Form, hidden};
 use crate::admin::console::layout::{Head, Section};
 use crate::admin::console::page::{Page, show};
+use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::posted::Posted;
 use crate::admin::console::problem::Problem;
-use crate::admin::console::records::{offset_at, parse_time};
+use crate::admin::console::records::parse_time;
+use crate::admin::console::remote;
 use crate::admin::console::table::{Column, first, table};
 use crate::admin::console::text::{count, counted, name};
 use crate::admin::console::visit::{Format, Visit};
-use crate::coordinator::{Claim, Commit, CommittedOffset};
-use crate::partition::Partition;
 use crate::security::{Operation, Resource};
-use crate::types::{Generation, GroupId, MemberId, Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
+use crate::types::{GroupId, Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
 use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
 use serde::Serialize;
+use std::collections::HashMap;
+use std::ops::Range;
 use tracing::info;
 
 /// Where a reset moves the offsets.
@@ -48,14 +51,14 @@ impl Target {
     }
 
     /// The new offset in a partition.
-    fn offset(self, partition: &Partition, committed: Offset) -> Result<i64, Problem> {
-        let positions = partition.positions();
+    fn offset(self, partition: &AnyPartition, committed: Offset) -> Result<i64, Problem> {
+        let Range { start, end } = partition.offsets();
         let wanted = match self {
             Target::Offset(offset) => offset,
             Target::Shift(difference) => committed.0.saturating_add(difference),
-            Target::Time(at) => offset_at(partition, at).map_err(Problem::refused)?.0,
+            Target::Time(at) => partition.offset_at(at)?.0,
         };
-        Ok(wanted.clamp(positions.log_start.0, positions.high_watermark.offset.0))
+        Ok(wanted.clamp(start.0, end.0))
     }
 }
 
@@ -64,7 +67,7 @@ struct Preview {
     group: String,
     members: usize,
     offsets: Vec<Change>,
-    /// The partitions that keep their offsets, because this broker has no replica of them.
+    /// The partitions that keep their offsets, because they are offline.
     left_out: usize,
 }
 
@@ -88,18 +91,15 @@ pub(super) async fn preview(visit: Visit) -> Response {
 }
 
 fn build_preview(visit: &Visit, target: Target) -> Result<Preview, Problem> {
-    let (group, wanted) = (find(visit)?, visit.param("topic"));
-    let (mut offsets, mut left_out) = (Vec::new(), 0);
-    for lag in group.partitions.iter().filter(|lag| wanted.is_empty() || lag.partition.topic.as_str() == wanted) {
-        let TopicPartition { topic, partition } = &lag.partition;
-        match visit.services().partitions.find(topic.as_str(), *partition) {
-            Ok(found) => {
-                let to = target.offset(&found, lag.committed)?;
-                offsets.push(Change { topic: topic.to_string(), partition: partition.0, from: lag.committed.0, to });
-            }
-            Err(_) => left_out += 1,
-        }
+    let ((_, group), wanted) = (find(visit)?, visit.param("topic"));
+    let lags = group.partitions.iter().filter(|lag| wanted.is_empty() || lag.partition.topic.as_str() == wanted);
+    let committed: HashMap<&TopicPartition, Offset> = lags.clone().map(|lag| (&lag.partition, lag.committed)).collect();
+    let mut offsets = Vec::new();
+    for found in AnyPartition::available(visit, lags.map(|lag| lag.partition.clone()).collect()) {
+        let (topic, from) = (found.name.topic.to_string(), committed[&found.name]);
+        offsets.push(Change { topic, partition: found.index(), from: from.0, to: target.offset(&found, from)? });
     }
+    let left_out = committed.len() - offsets.len();
     Ok(Preview { group: group.id.to_string(), members: group.members, offsets, left_out })
 }
 
@@ -124,7 +124,7 @@ impl Page for Preview {
                 p.problem { "The group has " (counted(self.members, "member")) ". Stop its consumers first: only an empty group can be reset." }
             }
             @if self.left_out > 0 {
-                p.problem { "Left out, because not on this broker: " (counted(self.left_out, "partition")) ". Use " code { "klamm group reset" } "." }
+                p.problem { "The reset leaves out " (counted(self.left_out, "offline partition")) "." }
             }
             @if !form.is_rejected() && !rows.is_empty() {
                 (table("New offsets", &COLUMNS, html! { @for row in rows { tr {
@@ -158,52 +158,38 @@ fn group_address(posted: &Posted) -> Address {
 }
 
 pub(super) async fn reset(posted: Posted) -> Response {
-    let (changed, page) = (try_reset(&posted).await, group_address(&posted));
+    let (changed, page) = (posted.blocking(try_reset).await, group_address(&posted));
     posted.answer(changed, page, |visit| build_preview(visit, Target::Shift(0))).await
 }
 
-async fn try_reset(posted: &Posted) -> Result<String, Problem> {
+fn try_reset(posted: &Posted) -> Result<String, Problem> {
     let (visit, id) = (&posted.visit, GroupId::from(posted.fields.get("id")));
     visit.authorize(Operation::Read, Resource::Group(id.as_str()))?;
     let lines = posted.text("plan").lines().map(str::trim).filter(|line| !line.is_empty());
-    let commits = lines.map(|line| parse_commit(visit, line)).collect::<Result<Vec<_>, _>>();
-    let commits = commits.map_err(|problem| problem.in_field("plan"))?;
-    let claim = Claim { member_id: MemberId::default(), instance_id: None, generation: Generation::NONE };
-    let outcomes = visit.services().groups.commit(&id, &claim, commits).await.map_err(|error| {
+    let positions = lines.map(|line| parse_position(visit, line)).collect::<Result<Vec<_>, _>>();
+    commit(visit, &id, positions.map_err(|problem| problem.in_field("plan"))?).map_err(|error| {
         Problem::refused(format!(
             "Could not reset offsets: {error}. Stop the group's consumers, and wait until the group has no members."
         ))
     })?;
-    outcomes.into_iter().collect::<Result<(), _>>().map_err(Problem::refused)?;
     info!(group = %id, user = visit.viewer.user(), "offsets reset from the console");
     Ok(of_group(id.as_str()))
 }
 
 /// Parses and checks a line of the plan.
-fn parse_commit(visit: &Visit, line: &str) -> Result<Commit, Problem> {
+fn parse_position(visit: &Visit, line: &str) -> Result<Position, Problem> {
     let parsed = parse_offset(line);
     let (TopicPartition { topic, partition }, offset) =
         parsed.ok_or_else(|| Problem::bad("plan", format!("Enter this line as TOPIC,PARTITION,OFFSET: {line}")))?;
     visit.authorize(Operation::Read, Resource::Topic(topic.as_str()))?;
-    let found = visit.services().partitions.find(topic.as_str(), partition);
-    let positions = found
-        .map_err(|_| Problem::unknown(&format!("partition {partition} of topic {topic} on this broker")))?
-        .positions();
-    let (start, end) = (positions.log_start, positions.high_watermark.offset);
+    let Range { start, end } = AnyPartition::find(visit, topic.as_str(), partition)?.offsets();
     if !(start..=end).contains(&offset) {
         let sentence = format!(
             "Offset {offset} is out of range for partition {partition} of topic {topic}: enter {start} to {end}."
         );
         return Err(Problem::bad("plan", sentence));
     }
-    let committed = CommittedOffset {
-        offset,
-        leader_epoch: None,
-        metadata: "".into(),
-        committed_at: visit.now(),
-        expires_at: None,
-    };
-    Ok(Commit { topic, partition, committed })
+    Ok(Position::new(TopicPartition { topic, partition }, Some(offset)))
 }
 
 fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
@@ -215,20 +201,19 @@ fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
 }
 
 pub(super) async fn delete(posted: Posted) -> Response {
-    let (deleted, page) = (try_delete(&posted).await, group_address(&posted));
+    let (deleted, page) = (posted.blocking(try_delete).await, group_address(&posted));
     posted.answer(deleted, page, group::build).await
 }
 
-async fn try_delete(posted: &Posted) -> Result<String, Problem> {
+fn try_delete(posted: &Posted) -> Result<String, Problem> {
     let (visit, id) = (&posted.visit, posted.fields.get("id"));
     visit.authorize(Operation::Delete, Resource::Group(id))?;
     posted.confirm(id)?;
-    visit
-        .services()
-        .groups
-        .delete_group(&GroupId::from(id), visit.services().shares.states())
-        .await
-        .map_err(Problem::refused)?;
+    let (group, services) = (GroupId::from(id), visit.services());
+    match remote::groups::coordinator(visit, &group) {
+        Some(broker) => remote::groups::delete(visit, broker, &group)?,
+        None => visit.wait(services.groups.delete_group(&group, services.shares.states())).map_err(Problem::refused)?,
+    }
     info!(group = id, user = visit.viewer.user(), "group deleted from the console");
     Ok("groups".to_owned())
 }

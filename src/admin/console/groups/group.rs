@@ -2,7 +2,8 @@
 //!
 //! Each part of the page is a field of [`GroupPage`] with a function that renders it.
 
-use super::find;
+use super::description::{Description, Member};
+use super::lookup::find;
 use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
 use crate::admin::console::chart::{Chart, Unit, charts};
@@ -11,15 +12,14 @@ use crate::admin::console::form::{Form, hidden};
 use crate::admin::console::layout::{Head, Section, live, tile};
 use crate::admin::console::page::Page;
 use crate::admin::console::problem::Problem;
+use crate::admin::console::remote;
 use crate::admin::console::table::{Column, first, paged, table};
 use crate::admin::console::text::{count, name};
 use crate::admin::console::visit::Visit;
 use crate::admin::lag::{GroupLag, PartitionLag};
-use crate::coordinator::{DescribedGroup, DescribedMember, GroupKind};
+use crate::coordinator::GroupKind;
 use crate::security::{Operation, Resource};
 use crate::types::TopicPartition;
-use crate::wire::assigned_partitions;
-use axum::http::StatusCode;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
@@ -37,8 +37,10 @@ const MODES: [(&str, &str); 6] = [
 #[derive(Serialize)]
 pub(super) struct GroupPage {
     group: GroupRow,
+    coordinator: i32,
     assignor: String,
     diagnosis: String,
+    /// Only the coordinator samples the lag.
     charts: Vec<Chart>,
     members: Vec<MemberRow>,
     /// The largest lag first.
@@ -60,7 +62,7 @@ struct PartitionRow {
     topic: String,
     partition: i32,
     committed_offset: i64,
-    /// `None`, like the lag, if this broker has no replica of the partition.
+    /// `None`, like the lag, if the partition is offline.
     end_offset: Option<i64>,
     lag: Option<i64>,
     lag_seconds: Option<f64>,
@@ -77,11 +79,11 @@ pub(super) enum AnyGroup {
 }
 
 pub(super) fn build(visit: &Visit) -> Result<AnyGroup, Problem> {
-    let lag = find(visit)?;
-    match lag.kind {
-        GroupKind::Classic | GroupKind::Consumer => build_for_consumers(visit, lag).map(AnyGroup::Consumers),
-        GroupKind::Share => share_group::build(visit, &lag.id).map(AnyGroup::Share),
-    }
+    let (group, lag) = find(visit)?;
+    Ok(match group.kind {
+        GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(visit, group, lag)),
+        GroupKind::Share => AnyGroup::Share(share_group::build(visit, &group)),
+    })
 }
 
 impl Page for AnyGroup {
@@ -101,29 +103,27 @@ impl Page for AnyGroup {
     }
 }
 
-fn build_for_consumers(visit: &Visit, lag: GroupLag) -> Result<GroupPage, Problem> {
+fn build_for_consumers(visit: &Visit, described: Description, lag: GroupLag) -> GroupPage {
     let id = &lag.id;
-    let described = visit.services().groups.describe(id).map_err(|error| {
-        let sentence = format!("Could not describe group {id}: {error}. Try again in a moment.");
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
-    })?;
-    let described = described.ok_or_else(|| Problem::unknown(&format!("group {id}")))?;
     let (course, end): (Vec<i64>, _) = {
         let history = visit.running.history.lock();
         (history.lags_of(id).into_iter().flatten().copied().collect(), history.sampled_at())
     };
-    Ok(GroupPage {
+    let coordinator = remote::groups::coordinator(visit, id).map(|broker| broker.0);
+    let chart = || Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64));
+    GroupPage {
+        coordinator: coordinator.unwrap_or(visit.services().config.node_id.0),
         group: rows(visit, std::slice::from_ref(&lag), None).remove(0),
         diagnosis: diagnosis(&described, &lag, &course),
-        charts: vec![Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64))],
+        charts: coordinator.is_none().then(chart).into_iter().collect(),
         members: members(visit, &described.members),
         partitions: partitions(visit, &lag.partitions, &owners(&described.members)),
-        assignor: described.protocol,
-    })
+        assignor: described.assignor,
+    }
 }
 
 /// The likely cause of the group's lag.
-fn diagnosis(group: &DescribedGroup, lag: &GroupLag, course: &[i64]) -> String {
+fn diagnosis(group: &Description, lag: &GroupLag, course: &[i64]) -> String {
     let unread = lag.records(None);
     if unread == 0 {
         return "The group has read all records.".into();
@@ -162,41 +162,34 @@ fn diagnosis(group: &DescribedGroup, lag: &GroupLag, course: &[i64]) -> String {
             "The group reads more slowly than producers write. Start more consumers, up to the number of partitions."
                 .into()
         }
-        _ => "The lag is stable: the group reads as fast as producers write.".into(),
+        Some(_) => "The lag is stable: the group reads as fast as producers write.".into(),
+        None => "All partitions with unread records are assigned to members.".into(),
     }
 }
 
 /// The member to which each partition is assigned.
-fn owners(members: &[DescribedMember]) -> HashMap<TopicPartition, &DescribedMember> {
-    let of = |member: &DescribedMember| assigned_partitions(&member.assignment);
-    members.iter().flat_map(|member| of(member).into_iter().map(move |partition| (partition, member))).collect()
+fn owners(members: &[Member]) -> HashMap<&TopicPartition, &Member> {
+    members.iter().flat_map(|member| member.partitions.iter().map(move |partition| (partition, member))).collect()
 }
 
-fn members(visit: &Visit, members: &[DescribedMember]) -> Vec<MemberRow> {
+fn members(visit: &Visit, members: &[Member]) -> Vec<MemberRow> {
     // A member has no link to its connection, so its software is only known if all clients at its address use the same.
     let mut used = HashMap::<String, BTreeSet<String>>::new();
     for client in visit.running.parts.server.clients() {
         used.entry(client.host().to_string()).or_default().extend(software(&client));
     }
-    let row = |member: &DescribedMember| {
-        let address = member.client_host.trim_start_matches('/');
-        MemberRow {
-            id: member.id.to_string(),
-            client_id: member.client_id.to_string(),
-            instance_id: member.instance_id.as_deref().map(str::to_owned),
-            address: address.to_owned(),
-            software: used.get(address).filter(|used| used.len() == 1).and_then(|used| used.first().cloned()),
-            partitions: assigned_partitions(&member.assignment).len(),
-        }
+    let row = |member: &Member| MemberRow {
+        id: member.id.clone(),
+        client_id: member.client_id.clone(),
+        instance_id: member.instance_id.clone(),
+        address: member.address.clone(),
+        software: used.get(&member.address).filter(|used| used.len() == 1).and_then(|used| used.first().cloned()),
+        partitions: member.partitions.len(),
     };
     members.iter().map(row).collect()
 }
 
-fn partitions(
-    visit: &Visit,
-    lags: &[PartitionLag],
-    owners: &HashMap<TopicPartition, &DescribedMember>,
-) -> Vec<PartitionRow> {
+fn partitions(visit: &Visit, lags: &[PartitionLag], owners: &HashMap<&TopicPartition, &Member>) -> Vec<PartitionRow> {
     let now = visit.now();
     let row = |lag: &PartitionLag| PartitionRow {
         topic: lag.partition.topic.to_string(),
@@ -229,7 +222,9 @@ impl Page for GroupPage {
                     (tile("Assignor", if self.assignor.is_empty() { "–" } else { self.assignor.as_str() }))
                 }
             }))
-            (live("charts", charts(&visit.address, "Lag", &self.charts)))
+            @if self.charts.is_empty() {
+                p.note { "Broker " (self.coordinator) " coordinates this group. Its console also shows the lag over time." }
+            } @else { (live("charts", charts(&visit.address, "Lag", &self.charts))) }
             (live("partitions", self.render_partitions(visit)))
             (live("members", self.render_members()))
             (self.reset_form(visit))

@@ -1,7 +1,7 @@
 //! The list of groups with their lag.
 
 use super::row::{GroupRow, rows, table};
-use super::{keep_visible, share_group};
+use super::{all, share_group};
 use crate::admin::console::layout::{Head, Section, empty, live, name_filter};
 use crate::admin::console::page::Page;
 use crate::admin::console::problem::Problem;
@@ -20,11 +20,9 @@ pub(super) struct Groups {
 }
 
 pub(super) fn build(visit: &Visit) -> Result<Groups, Problem> {
-    let (mut all, is_wanted) = (snapshot::groups(&visit.running), visit.name_filter());
-    all.retain(|group| is_wanted(group.id.as_str()));
-    keep_visible(visit, &mut all);
-    let (mut groups, sort) = (rows(visit, &all, None), Sort::new(&visit.address, ORDER));
-    groups.extend(share_group::rows(visit, None).into_iter().filter(|group| is_wanted(&group.id)));
+    let found = all(visit, snapshot::groups(&visit.running), visit.name_filter());
+    let (mut groups, sort) = (rows(visit, &found.consumers, None), Sort::new(&visit.address, ORDER));
+    groups.extend(share_group::rows(visit, &found.shared, None));
     sort.apply(&mut groups, |a, b| match sort.key {
         "state" => a.state.cmp(b.state),
         "members" => a.members.cmp(&b.members),
@@ -50,9 +48,6 @@ impl Page for Groups {
                 @else { (table(rows, Some(Sort::new(&visit.address, ORDER)))) }
                 (links)
             }))
-            @if visit.services().image().brokers.len() > 1 {
-                p.note { "These are the groups that this broker coordinates. " code { "klamm lag" } " lists those of the whole cluster." }
-            }
         }
     }
 }

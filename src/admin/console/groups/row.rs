@@ -28,7 +28,7 @@ pub(in crate::admin::console) struct GroupRow {
     pub(super) is_growing: bool,
 }
 
-/// The rows of groups other than share groups, with their lag in all topics or in one.
+/// The rows of classic and consumer groups, with their lag in all topics or in one.
 pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[GroupLag], topic: Option<&TopicName>) -> Vec<GroupRow> {
     let (history, now) = (visit.running.history.lock(), visit.now());
     let row = |group: &GroupLag| GroupRow {
@@ -40,7 +40,7 @@ pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[GroupLag], topic:
         lag_seconds: group.time(topic, now).map(|time| time.as_secs_f64()),
         is_growing: history.lags_of(&group.id).is_some_and(grows),
     };
-    groups.iter().filter(|group| group.kind != GroupKind::Share).map(row).collect()
+    groups.iter().map(row).collect()
 }
 
 pub(in crate::admin::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> Markup {

@@ -1,27 +1,23 @@
 //! Share groups: their rows in lists of groups, and the page of one, with what is in flight, what waits, and why.
 
+use super::description::Description;
 use super::row::{GroupRow, state};
 use crate::admin::console::layout::{Head, Precision, Section, Tone, badge, live, moment, tile};
 use crate::admin::console::page::Page;
-use crate::admin::console::problem::Problem;
+use crate::admin::console::remote;
 use crate::admin::console::table::{Column, first, paged, table};
 use crate::admin::console::text::{count, counted, name};
 use crate::admin::console::visit::Visit;
-use crate::coordinator::{DescribedShareGroup, GroupKind};
-use crate::handlers::share_positions;
+use crate::config::DEAD_LETTER_TOPIC;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, TimestampMs, TopicName, TopicPartition};
 use crate::wire::share_status::{ShareStatus, ShareTotals};
-use axum::http::StatusCode;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::HashMap;
-use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
 
-/// How long a page waits for other brokers. After that, lags are unknown.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+/// What the leaders report for the partitions of groups. There is no status while no member fetches a partition.
+type Statuses = HashMap<GroupId, HashMap<TopicPartition, (Option<ShareStatus>, ShareTotals)>>;
 
 #[derive(Serialize)]
 pub(super) struct SharePage {
@@ -47,7 +43,7 @@ struct PartitionRow {
     partition: i32,
     start_offset: Option<i64>,
     lag: Option<i64>,
-    /// `None` unless members fetch the partition from this broker.
+    /// `None` unless members fetch the partition from a Klamm.
     in_flight: Option<i64>,
     waiting: Option<i64>,
     held: Option<i64>,
@@ -55,29 +51,30 @@ struct PartitionRow {
     /// Why the record at the start offset is not finished.
     oldest: Option<String>,
     dead_letter_error: Option<String>,
-    /// Since this broker began to lead the partition.
+    /// Since the last change of leader.
     redelivered: Option<u64>,
     dead_letters: Option<u64>,
 }
 
-/// The share groups that the viewer may see, with their lag in all topics; or those that read one topic, with their lag there.
-pub(in crate::admin::console) fn rows(visit: &Visit, topic: Option<&TopicName>) -> Vec<GroupRow> {
-    let (groups, deadline) = (&visit.services().groups, Instant::now() + RESPONSE_TIMEOUT);
-    let listed = groups.list().unwrap_or_default().into_iter();
-    let shared =
-        listed.filter(|group| group.kind == GroupKind::Share && visit.sees(Resource::Group(group.id.as_str())));
-    let rows = shared.filter_map(|group| {
-        let described = groups.describe_share_group(&group.id).ok()?;
-        let partitions = partitions(visit, (&group.id, &described), topic, deadline);
-        (topic.is_none() || !partitions.is_empty()).then(|| row(&group.id, &described, &partitions))
+/// The rows of share groups with their lag in all topics; or of those that read one topic, with their lag there.
+pub(in crate::admin::console) fn rows(
+    visit: &Visit,
+    groups: &[Description],
+    topic: Option<&TopicName>,
+) -> Vec<GroupRow> {
+    let statuses = statuses(visit, groups);
+    let rows = groups.iter().filter_map(|group| {
+        let mut partitions = partitions(group, &statuses);
+        partitions.retain(|partition| topic.is_none_or(|topic| topic.as_str() == partition.topic));
+        (topic.is_none() || !partitions.is_empty()).then(|| row(group, &partitions))
     });
     rows.collect()
 }
 
-fn row(id: &GroupId, group: &DescribedShareGroup, partitions: &[PartitionRow]) -> GroupRow {
+fn row(group: &Description, partitions: &[PartitionRow]) -> GroupRow {
     GroupRow {
-        id: id.to_string(),
-        kind: GroupKind::Share.name(),
+        id: group.id.to_string(),
+        kind: group.kind.name(),
         state: group.state,
         members: group.members.len(),
         lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
@@ -86,69 +83,59 @@ fn row(id: &GroupId, group: &DescribedShareGroup, partitions: &[PartitionRow]) -
     }
 }
 
-fn partitions(
-    visit: &Visit,
-    (id, group): (&GroupId, &DescribedShareGroup),
-    only: Option<&TopicName>,
-    deadline: Instant,
-) -> Vec<PartitionRow> {
-    let (services, image) = (visit.services(), visit.services().image());
-    let topics = group.partitions.iter().filter_map(|(topic, indexes)| Some((image.topic_by_id(*topic)?, indexes)));
-    let topics = topics.filter(|(topic, _)| {
-        only.is_none_or(|only| *only == topic.name) && visit.sees(Resource::Topic(topic.name.as_str()))
-    });
-    let wanted: Vec<_> = topics.flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, *index))).collect();
-    let asked = share_positions(services, id, wanted.iter().map(|(topic, index)| (topic.id, *index)).collect());
-    let positions = visit.running.runtime.block_on(async { timeout_at(deadline, asked).await }).unwrap_or_default();
-    let led: HashMap<TopicPartition, (Option<ShareStatus>, ShareTotals)> =
-        services.shares.led(Some(id)).into_iter().map(|led| (led.partition, (led.status, led.totals))).collect();
-    let rows = wanted.iter().enumerate().map(|(at, (topic, index))| {
-        let stored = positions.get(at).and_then(|position| position.as_ref().ok());
-        let here = led.get(&TopicPartition { topic: topic.name.clone(), partition: *index });
+fn statuses(visit: &Visit, groups: &[Description]) -> Statuses {
+    let mut statuses = Statuses::new();
+    for (group, partition, status) in remote::groups::statuses(visit, groups) {
+        let totals = status.totals;
+        statuses.entry(group).or_default().insert(partition, (Some(status).filter(|of| of.start_offset >= 0), totals));
+    }
+    for led in groups.iter().flat_map(|group| visit.services().shares.led(Some(&group.id))) {
+        statuses.entry(led.group).or_default().insert(led.partition, (led.status, led.totals));
+    }
+    statuses
+}
+
+fn partitions(group: &Description, statuses: &Statuses) -> Vec<PartitionRow> {
+    let rows = group.positions.iter().map(|stored| {
+        let led = statuses.get(&group.id).and_then(|statuses| statuses.get(&stored.partition));
         // The leader is ahead of the stored state.
-        let status = here.and_then(|(status, _)| status.as_ref());
+        let status = led.and_then(|(status, _)| status.as_ref());
         PartitionRow {
-            topic: topic.name.to_string(),
-            partition: index.0,
-            start_offset: status.map(|status| status.start_offset).or_else(|| Some(stored?.start?.0)),
-            lag: status.map(|status| status.lag).or_else(|| stored?.lag),
+            topic: stored.partition.topic.to_string(),
+            partition: stored.partition.partition.0,
+            start_offset: status.map(|status| status.start_offset).or(stored.offset.map(|start| start.0)),
+            lag: status.map(|status| status.lag).or(stored.lag),
             in_flight: status.map(|status| status.in_flight),
             waiting: status.map(|status| status.waiting),
             held: status.map(|status| status.held),
             next_due_ms: status.and_then(|status| status.next_due_ms),
             oldest: status.and_then(|status| status.oldest.as_ref()).map(ToString::to_string),
             dead_letter_error: status.and_then(|status| status.dead_letter_error.clone()),
-            redelivered: here.map(|(_, totals)| totals.redelivered),
-            dead_letters: here.map(|(_, totals)| totals.dead_letters),
+            redelivered: led.map(|(_, totals)| totals.redelivered),
+            dead_letters: led.map(|(_, totals)| totals.dead_letters),
         }
     });
     rows.collect()
 }
 
-pub(super) fn build(visit: &Visit, id: &GroupId) -> Result<SharePage, Problem> {
-    let described = visit.services().groups.describe_share_group(id).map_err(|error| {
-        Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("Could not describe group {id}: {error}. Try again in a moment."),
-        )
-    })?;
-    let mut partitions = partitions(visit, (id, &described), None, Instant::now() + RESPONSE_TIMEOUT);
+pub(super) fn build(visit: &Visit, described: &Description) -> SharePage {
+    let mut partitions = partitions(described, &statuses(visit, std::slice::from_ref(described)));
     partitions.sort_by_key(|partition| std::cmp::Reverse(partition.lag));
     let members = described.members.iter().map(|member| MemberRow {
-        id: member.id.to_string(),
-        client_id: member.subscription.client_id.to_string(),
-        address: member.subscription.client_host.trim_start_matches('/').to_owned(),
-        partitions: member.assigned.values().map(|indexes| indexes.len()).sum(),
+        id: member.id.clone(),
+        client_id: member.client_id.clone(),
+        address: member.address.clone(),
+        partitions: member.partitions.len(),
     });
-    let (group, image) = (row(id, &described, &partitions), visit.services().image());
-    let dead_letter_topic = image.group_configs.get(id.as_str()).and_then(|settings| settings.get(DEAD_LETTER_TOPIC));
-    Ok(SharePage {
+    let (group, image) = (row(described, &partitions), visit.services().image());
+    let dead_letter_topic = image.group_configs.get(&group.id).and_then(|settings| settings.get(DEAD_LETTER_TOPIC));
+    SharePage {
         diagnosis: diagnosis(&group, &partitions),
         dead_letter_topic: dead_letter_topic.filter(|topic| visit.sees(Resource::Topic(topic))).cloned(),
         members: members.collect(),
         group,
         partitions,
-    })
+    }
 }
 
 fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
@@ -168,7 +155,7 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
             format!("The oldest record of the partition with the largest lag is not finished: {reason}.")
         }
         (lag, None) => {
-            format!("The group has {}, and no member fetches any from this broker.", counted(lag, "unfinished record"))
+            format!("The group has {}.", counted(lag, "unfinished record"))
         }
     }
 }
@@ -237,7 +224,7 @@ impl SharePage {
                     }
                 } } }))
                 (links)
-                p.note { "Details are known for partitions that members fetch from this broker. It counts deliveries since it began to lead them." }
+                p.note { "Details appear while members fetch a partition. Redeliveries and dead letters count from its last change of leader." }
             }
         }
     }

@@ -35,7 +35,8 @@ struct Copying {
 
 pub(super) async fn copy(Path(topic): Path<String>, posted: Posted) -> Result<Response, Problem> {
     let query = Fields::parse(posted.fields.get("question").as_bytes());
-    match start(&posted, &topic, &query) {
+    let (from, question) = (topic.clone(), query.clone());
+    match posted.blocking(move |posted| start(posted, &from, &question)).await {
         Err(problem) if posted.visit.format == Format::Html && matches!(problem.field, Some("to" | "most")) => {
             let mut address = Address::new(format!("topics/{}/messages", encoded(&topic)));
             address.query = query;

@@ -6,18 +6,17 @@ use super::presenter::Presenter;
 use super::read::{each_record, find_partition, with_record};
 use super::record::RecordContent;
 use crate::admin::console::address::Fields;
+use crate::admin::console::groups::{self, Position};
+use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::problem::Problem;
 use crate::admin::console::topics::find;
 use crate::admin::console::visit::Visit;
-use crate::coordinator::{Claim, Commit, CommittedOffset, OFFSETS_TOPIC};
 use crate::filter::Filter;
-use crate::partition::Partition;
 use crate::record::{RecordView, partition_of};
 use crate::redrive::{self, GROUP, Origin, Progress};
 use crate::security::{Operation, Resource};
-use crate::types::{Generation, MemberId, Offset, PartitionIndex, TimestampMs};
+use crate::types::{Offset, PartitionIndex, TimestampMs};
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 /// A dead letter that a redrive selects.
 pub(super) enum Selected {
@@ -38,7 +37,7 @@ pub(super) struct Letter {
 
 /// A partition of dead letters, and what was sent from it.
 pub(super) struct Source {
-    pub(super) partition: Arc<Partition>,
+    pub(super) partition: AnyPartition,
     pub(super) progress: Progress,
 }
 
@@ -82,21 +81,17 @@ impl<'a> Selection<'a> {
 
     /// The partitions of the topic, in their order.
     pub(super) fn sources(&self) -> Result<Vec<Source>, Problem> {
-        let (services, topic) = (self.visit.services(), find(self.visit, self.topic, Operation::Read)?);
-        let mut offsets = match services.image().topic(OFFSETS_TOPIC) {
-            Some(_) => services.groups.summary(&GROUP.into()).map_err(Problem::refused)?.1,
-            None => Default::default(),
-        };
-        let committed = offsets.remove(&topic.name).unwrap_or_default();
+        let (topic, committed) =
+            (find(self.visit, self.topic, Operation::Read)?, groups::committed(self.visit, &GROUP.into())?);
         let source = |index| {
             let partition = find_partition(self.visit, self.topic, index)?;
-            let stored = committed.get(&PartitionIndex(index));
-            let mut progress =
-                stored.map(|stored| Progress::load(stored.offset.0, &stored.metadata)).unwrap_or_default();
+            let stored = committed.iter().find(|stored| stored.partition == partition.name);
+            let stored = stored.and_then(|stored| Some(Progress::load(stored.offset?.0, &stored.metadata)));
+            let mut progress = stored.unwrap_or_default();
             // Drops runs whose dead letters were deleted.
-            progress.add(&[], partition.positions().log_start.0);
+            progress.add(&[], partition.offsets().start.0);
             let mut after = progress.clone();
-            after.add(&self.conditions, partition.positions().high_watermark.offset.0);
+            after.add(&self.conditions, partition.offsets().end.0);
             match after.fits() {
                 true => Ok(Source { partition, progress }),
                 false => Err(Problem::bad(
@@ -185,19 +180,13 @@ impl<'a> Selection<'a> {
     /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.
     pub(super) fn commit(&self, Source { partition, mut progress }: Source, until: i64) -> Result<(), Problem> {
         progress.add(&self.conditions, until);
-        let (offset, metadata, committed_at) =
-            (Offset(progress.next_offset()), progress.metadata().into(), self.visit.now());
-        let committed = CommittedOffset { offset, leader_epoch: None, metadata, committed_at, expires_at: None };
-        let name = partition.topic_partition();
-        let commit = Commit { topic: name.topic.clone(), partition: name.partition, committed };
-        let (group, claim) =
-            (GROUP.into(), Claim { member_id: MemberId::default(), instance_id: None, generation: Generation::NONE });
-        let outcomes =
-            self.visit.running.runtime.block_on(self.visit.services().groups.commit(&group, &claim, vec![commit]));
-        outcomes.and_then(|outcomes| outcomes.into_iter().collect()).map_err(|error| {
-            Problem::refused(format!(
-                "Could not store which dead letters were sent, so another redrive would repeat them: {error}."
-            ))
-        })
+        let position = Position::new(partition.name, Some(Offset(progress.next_offset())));
+        groups::commit(self.visit, &GROUP.into(), vec![Position { metadata: progress.metadata(), ..position }]).map_err(
+            |error| {
+                Problem::refused(format!(
+                    "Could not store which dead letters were sent, so another redrive would repeat them: {error}."
+                ))
+            },
+        )
     }
 }

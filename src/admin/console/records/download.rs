@@ -27,7 +27,11 @@ const BYTE_ORDER_MARK: &str = "\u{feff}";
 type Line = fn(&Record, &str) -> String;
 
 pub(super) async fn download(visit: Visit, Path(topic): Path<String>) -> Result<Response, Problem> {
-    let search = whole_search(&visit, &topic, &visit.address.query, Detail::Whole)?;
+    visit.blocking(move |visit| respond(visit, topic)).await
+}
+
+fn respond(visit: &Visit, topic: String) -> Result<Response, Problem> {
+    let search = whole_search(visit, &topic, &visit.address.query, Detail::Whole)?;
     search.presenter.check_visible("download them")?;
     let format = visit.param("format");
     let (content_type, start, line): (_, _, Line) = match format {
@@ -43,7 +47,7 @@ pub(super) async fn download(visit: Visit, Path(topic): Path<String>) -> Result<
         _ => return Err(Problem::bad("format", "Choose a format: jsonl or csv.")),
     };
     let file = [(CONTENT_DISPOSITION, format!("attachment; filename=\"{topic}.{format}\""))];
-    let (stream, mut chunk) = (Stream { slot: SearchSlot::take(&visit)?, search, content_type, start }, String::new());
+    let (stream, mut chunk) = (Stream { slot: SearchSlot::take(visit)?, search, content_type, start }, String::new());
     let response = stream.respond(move |event| match event {
         SearchEvent::Found(record) => {
             chunk += &line(record, &topic);

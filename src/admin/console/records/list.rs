@@ -2,7 +2,7 @@
 
 use super::columns;
 use super::presenter::Presenter;
-use super::query::{RECORDS_DEFAULT, continue_at, page_search};
+use super::query::{RECORDS_DEFAULT, continue_at, missing_partitions, page_search};
 use super::read::with_record;
 use super::record::Record;
 use super::search::{Progress, Search, SearchEvent, StartAt};
@@ -54,9 +54,11 @@ pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, Problem> {
     let slot = SearchSlot::take(visit)?;
     let timeline = Timeline::new(&search.partitions, visit.param("span"), visit.now());
     let (address, name) = (visit.address.clone(), topic.to_owned());
+    let missing = missing_partitions(visit, topic, &address.query, &search);
     if visit.format == Format::Json {
+        let errors = missing.map(|missing| format!(r#""errors":{},"#, json!([missing]))).unwrap_or_default();
         let start = format!(
-            r#"{{"topic":{},"timeline":{},"fields":{},"records":["#,
+            r#"{{{errors}"topic":{},"timeline":{},"fields":{},"records":["#,
             json!(topic),
             json!(timeline),
             json!(offered_columns(&search))
@@ -68,9 +70,7 @@ pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, Problem> {
         @if let Some(timeline) = &timeline {
             (timeline.render(&address, if let StartAt::Time(at) = search.start_at { Some(at) } else { None }))
         }
-        @if visit.param("partition").trim().is_empty() && search.partitions.len() < partitions {
-            p.problem { "This broker has only " (search.partitions.len()) " of " (partitions) " partitions. " code { "klamm consume" } " reads all." }
-        }
+        @if let Some(missing) = &missing { p.problem { (missing) } }
         (actions(visit, topic, &search))
         (results(&address, &search, &slot))
     };
@@ -119,12 +119,12 @@ fn search_form(visit: &Visit, topic: &str, partitions: usize) -> Markup {
 
 /// The fields of a recent value.
 fn offered_columns(search: &Search) -> Vec<String> {
-    let mut filled = search.partitions.iter().map(|partition| (partition, partition.positions()));
-    let recent = filled.find(|(_, positions)| positions.log_start < positions.high_watermark.offset);
-    let Some((partition, positions)) = recent.filter(|_| !search.presenter.hides_records) else { return Vec::new() };
+    let mut filled = search.partitions.iter().map(|partition| (partition, partition.offsets()));
+    let recent = filled.find(|(_, offsets)| !offsets.is_empty());
+    let Some((partition, offsets)) = recent.filter(|_| !search.presenter.hides_records) else { return Vec::new() };
     // The last offset may be that of a transaction's marker.
     let read = |back: i64| {
-        with_record(partition, Offset(positions.high_watermark.offset.0 - back), |_, stored| {
+        with_record(partition, Offset(offsets.end.0 - back), |_, stored| {
             search.presenter.present(stored, |shown| columns::offered(shown.record.value.unwrap_or_default()))
         })
     };

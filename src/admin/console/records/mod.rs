@@ -25,7 +25,6 @@ use crate::admin::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use query::parse_time;
-pub(super) use read::offset_at;
 pub(in crate::admin) use searches::Searches;
 use std::sync::Arc;
 

@@ -7,12 +7,14 @@ use super::read::find_partition;
 use super::record::Detail;
 use super::search::{Search, StartAt};
 use crate::admin::console::address::{Address, Fields};
+use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::problem::Problem;
 use crate::admin::console::text::count;
 use crate::admin::console::topics::find;
 use crate::admin::console::visit::Visit;
 use crate::security::Operation;
 use crate::types::{TimestampMs, moment};
+use axum::http::StatusCode;
 use std::collections::BTreeMap;
 
 /// Records on a page by default.
@@ -22,17 +24,14 @@ const RECORDS_MAX: usize = 1000;
 
 /// The search for one page of records.
 pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<Search, Problem> {
-    find(visit, topic, Operation::Read)?;
+    let found = find(visit, topic, Operation::Read)?;
     let (presenter, conditions) = (Presenter::new(visit, topic), Conditions::parse(query)?);
     // The hits of a search would reveal the content.
     if !conditions.matches_all() {
         presenter.check_visible("search by key, value or header")?;
     }
     let partitions = match query.get("partition").trim() {
-        "" => {
-            let hosted = visit.services().partitions.hosted();
-            hosted.topic(topic).into_iter().flat_map(|topic| topic.online_partitions().cloned()).collect()
-        }
+        "" => AnyPartition::of_topic(visit, &found),
         index => {
             let index = index.parse().map_err(|_| Problem::bad("partition", "Enter the number of a partition."))?;
             vec![find_partition(visit, topic, index).map_err(|problem| problem.in_field("partition"))?]
@@ -52,11 +51,24 @@ pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<
 /// The search for all matching records, in the order in which they were written.
 pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: Detail) -> Result<Search, Problem> {
     let search = page_search(visit, topic, query)?;
+    if let Some(sentence) = missing_partitions(visit, topic, query, &search) {
+        return Err(Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            sentence + " Choose a single partition, or try again later.",
+        ));
+    }
     let start_at = match search.start_at {
         StartAt::Offset(_) | StartAt::Time(_) => search.start_at.clone(),
         StartAt::Newest(_) | StartAt::Oldest(_) | StartAt::Now => StartAt::Oldest(BTreeMap::new()),
     };
     Ok(Search { start_at, limit: usize::MAX, detail, ..search })
+}
+
+/// A sentence on the partitions that a search should cover, but cannot.
+pub(super) fn missing_partitions(visit: &Visit, topic: &str, query: &Fields, search: &Search) -> Option<String> {
+    let (all, read) = (visit.services().image().topic(topic)?.partitions.len(), search.partitions.len());
+    let is_incomplete = query.get("partition").trim().is_empty() && read < all;
+    is_incomplete.then(|| format!("Only {read} of {all} partitions are available."))
 }
 
 fn start_at(query: &Fields, now: TimestampMs) -> Result<StartAt, Problem> {

@@ -8,6 +8,7 @@ use super::dead_letters::{Selected, Selection};
 use super::send::append;
 use crate::admin::console::address::{Address, Fields, encoded};
 use crate::admin::console::form::{Form, hidden};
+use crate::admin::console::groups;
 use crate::admin::console::layout::Head;
 use crate::admin::console::page::{self, Page};
 use crate::admin::console::posted::Posted;
@@ -61,13 +62,7 @@ struct Listed {
 
 fn check(visit: &Visit, topic: &str) -> Result<(), Problem> {
     topics::find(visit, topic, Operation::Read)?;
-    visit.authorize(Operation::Read, Resource::Group(GROUP))?;
-    match visit.services().image().brokers.len() {
-        1 => Ok(()),
-        _ => Err(Problem::refused(
-            "In a cluster, dead letters and their targets are on several brokers. Use klamm redrive.",
-        )),
-    }
+    visit.authorize(Operation::Read, Resource::Group(GROUP))
 }
 
 pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, Problem> {
@@ -87,8 +82,7 @@ fn preview(visit: &Visit, topic: &str) -> Result<Preview, Problem> {
     let (selection, began, mut selected) = (Selection::new(visit, topic, &visit.address.query)?, Instant::now(), 0);
     let mut preview = Preview { topic: topic.into(), is_complete: true, ..Preview::default() };
     for (partition, source) in (0..).zip(selection.sources()?) {
-        let (mut next, end) =
-            (0, if preview.is_complete { source.partition.positions().high_watermark.offset.0 } else { 0 });
+        let (mut next, end) = (0, if preview.is_complete { source.partition.offsets().end.0 } else { 0 });
         selection.scan(&source, (&mut next, end), |offset, found| {
             selected += usize::from(found.is_some());
             found.into_iter().for_each(|found| preview.add(partition, offset, found));
@@ -178,23 +172,23 @@ async fn try_redrive(posted: &Posted, topic: &str, query: &Fields) -> Result<usi
     let until = until.map_err(|_| Problem::bad("until", "Open the preview again."))?;
     // This creates the topic for committed offsets, if no group has done so.
     send(&posted.visit, 4, FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await?;
-    let began = Instant::now();
-    while let Err(error) = posted.visit.services().groups.summary(&GROUP.into()) {
-        if began.elapsed() > TIME_MAX {
-            return Err(Problem::refused(format!("Could not read which dead letters were sent: {error}.")));
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
     let (topic, query) = (topic.to_owned(), query.clone());
     posted.visit.blocking(move |visit| run(visit, &topic, &query, &until)).await
 }
 
 fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, Problem> {
+    let began = Instant::now();
+    while let Err(problem) = groups::committed(visit, &GROUP.into()) {
+        if began.elapsed() > TIME_MAX {
+            return Err(Problem::refused(format!("Could not read which dead letters were sent: {}.", problem.cause())));
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
     // A second click waits, and then finds nothing to send.
     let _alone = visit.running.redrive.lock();
     let (selection, mut sent) = (Selection::new(visit, topic, query)?, 0);
     for (source, until) in selection.sources()?.into_iter().zip(until) {
-        let (mut next, end) = (0, source.partition.positions().high_watermark.offset.0.min(*until));
+        let (mut next, end) = (0, source.partition.offsets().end.0.min(*until));
         let scanned = selection.scan(&source, (&mut next, end), |offset, selected| {
             if let Some(Selected::Letter(letter)) = selected {
                 append(visit, &letter.topic, &letter.content, letter.partition, letter.time).map_err(|error| {

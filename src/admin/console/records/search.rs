@@ -6,16 +6,14 @@
 
 use super::conditions::Conditions;
 use super::presenter::Presenter;
-use super::read::{Unreadable, offset_at, read, verified};
+use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
-use crate::admin::lag::header_at;
+use crate::admin::console::partition::AnyPartition;
 use crate::config::TimestampType;
-use crate::partition::Partition;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::types::{Offset, TimestampMs};
 use serde_json_path::JsonPath;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -52,9 +50,8 @@ pub(super) enum StartAt {
 }
 
 /// A search and its limits.
-#[derive(Debug)]
 pub(super) struct Search {
-    pub(super) partitions: Vec<Arc<Partition>>,
+    pub(super) partitions: Vec<AnyPartition>,
     pub(super) start_at: StartAt,
     pub(super) conditions: Conditions,
     pub(super) presenter: Presenter,
@@ -113,9 +110,8 @@ impl Search {
 }
 
 /// The range of offsets to search in one partition.
-#[derive(Debug)]
 struct PartitionRange<'a> {
-    partition: &'a Arc<Partition>,
+    partition: &'a AnyPartition,
     next: i64,
     end: i64,
     /// The last offset that was reported as unreadable, to report it only once.
@@ -123,7 +119,7 @@ struct PartitionRange<'a> {
 }
 
 impl<'a> PartitionRange<'a> {
-    fn new(partition: &'a Arc<Partition>, next: i64, end: i64) -> PartitionRange<'a> {
+    fn new(partition: &'a AnyPartition, next: i64, end: i64) -> PartitionRange<'a> {
         PartitionRange { partition, next, end, unreadable: None }
     }
 
@@ -151,7 +147,7 @@ struct MergedPartition<'a> {
 
 impl<'a> MergedPartition<'a> {
     fn new(part: PartitionRange<'a>) -> MergedPartition<'a> {
-        let time = match header_at(part.partition, Offset(part.next)).filter(|_| part.next < part.end) {
+        let time = match part.partition.header_at(Offset(part.next)).filter(|_| part.next < part.end) {
             Some(batch) if batch.attributes.timestamp_type() == TimestampType::LogAppendTime => batch.max_timestamp,
             Some(batch) if !batch.attributes.has_delete_horizon() => batch.base_timestamp,
             // The timestamp is unknown, so this partition is read first.
@@ -166,7 +162,7 @@ impl<'a> MergedPartition<'a> {
 
     /// Where to continue in this partition.
     fn position(&self) -> (i32, i64) {
-        (index_of(self.part.partition), self.found.front().map_or(self.part.next, |record| record.offset))
+        (self.part.partition.index(), self.found.front().map_or(self.part.next, |record| record.offset))
     }
 
     /// The sort key that selects the next partition. At equal times, partitions without a buffered record come first, because their next
@@ -241,21 +237,21 @@ impl<'a> SearchRun<'a> {
         if before == self.progress { emit(SearchEvent::Idle) } else { emit(SearchEvent::Progress(self.progress)) }
     }
 
-    fn start_in(&self, partition: &Partition) -> i64 {
-        let positions = partition.positions();
+    fn start_in(&self, partition: &AnyPartition) -> i64 {
+        let offsets = partition.offsets();
         let start = match &self.search.start_at {
-            StartAt::Oldest(from) => from.get(&index_of(partition)).copied().unwrap_or(0),
+            StartAt::Oldest(from) => from.get(&partition.index()).copied().unwrap_or(0),
             StartAt::Offset(offset) => *offset,
-            StartAt::Time(at) => offset_at(partition, *at).unwrap_or(positions.high_watermark.offset).0,
-            StartAt::Newest(_) | StartAt::Now => positions.high_watermark.offset.0,
+            StartAt::Time(at) => partition.offset_at(*at).unwrap_or(offsets.end).0,
+            StartAt::Newest(_) | StartAt::Now => offsets.end.0,
         };
-        start.max(positions.log_start.0)
+        start.max(offsets.start.0)
     }
 
     /// Searches from the start, ordered by time across partitions. Within a partition, records stay ordered by offset.
     fn forwards(&mut self, emit: EventSink<'_>) -> Result<(), Disconnected> {
-        let merged = |partition: &'a Arc<Partition>| {
-            let end = partition.positions().high_watermark.offset.0;
+        let merged = |partition: &'a AnyPartition| {
+            let end = partition.offsets().end.0;
             MergedPartition::new(PartitionRange::new(partition, self.start_in(partition), end))
         };
         let mut parts: Vec<MergedPartition<'a>> = self.search.partitions.iter().map(merged).collect();
@@ -284,13 +280,13 @@ impl<'a> SearchRun<'a> {
 
     /// Searches from the end in windows. The matches of each window are emitted newest first.
     fn backwards(&mut self, before: &BTreeMap<i32, i64>, emit: EventSink<'_>) -> Result<(), Disconnected> {
-        let part = |partition: &'a Arc<Partition>| {
-            let end = partition.positions().high_watermark.offset.0;
-            let end = before.get(&index_of(partition)).copied().unwrap_or(end).min(end);
+        let part = |partition: &'a AnyPartition| {
+            let end = partition.offsets().end.0;
+            let end = before.get(&partition.index()).copied().unwrap_or(end).min(end);
             PartitionRange::new(partition, end, end)
         };
         let mut parts: Vec<PartitionRange<'a>> = self.search.partitions.iter().map(part).collect();
-        let start = |part: &PartitionRange<'_>| part.partition.positions().log_start.0;
+        let start = |part: &PartitionRange<'_>| part.partition.offsets().start.0;
         let mut window = i64::try_from(self.search.limit).unwrap_or(WINDOW_MAX).clamp(WINDOW_MIN, WINDOW_MAX);
         while parts.iter().any(|part| part.end > start(part)) && !self.is_over() {
             let wanted = self.search.limit - self.found;
@@ -305,7 +301,7 @@ impl<'a> SearchRun<'a> {
             keep_newest(&mut records, wanted);
             let is_whole = records.len() < wanted && !self.is_stopped();
             for part in &mut parts {
-                let shown = records.iter().filter(|record| record.partition == index_of(part.partition));
+                let shown = records.iter().filter(|record| record.partition == part.partition.index());
                 part.end = match shown.map(|record| record.offset).min() {
                     _ if is_whole => (part.end - window).max(start(part)),
                     Some(oldest) => oldest,
@@ -323,18 +319,19 @@ impl<'a> SearchRun<'a> {
             }
         }
         let has_more = parts.iter().any(|part| part.end > start(part));
-        let positions = parts.iter().map(|part| (index_of(part.partition), part.end)).collect();
+        let positions = parts.iter().map(|part| (part.partition.index(), part.end)).collect();
         self.end(has_more.then_some(StartAt::Newest(positions)), emit)
     }
 
     /// Emits new records as they are written.
     fn follow(&mut self, emit: EventSink<'_>) -> Result<(), Disconnected> {
-        let part = |partition: &'a Arc<Partition>| PartitionRange::new(partition, self.start_in(partition), 0);
+        let part = |partition: &'a AnyPartition| PartitionRange::new(partition, self.start_in(partition), 0);
         let mut parts: Vec<PartitionRange<'a>> = self.search.partitions.iter().map(part).collect();
         while !self.is_over() {
             let mut records = Vec::new();
+            AnyPartition::refresh(&self.search.partitions);
             for part in &mut parts {
-                part.end = part.partition.positions().high_watermark.offset.0;
+                part.end = part.partition.offsets().end.0;
                 while part.next < part.end
                     && records.len() < self.search.limit - self.found
                     && !self.stop.is_cancelled()
@@ -385,12 +382,12 @@ impl<'a> SearchRun<'a> {
             Wanted::First(count) => found.len() + count,
             Wanted::Newest(_) => usize::MAX,
         };
-        let bytes = read(part.partition, Offset(part.next)).inspect_err(|_| part.next = part.end)?;
+        let bytes = read(part.partition, Offset(part.next), READ_BYTES).inspect_err(|_| part.next = part.end)?;
         if bytes.is_empty() {
             // The records were deleted in the meantime.
             part.next = part.end;
         }
-        let (index, mut rest) = (index_of(part.partition), &bytes[..]);
+        let (index, mut rest) = (part.partition.index(), &bytes[..]);
         while part.next < part.end && !rest.is_empty() {
             let start = rest;
             let batch = verified(rest).map_err(|fault| part.skip(start, fault))?;
@@ -430,10 +427,6 @@ impl<'a> SearchRun<'a> {
         }
         Ok(())
     }
-}
-
-fn index_of(partition: &Partition) -> i32 {
-    partition.topic_partition().partition.0
 }
 
 fn keep_newest(records: &mut Vec<Record>, count: usize) {

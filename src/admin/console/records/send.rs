@@ -9,6 +9,7 @@ use crate::admin::console::layout::Head;
 use crate::admin::console::page::Page;
 use crate::admin::console::posted::Posted;
 use crate::admin::console::problem::Problem;
+use crate::admin::console::remote;
 use crate::admin::console::requests::{CLIENT_ID, client};
 use crate::admin::console::topics;
 use crate::admin::console::visit::Visit;
@@ -16,7 +17,7 @@ use crate::handlers::produce_one;
 use crate::record::{BatchBuilder, partition_of};
 use crate::schema::{self, SchemaId, Selector};
 use crate::security::Operation;
-use crate::types::{Offset, PartitionIndex, TimestampMs};
+use crate::types::{Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
 use axum::extract::Path;
 use axum::response::Response;
 use base64::Engine;
@@ -28,7 +29,7 @@ use tracing::info;
 /// Records larger than this cannot be edited in a form.
 const EDITED_BYTES_MAX: usize = 256 << 10;
 
-/// Appends one record like a Produce request. Blocks the calling thread.
+/// Appends one record at the leader of its partition. The viewer must have the permission. Blocks the calling thread.
 pub(super) fn append(
     visit: &Visit,
     topic: &str,
@@ -40,14 +41,10 @@ pub(super) fn append(
         record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
     let mut batch = BatchBuilder::new(Offset::ZERO);
     batch.append(at, record.key.as_deref(), record.value.as_deref(), &headers);
-    visit.running.runtime.block_on(produce_one(
-        visit.services(),
-        &client(visit),
-        CLIENT_ID,
-        topic,
-        partition,
-        &batch.build(),
-    ))
+    match remote::leader(visit, topic, partition).and(TopicName::new(topic).ok()) {
+        Some(topic) => remote::partitions::produce(visit, &TopicPartition { topic, partition }, batch.build()),
+        None => visit.wait(produce_one(visit.services(), &client(visit), CLIENT_ID, topic, partition, &batch.build())),
+    }
 }
 
 /// How the fields of the form encode bytes.
@@ -197,8 +194,8 @@ fn encode(visit: &Visit, schema: &str, json: &[u8]) -> Result<Vec<u8>, Problem> 
 }
 
 pub(super) async fn send(Path(topic): Path<String>, posted: Posted) -> Response {
-    let (fields, name) = (posted.fields.clone(), topic.clone());
-    let sent = posted.visit.blocking(move |visit| try_send(&Posted { visit: visit.clone(), fields }, &name)).await;
+    let name = topic.clone();
+    let sent = posted.blocking(move |posted| try_send(posted, &name)).await;
     let page = Address::new(format!("topics/{}/send", encoded(&topic)));
     posted.answer(sent, page, move |visit| build(visit, &topic)).await
 }
@@ -221,11 +218,6 @@ fn try_send(posted: &Posted, topic: &str) -> Result<String, Problem> {
         (None, Some(key)) => partition_of(key, partitions),
         (None, None) => (0..).take(partitions).map(PartitionIndex).find(is_led).unwrap_or(PartitionIndex(0)),
     };
-    if !is_led(&partition) {
-        return Err(Problem::refused(format!(
-            "This broker does not lead partition {partition}. Use its leader's console, or klamm produce."
-        )));
-    }
     let offset = append(visit, topic, &record, partition, visit.now()).map_err(Problem::refused)?;
     info!(topic, %partition, %offset, user = visit.viewer.user(), "record sent from the console");
     Ok(match find_partition(visit, topic, partition.0) {

@@ -10,13 +10,13 @@ use crate::admin::console::text::bytes;
 use crate::admin::console::topics;
 use crate::admin::console::visit::Visit;
 use crate::security::{Operation, Resource};
-use crate::storage::Positions;
 use crate::types::Offset;
 use axum::extract::Path;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
 use serde::{Serialize, Serializer};
+use std::ops::Range;
 
 /// A topic, a partition and an offset.
 type Location = (String, i32, i64);
@@ -24,7 +24,7 @@ type Location = (String, i32, i64);
 struct RecordPage {
     topic: String,
     record: Record,
-    positions: Positions,
+    offsets: Range<Offset>,
     /// Whether the viewer may see the stored bytes.
     is_unchanged: bool,
 }
@@ -42,7 +42,7 @@ pub(super) async fn show(visit: Visit, Path((topic, index, offset)): Path<Locati
             presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page))
         })?;
         let is_unchanged = !presenter.hides_records && !presenter.has_masks();
-        Ok(RecordPage { topic, record, positions: partition.positions(), is_unchanged })
+        Ok(RecordPage { topic, record, offsets: partition.offsets(), is_unchanged })
     };
     page::show(visit, build).await
 }
@@ -64,8 +64,8 @@ impl Page for RecordPage {
                 @if self.record.is_transactional { (tile("Written", "in a transaction")) }
             }
             nav.actions aria-label="Record" {
-                @if *offset > self.positions.log_start.0 { a.button.secondary rel="prev" href=(address(offset - 1)) { "← Previous" } }
-                @if offset + 1 < self.positions.high_watermark.offset.0 { a.button.secondary rel="next" href=(address(offset + 1)) { "Next →" } }
+                @if *offset > self.offsets.start.0 { a.button.secondary rel="prev" href=(address(offset - 1)) { "← Previous" } }
+                @if offset + 1 < self.offsets.end.0 { a.button.secondary rel="next" href=(address(offset + 1)) { "Next →" } }
                 @if self.is_unchanged {
                     a.button.secondary href=(address(*offset) + "/value") { "Download value" }
                     @if visit.may_change(Operation::Write, Resource::Topic(topic)) {

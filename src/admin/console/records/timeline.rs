@@ -2,18 +2,15 @@
 //!
 //! It counts the offsets between two times, so it needs no more than a lookup in the time index for each bar and partition.
 
-use super::read::offset_at;
 use crate::admin::console::address::Address;
 use crate::admin::console::chart::{Unit, scale};
 use crate::admin::console::layout::{Precision, moment};
+use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::text::{counted, duration, iso_time, time};
-use crate::admin::lag::{header_at, time_of};
-use crate::partition::Partition;
 use crate::types::{Offset, TimestampMs};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::cmp::Reverse;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const BARS_MAX: i64 = 60;
@@ -45,16 +42,15 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// The records of these partitions in the time span that `span` names; `None` if there are none with timestamps.
-    pub(super) fn new(partitions: &[Arc<Partition>], span: &str, now: TimestampMs) -> Option<Timeline> {
-        let range =
-            |partition: &Partition| (partition.positions().log_start, partition.positions().high_watermark.offset);
+    pub(super) fn new(partitions: &[AnyPartition], span: &str, now: TimestampMs) -> Option<Timeline> {
+        let range = |partition: &AnyPartition| (partition.offsets().start, partition.offsets().end);
         let mut filled: Vec<_> = partitions.iter().map(|partition| (partition, range(partition))).collect();
         filled.retain(|(_, (start, end))| start < end);
         filled.sort_by_key(|(_, (start, end))| Reverse(end.0 - start.0));
         let largest = || filled.iter().take(COUNTED.1);
         let first =
-            largest().filter_map(|(partition, (start, _))| time_of(partition, *start)).filter(|at| at.0 >= 0).min()?.0;
-        let last = largest().filter_map(|(partition, (_, end))| header_at(partition, Offset(end.0 - 1)));
+            largest().filter_map(|(partition, (start, _))| partition.time_of(*start)).filter(|at| at.0 >= 0).min()?.0;
+        let last = largest().filter_map(|(partition, (_, end))| partition.header_at(Offset(end.0 - 1)));
         let last = last.map(|batch| batch.max_timestamp.0).max()?.max(first);
         let length = SPANS.iter().find(|known| known.0 == span).and_then(|known| known.2);
         let (from, to) = length.map_or((first.min(TIME_MAX), last.min(TIME_MAX)), |length| (now.0 - length + 1, now.0));
@@ -92,13 +88,13 @@ impl Timeline {
         TimestampMs(self.start_ms + bar as i64 * self.step_ms)
     }
 
-    fn count(&mut self, partition: &Partition, end: Offset) -> Option<()> {
-        let mut from = offset_at(partition, self.time(0)).ok()?;
+    fn count(&mut self, partition: &AnyPartition, end: Offset) -> Option<()> {
+        let mut from = partition.offset_at(self.time(0)).ok()?;
         for bar in 0..self.counts.len() {
             if from >= end {
                 break;
             }
-            let to = offset_at(partition, self.time(bar + 1)).ok()?.clamp(from, end);
+            let to = partition.offset_at(self.time(bar + 1)).ok()?.clamp(from, end);
             self.counts[bar] += to.0 - from.0;
             from = to;
         }
@@ -117,7 +113,7 @@ impl Timeline {
                 figcaption {
                     span {
                         strong { (about) (counted(self.counts.iter().sum::<i64>(), "record")) }
-                        ", a bar for every " (duration(Duration::from_millis(self.step_ms.unsigned_abs())).replace(".0", ""))
+                        ", one bar per " (duration(Duration::from_millis(self.step_ms.unsigned_abs())).replace(".0", ""))
                     }
                     nav.choice aria-label="Time span" { @for (value, name, _) in SPANS {
                         a href=(address.with("span", value)) aria-current=[(value == address.query.get("span")).then_some("true")] { (name) }

@@ -4,9 +4,10 @@ use super::list::TopicRow;
 use super::{find, head};
 use crate::admin::console::chart::{Chart, Unit, charts};
 use crate::admin::console::clients::software;
-use crate::admin::console::groups::{self, GroupRow};
+use crate::admin::console::groups::{self, GroupRow, Groups};
 use crate::admin::console::layout::{Head, Precision, Tone, badge, live, moment, tile};
 use crate::admin::console::page::Page;
+use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::problem::Problem;
 use crate::admin::console::table::{Column, first, paged, table};
 use crate::admin::console::text::{bytes, count, list, name};
@@ -20,6 +21,7 @@ use crate::security::{Operation, Resource};
 use crate::types::{PartitionIndex, TimestampMs};
 use maud::{Markup, html};
 use serde::Serialize;
+use std::collections::HashMap;
 
 #[derive(Serialize)]
 pub(super) struct TopicPage {
@@ -43,7 +45,7 @@ struct ClientRow {
     bytes_per_second: u64,
 }
 
-/// A partition. Its offsets and size are `None` if this broker has no replica that is online.
+/// A partition. Its offsets are `None` if it is offline, and its size if this broker has no replica that is online.
 #[derive(Serialize)]
 struct PartitionRow {
     partition: i32,
@@ -58,11 +60,10 @@ struct PartitionRow {
 
 pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, Problem> {
     let topic = find(visit, name, Operation::Describe)?;
-    let mut readers = snapshot::groups(&visit.running);
+    let Groups { consumers: mut readers, shared } = groups::all(visit, snapshot::groups(&visit.running), |_| true);
     readers.retain(|group| group.partitions.iter().any(|lag| lag.partition.topic == topic.name));
-    groups::keep_visible(visit, &mut readers);
     let mut groups = groups::rows(visit, &readers, Some(&topic.name));
-    groups.extend(groups::share_rows(visit, Some(&topic.name)));
+    groups.extend(groups::share_rows(visit, &shared, Some(&topic.name)));
     groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
     let (row, rates, end) = {
         let history = visit.running.history.lock();
@@ -110,17 +111,18 @@ fn clients(visit: &Visit, topic: &Topic) -> Vec<ClientRow> {
 }
 
 fn partitions(visit: &Visit, topic: &Topic) -> Vec<PartitionRow> {
+    let offsets: HashMap<i32, _> =
+        AnyPartition::of_topic(visit, topic).iter().map(|of| (of.index(), of.offsets())).collect();
     let rows = (0..).zip(&topic.partitions).map(|(index, registration)| {
         let found = visit.services().partitions.find(topic.name.as_str(), PartitionIndex(index));
-        let positions = found.as_ref().ok().map(|partition| partition.positions());
         PartitionRow {
             partition: index,
             leader: registration.leader.map(|id| id.0),
             replicas: registration.replicas.iter().map(|id| id.0).collect(),
             isr: registration.isr.iter().map(|id| id.0).collect(),
             is_offline: registration.leader.is_none() || matches!(found, Err(LookupError::Offline)),
-            first_offset: positions.map(|positions| positions.log_start.0),
-            end_offset: positions.map(|positions| positions.high_watermark.offset.0),
+            first_offset: offsets.get(&index).map(|offsets| offsets.start.0),
+            end_offset: offsets.get(&index).map(|offsets| offsets.end.0),
             size_bytes: found.ok().map(|partition| partition.size_bytes()),
         }
     });

@@ -1,0 +1,117 @@
+//! Finds the groups of the whole cluster, with their lag, as far as the viewer may see them. All functions block the calling thread.
+
+use super::description::Description;
+use crate::admin::console::partition::AnyPartition;
+use crate::admin::console::problem::Problem;
+use crate::admin::console::remote;
+use crate::admin::console::visit::Visit;
+use crate::admin::lag::{GroupLag, PartitionLag, time_of};
+use crate::coordinator::GroupKind;
+use crate::security::{Operation, Resource};
+use crate::types::{GroupId, TopicPartition};
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a page waits for the start offsets of share groups. After that, their lag is unknown.
+const SHARE_STATES_TIMEOUT: Duration = Duration::from_secs(2);
+/// A lag in time takes a request if the partition is on another broker. A page asks for this many, the largest lags first.
+const REMOTE_TIMES_MAX: usize = 32;
+
+/// The groups of the cluster.
+pub(in crate::admin::console) struct Groups {
+    /// Classic and consumer groups.
+    pub consumers: Vec<GroupLag>,
+    pub shared: Vec<Description>,
+}
+
+/// Adds the groups of other brokers to those of this one, and keeps those with a wanted name.
+pub(in crate::admin::console) fn all(
+    visit: &Visit,
+    mut local: Vec<GroupLag>,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Groups {
+    let is_wanted = |id: &str| is_wanted(id) && visit.sees(Resource::Group(id));
+    local.retain(|group| is_wanted(group.id.as_str()));
+    let (shared, mut consumers): (Vec<_>, Vec<_>) = local.into_iter().partition(|group| group.kind == GroupKind::Share);
+    let deadline = Instant::now() + SHARE_STATES_TIMEOUT;
+    let mut shared: Vec<Description> =
+        shared.iter().filter_map(|group| Description::of_share_group(visit, &group.id, deadline).ok()).collect();
+    // While a coordinator moves, two brokers may report the same group.
+    let known: BTreeSet<&str> =
+        consumers.iter().map(|group| group.id.as_str()).chain(shared.iter().map(|group| group.id.as_str())).collect();
+    for group in remote::groups::all(visit, &|id| is_wanted(id) && !known.contains(id)) {
+        match group.kind {
+            GroupKind::Classic | GroupKind::Consumer => consumers.push(lag_of(visit, &group)),
+            GroupKind::Share => shared.push(group),
+        }
+    }
+    shared.iter_mut().for_each(|group| hide_topics(visit, group));
+    complete(visit, &mut consumers);
+    Groups { consumers, shared }
+}
+
+/// The group in the field `id` of the query.
+pub(super) fn find(visit: &Visit) -> Result<(Description, GroupLag), Problem> {
+    if !visit.address.query.has("id") {
+        return Err(Problem::bad("id", "The address names no group. Choose one from the list of groups."));
+    }
+    let (id, services) = (GroupId::from(visit.param("id")), visit.services());
+    visit.authorize(Operation::Describe, Resource::Group(id.as_str()))?;
+    let unknown = || Problem::unknown(&format!("group {id}"));
+    let (mut group, mut lag) = match remote::groups::coordinator(visit, &id) {
+        Some(broker) => {
+            let group = remote::groups::one(visit, broker, id.as_str())?.ok_or_else(unknown)?;
+            let lag = lag_of(visit, &group);
+            (group, lag)
+        }
+        None => {
+            let lag = visit.running.history.lock().lags.of(&id, &services.groups, &services.partitions.hosted());
+            let lag = lag.ok_or_else(unknown)?;
+            let group = match lag.kind {
+                GroupKind::Classic | GroupKind::Consumer => Description::of_consumers(visit, &id),
+                GroupKind::Share => Description::of_share_group(visit, &id, Instant::now() + SHARE_STATES_TIMEOUT),
+            };
+            (group?, lag)
+        }
+    };
+    hide_topics(visit, &mut group);
+    complete(visit, std::slice::from_mut(&mut lag));
+    Ok((group, lag))
+}
+
+fn hide_topics(visit: &Visit, group: &mut Description) {
+    group.positions.retain(|position| visit.sees(Resource::Topic(position.partition.topic.as_str())));
+}
+
+/// The lag of another broker's group in the partitions on this broker.
+fn lag_of(visit: &Visit, group: &Description) -> GroupLag {
+    let committed = group.positions.iter().filter(|_| group.kind != GroupKind::Share);
+    let partitions = committed.filter_map(|position| {
+        let (name, committed) = (&position.partition, position.offset?);
+        let found = visit.services().partitions.find(name.topic.as_str(), name.partition).ok();
+        let end = found.as_ref().map(|found| found.positions().high_watermark.offset);
+        let unread_since = found.filter(|_| Some(committed) < end).and_then(|found| time_of(&found, committed));
+        Some(PartitionLag { partition: name.clone(), committed, end, unread_since })
+    });
+    let (id, members) = (group.id.clone(), group.members.len());
+    GroupLag { id, kind: group.kind, state: group.state, members, partitions: partitions.collect() }
+}
+
+/// Removes the topics that the viewer may not see, and adds the lag in partitions on other brokers.
+fn complete(visit: &Visit, groups: &mut [GroupLag]) {
+    for group in groups.iter_mut().filter(|_| visit.viewer.is_limited()) {
+        group.partitions.retain(|lag| visit.sees(Resource::Topic(lag.partition.topic.as_str())));
+    }
+    let mut unknown: Vec<&mut PartitionLag> =
+        groups.iter_mut().flat_map(|group| &mut group.partitions).filter(|lag| lag.end.is_none()).collect();
+    let names: BTreeSet<TopicPartition> = unknown.iter().map(|lag| lag.partition.clone()).collect();
+    let found = AnyPartition::available(visit, names.into_iter().collect());
+    let found: HashMap<&TopicPartition, &AnyPartition> = found.iter().map(|one| (&one.name, one)).collect();
+    unknown.iter_mut().for_each(|lag| lag.end = found.get(&lag.partition).map(|found| found.offsets().end));
+    unknown.sort_by_key(|lag| Reverse(lag.records()));
+    for lag in unknown.into_iter().take(REMOTE_TIMES_MAX).filter(|lag| lag.records() > Some(0)) {
+        lag.unread_since = found[&lag.partition].time_of(lag.committed);
+    }
+}

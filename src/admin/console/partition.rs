@@ -1,0 +1,173 @@
+//! A partition as the console reads it: from the replica on this broker if that is in sync, and otherwise from its leader.
+//!
+//! All functions block the calling thread.
+
+use super::problem::Problem;
+use super::remote;
+use super::visit::Visit;
+use crate::admin::lag;
+use crate::metadata::Topic;
+use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};
+use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
+use axum::http::StatusCode;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A partition on any broker.
+pub(super) struct AnyPartition {
+    pub(super) name: TopicPartition,
+    location: Location,
+}
+
+enum Location {
+    Local(Arc<Partition>),
+    /// With the offsets that the leader reported last.
+    Remote(Visit, Mutex<Range<Offset>>),
+}
+
+/// Why records could not be read.
+pub(super) enum ReadFailure {
+    Damaged(String),
+    Unavailable(String),
+}
+
+impl AnyPartition {
+    /// Those of these partitions that can be read, in the same order.
+    pub(super) fn available(visit: &Visit, names: Vec<TopicPartition>) -> Vec<AnyPartition> {
+        let found: Vec<_> = names.into_iter().map(|name| (local_replica(visit, &name), name)).collect();
+        let elsewhere = found.iter().filter(|(local, _)| local.is_none()).map(|(_, name)| name);
+        let offsets = remote::partitions::offsets(visit, elsewhere.collect::<BTreeSet<_>>());
+        let located = found.into_iter().filter_map(|(local, name)| {
+            let remote = || Some(Location::Remote(visit.clone(), Mutex::new(offsets.get(&name)?.clone())));
+            Some(AnyPartition { location: local.map(Location::Local).or_else(remote)?, name })
+        });
+        located.collect()
+    }
+
+    /// The partitions of a topic that can be read.
+    pub(super) fn of_topic(visit: &Visit, topic: &Topic) -> Vec<AnyPartition> {
+        let name = |index| TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) };
+        AnyPartition::available(visit, (0..).take(topic.partitions.len()).map(name).collect())
+    }
+
+    /// One partition.
+    ///
+    /// # Errors
+    /// It does not exist, or cannot be read.
+    pub(super) fn find(visit: &Visit, topic: &str, partition: PartitionIndex) -> Result<AnyPartition, Problem> {
+        let (image, what) = (visit.services().image(), format!("partition {partition} of topic {topic}"));
+        let found = image.topic(topic).filter(|found| found.partition(partition).is_some());
+        let name = TopicPartition { topic: found.ok_or_else(|| Problem::unknown(&what))?.name.clone(), partition };
+        AnyPartition::available(visit, vec![name]).pop().ok_or_else(|| {
+            let failure =
+                remote::leader(visit, topic, partition).and_then(|id| visit.failed_brokers.lock().get(&id).cloned());
+            let sentence = format!("Cannot read {what}: it is offline. The first page has the next step.");
+            failure.unwrap_or_else(|| Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
+        })
+    }
+
+    pub(super) fn index(&self) -> i32 {
+        self.name.partition.0
+    }
+
+    /// The offsets that consumers can read. For a partition on another broker, they change only with [`Self::refresh`].
+    pub(super) fn offsets(&self) -> Range<Offset> {
+        match &self.location {
+            Location::Local(partition) => {
+                let positions = partition.positions();
+                positions.log_start..positions.high_watermark.offset
+            }
+            Location::Remote(_, offsets) => offsets.lock().clone(),
+        }
+    }
+
+    /// Asks the leaders for the current offsets of these partitions.
+    pub(super) fn refresh(partitions: &[AnyPartition]) {
+        let remote = partitions.iter().filter_map(|partition| match &partition.location {
+            Location::Local(_) => None,
+            Location::Remote(visit, offsets) => Some((visit, &partition.name, offsets)),
+        });
+        let Some((visit, ..)) = remote.clone().next() else { return };
+        visit.failed_brokers.lock().clear();
+        let mut current = remote::partitions::offsets(visit, remote.clone().map(|(_, name, _)| name));
+        for (_, name, offsets) in remote {
+            current.remove(name).into_iter().for_each(|current| *offsets.lock() = current);
+        }
+    }
+
+    /// Reads whole batches from an offset, at least one, without verifying them. Returns no bytes at the end of the partition.
+    pub(super) fn read(&self, from: Offset, bytes_max: usize) -> Result<Vec<u8>, ReadFailure> {
+        let from = from.max(self.offsets().start);
+        let partition = match &self.location {
+            Location::Local(partition) => partition,
+            Location::Remote(visit, _) => {
+                let fetched = remote::partitions::fetch(visit, &self.name, from, bytes_max);
+                return fetched.map_err(|problem| ReadFailure::Unavailable(problem.cause()));
+            }
+        };
+        let found = match partition.read(&Read { replica: Replica::Any, ..Read::own(from, bytes_max) }) {
+            Ok(ReadOutcome::Records(found)) => found,
+            Err(ReadError::Corrupt(error)) => return Err(ReadFailure::Damaged(error.to_string())),
+            Err(error @ (ReadError::Failed(_) | ReadError::Offline)) => {
+                return Err(ReadFailure::Unavailable(error.to_string()));
+            }
+            // The records were deleted or the leader changed in the meantime.
+            Ok(ReadOutcome::NotInMemory | ReadOutcome::Diverging(..)) | Err(_) => return Ok(Vec::new()),
+        };
+        let mut bytes = Vec::new();
+        if let Some(slice) = found.slice {
+            slice.read_into(&mut bytes).map_err(|error| ReadFailure::Unavailable(error.to_string()))?;
+        }
+        Ok(bytes)
+    }
+
+    /// The header of the batch that contains an offset, or of the next batch.
+    pub(super) fn header_at(&self, offset: Offset) -> Option<BatchInfo> {
+        match &self.location {
+            Location::Local(partition) => lag::header_at(partition, offset),
+            Location::Remote(..) => BatchInfo::parse_header(&self.read(offset, HEADER_BYTES).ok()?).ok(),
+        }
+    }
+
+    /// The timestamp of the record at an offset, approximated by its batch.
+    pub(super) fn time_of(&self, offset: Offset) -> Option<TimestampMs> {
+        self.header_at(offset).as_ref().map(lag::first_time)
+    }
+
+    /// The offset of the first record with this timestamp or a later one; the end if there is none.
+    pub(super) fn offset_at(&self, at: TimestampMs) -> Result<Offset, Problem> {
+        let Range { start: mut from, end: mut to } = self.offsets();
+        match &self.location {
+            Location::Remote(visit, _) => {
+                return Ok(remote::partitions::offset_at(visit, &self.name, at)?.unwrap_or(to));
+            }
+            Location::Local(partition) if partition.leadership().is_local => {
+                let found = partition.offset_for_timestamp(at, Bound::HighWatermark, None).map_err(Problem::refused)?;
+                return Ok(found.map_or(to, |found| found.offset));
+            }
+            Location::Local(_) => {}
+        }
+        // Only leaders look up timestamps. A follower finds the start of the batch by bisection.
+        while from < to {
+            let middle = Offset(from.0.midpoint(to.0));
+            match self.header_at(middle) {
+                Some(batch) if batch.max_timestamp < at => from = batch.next_offset().max(middle.plus(1)).min(to),
+                Some(batch) => to = batch.base_offset.clamp(from, middle),
+                None => to = middle,
+            }
+        }
+        Ok(from)
+    }
+}
+
+/// The replica on this broker, unless it lags behind a leader.
+fn local_replica(visit: &Visit, name: &TopicPartition) -> Option<Arc<Partition>> {
+    let services = visit.services();
+    services.partitions.find(name.topic.as_str(), name.partition).ok().filter(|partition| {
+        let leadership = partition.leadership();
+        leadership.leader.is_none() || leadership.isr.contains(&services.config.node_id)
+    })
+}

@@ -1,0 +1,140 @@
+//! Offsets and records of partitions, from their leaders. All functions block the calling thread.
+
+use super::{CHANGE_TIMEOUT, check, collect, leader, partitions_of, send};
+use crate::admin::console::problem::Problem;
+use crate::admin::console::visit::Visit;
+use crate::client::topic_name;
+use crate::record::BatchInfo;
+use crate::types::{BrokerId, Offset, TimestampMs, TopicName, TopicPartition};
+use crate::wire::ErrorCode;
+use axum::http::StatusCode;
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+
+/// The timestamps with which ListOffsets returns the high watermark and the log start offset.
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+
+/// The partitions of each topic.
+type Indexes<'a> = BTreeMap<&'a TopicName, Vec<i32>>;
+
+/// The offsets that consumers can read in each of these partitions that another broker leads.
+pub(in crate::admin::console) fn offsets<'a>(
+    visit: &Visit,
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> HashMap<TopicPartition, Range<Offset>> {
+    let mut by_leader: BTreeMap<BrokerId, Indexes<'_>> = BTreeMap::new();
+    for TopicPartition { topic, partition } in partitions {
+        if let Some(leader) = leader(visit, topic.as_str(), *partition) {
+            by_leader.entry(leader).or_default().entry(topic).or_default().push(partition.0);
+        }
+    }
+    let found = collect(visit, by_leader.keys().copied(), async |leader| {
+        let starts = list_offsets(visit, leader, &by_leader[&leader], EARLIEST).await?;
+        let ends = list_offsets(visit, leader, &by_leader[&leader], LATEST).await?;
+        Ok(starts.into_iter().filter_map(|(name, start)| ends.get(&name).map(|end| (name, start..*end))).collect())
+    });
+    found.into_iter().collect()
+}
+
+/// The offset of the first record with this timestamp or a later one; `None` if there is none.
+pub(in crate::admin::console) fn offset_at(
+    visit: &Visit,
+    name: &TopicPartition,
+    at: TimestampMs,
+) -> Result<Option<Offset>, Problem> {
+    let indexes = Indexes::from([(&name.topic, vec![name.partition.0])]);
+    let found = visit.wait(list_offsets(visit, find_leader(visit, name)?, &indexes, at.0.max(0)))?;
+    Ok(found.get(name).copied())
+}
+
+async fn list_offsets(
+    visit: &Visit,
+    leader: BrokerId,
+    indexes: &Indexes<'_>,
+    timestamp: i64,
+) -> Result<HashMap<TopicPartition, Offset>, Problem> {
+    let partition =
+        |index: &i32| ListOffsetsPartition::default().with_partition_index(*index).with_timestamp(timestamp);
+    let topics = indexes.iter().map(|(topic, indexes)| {
+        let partitions = indexes.iter().map(partition).collect();
+        ListOffsetsTopic::default().with_name(topic_name(topic.as_str())).with_partitions(partitions)
+    });
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(topics.collect());
+    let mut offsets = HashMap::new();
+    for topic in send(visit, leader, request).await?.topics {
+        for found in topic.partitions {
+            check(leader, found.error_code)?;
+            let name = partitions_of(&topic.name, &[found.partition_index]).pop().filter(|_| found.offset >= 0);
+            offsets.extend(name.map(|name| (name, Offset(found.offset))));
+        }
+    }
+    Ok(offsets)
+}
+
+/// Whole batches from an offset on, and at least one. There are none at the end of the partition, or if the offset was deleted.
+pub(in crate::admin::console) fn fetch(
+    visit: &Visit,
+    name: &TopicPartition,
+    from: Offset,
+    bytes_max: usize,
+) -> Result<Vec<u8>, Problem> {
+    let (leader, bytes_max) = (find_leader(visit, name)?, i32::try_from(bytes_max).unwrap_or(i32::MAX));
+    let id = visit.services().image().topic(name.topic.as_str()).map(|topic| topic.id.0).unwrap_or_default();
+    let partition = FetchPartition::default().with_partition(name.partition.0).with_fetch_offset(from.0);
+    let topic = FetchTopic::default().with_topic_id(id);
+    let topic = topic.with_partitions(vec![partition.with_partition_max_bytes(bytes_max)]);
+    let response = visit.wait(send(visit, leader, FetchRequest::default().with_topics(vec![topic])))?;
+    check(leader, response.error_code)?;
+    let found = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+    let Some(found) = found.filter(|found| found.error_code != ErrorCode::OffsetOutOfRange.code()) else {
+        return Ok(Vec::new());
+    };
+    check(leader, found.error_code)?;
+    Ok(without_partial_batch(&found.records.unwrap_or_default()).to_vec())
+}
+
+/// Apache Kafka cuts the last batch of a response at the limit of bytes. The first batch is never cut.
+fn without_partial_batch(bytes: &[u8]) -> &[u8] {
+    let mut end = 0;
+    while let Ok(batch) = BatchInfo::parse_header(&bytes[end..])
+        && batch.size_bytes as usize <= bytes.len() - end
+    {
+        end += batch.size_bytes as usize;
+    }
+    if end == 0 { bytes } else { &bytes[..end] }
+}
+
+/// Appends a batch with `acks=all`, and returns its offset.
+pub(in crate::admin::console) fn produce(visit: &Visit, name: &TopicPartition, batch: Bytes) -> Result<Offset, String> {
+    let (services, image) = (visit.services(), visit.services().image());
+    let found = services.controller.member().zip(image.topic(name.topic.as_str()));
+    let (member, topic) = found.ok_or("the topic was deleted")?;
+    visit.wait(member.produce(topic, name.partition, batch, CHANGE_TIMEOUT))
+}
+
+fn find_leader(visit: &Visit, name: &TopicPartition) -> Result<BrokerId, Problem> {
+    leader(visit, name.topic.as_str(), name.partition).ok_or_else(|| {
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("The leader of {name} has changed. Try again."))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::BatchBuilder;
+
+    #[test]
+    fn a_batch_that_was_cut_off_is_dropped() {
+        let batch = BatchBuilder::new(Offset::ZERO).append(TimestampMs(1), None, Some(b"value"), &[]).build();
+        let two = [&batch[..], &batch[..]].concat();
+        for length in batch.len()..two.len() {
+            assert_eq!(without_partial_batch(&two[..length]), &batch[..]);
+        }
+        assert_eq!(without_partial_batch(&two), two);
+    }
+}
