@@ -53,6 +53,9 @@ pub enum GroupError {
     /// The group does not exist.
     #[error("the group does not exist")]
     UnknownGroup,
+    /// Offsets cannot be committed for a share group.
+    #[error("the group is a share group")]
+    ShareGroup,
     /// The offsets of a topic cannot be deleted while members subscribe to it.
     #[error("members of the group subscribe to the topic")]
     SubscribedToTopic,

@@ -118,7 +118,7 @@ pub(super) fn group_error(e: GroupError) -> ErrorCode {
         GroupError::InvalidExpression => ErrorCode::InvalidRegularExpression,
         GroupError::MaxSizeReached => ErrorCode::GroupMaxSizeReached,
         GroupError::NotEmpty => ErrorCode::NonEmptyGroup,
-        GroupError::UnknownGroup => ErrorCode::GroupIdNotFound,
+        GroupError::UnknownGroup | GroupError::ShareGroup => ErrorCode::GroupIdNotFound,
         GroupError::SubscribedToTopic => ErrorCode::GroupSubscribedToTopic,
         GroupError::UnstableOffset => ErrorCode::UnstableOffsetCommit,
         GroupError::MetadataTooLarge => ErrorCode::OffsetMetadataTooLarge,

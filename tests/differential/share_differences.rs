@@ -15,14 +15,6 @@ pub const ACCEPTED: &[Difference] = &[
     ),
     accepted("share-group-heartbeat", "a member with*", "error_message", "null", "*", SAYS_MORE),
     accepted(
-        "share-group-describe",
-        "*: OffsetCommit 8",
-        "topics[0].partitions[0].error_code",
-        "69 *",
-        "22 *",
-        "not yet: before version 9, a share group is refused like a group that does not exist",
-    ),
-    accepted(
         "describe-share-group-offsets",
         "after the first fetch",
         "groups[0].topics[0].partitions[0].*",

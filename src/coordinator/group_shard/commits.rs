@@ -32,7 +32,8 @@ impl Groups {
             Some(Group::Consumer(group)) => group.admit_commit(claim)?,
             // A consumer that assigns its partitions itself, or an administrator.
             None if claim.generation.0 < 0 => Admitted::All,
-            Some(Group::Share(_)) | None => return Err(GroupError::UnknownGroup),
+            None => return Err(GroupError::UnknownGroup),
+            Some(Group::Share(_)) => return Err(GroupError::ShareGroup),
         };
         Ok(self.commit_admitted(id, commits, &admitted, cx))
     }

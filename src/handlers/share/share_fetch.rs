@@ -35,7 +35,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
 const WHOLE_BATCHES: i8 = 0;
@@ -75,6 +75,8 @@ async fn respond(
         _ if epoch == CLOSING_EPOCH => services.shares.close_session(&consumer).await,
         Some(pause) => services.shares.extend_locks(&consumer, pause),
         None if request.is_renew_ack => {}
+        // As in Kafka, this limit returns nothing, and any other at least one batch.
+        None if request.max_bytes == 0 => sleep_until(limits.deadline).await,
         None => fetched = fetch(services, call, &consumer, &ids, limits).await,
     }
     // Only the first response of a session names partitions without news.

@@ -133,6 +133,7 @@ pub fn fetch(run: &mut Run) {
     first(run, "fewer records than a batch", |request| request.with_max_records(2));
     first(run, "one record more than a batch", |request| request.with_max_records(4));
     first(run, "fewer bytes than a batch", |request| request.with_max_bytes(1));
+    first(run, "no bytes", |request| request.with_max_bytes(0).with_max_wait_ms(300));
     first(run, "a small batch size", |request| request.with_batch_size(2));
     if run.version() >= RENEWS {
         let mut exact =
