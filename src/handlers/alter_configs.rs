@@ -11,13 +11,14 @@ use super::errors::{
     topic_error,
 };
 use super::services::{NotThisBroker, this_broker};
+use super::share::check_dead_letter_topic;
 use super::{Call, Services, loggers};
 use crate::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::BrokerId;
-use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
+use crate::wire::{self, ApiKey, ErrorCode};
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse as FullResult;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse as IncrementalResult;
 use kafka_protocol::messages::{
@@ -48,6 +49,8 @@ struct Named {
 /// The changes of a resource, by the names of the settings.
 type Operations = Vec<(String, ConfigOperation)>;
 
+type Changes = Vec<(Named, Result<Operations, ApiError>)>;
+
 type Outcome = Result<(), ApiError>;
 
 pub(super) async fn handle_full(
@@ -55,15 +58,8 @@ pub(super) async fn handle_full(
     call: &Call<'_>,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
-    let changes = request.resources.into_iter().map(|resource| {
-        let operations = resource
-            .configs
-            .into_iter()
-            .map(|config| (config.name.to_string(), ConfigOperation::Set(config.value.map(|value| value.to_string()))));
-        (Named { kind: resource.resource_type, name: resource.resource_name }, Ok(operations.collect()))
-    });
     let mode = mode(request.validate_only);
-    let outcomes = alter(services, call, changes.collect(), OtherOverrides::Remove, mode).await;
+    let outcomes = alter(services, call, full_changes(request), OtherOverrides::Remove, mode).await;
     let results = outcomes.into_iter().map(|(named, outcome)| {
         let (code, message) = coded(outcome);
         FullResult::default()
@@ -80,15 +76,8 @@ pub(super) async fn handle_incremental(
     call: &Call<'_>,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let changes = request.resources.into_iter().map(|resource| {
-        let operations = resource.configs.into_iter().map(|config| {
-            let value = config.value.map(|value| value.to_string());
-            Ok((config.name.to_string(), operation(config.config_operation, value)?))
-        });
-        (Named { kind: resource.resource_type, name: resource.resource_name }, operations.collect())
-    });
     let mode = mode(request.validate_only);
-    let outcomes = alter(services, call, changes.collect(), OtherOverrides::Keep, mode).await;
+    let outcomes = alter(services, call, incremental_changes(request), OtherOverrides::Keep, mode).await;
     let results = outcomes.into_iter().map(|(named, outcome)| {
         let (code, message) = coded(outcome);
         IncrementalResult::default()
@@ -98,6 +87,28 @@ pub(super) async fn handle_incremental(
             .with_error_message(message)
     });
     IncrementalAlterConfigsResponse::default().with_responses(results.collect())
+}
+
+fn full_changes(request: AlterConfigsRequest) -> Changes {
+    let changes = request.resources.into_iter().map(|resource| {
+        let operations = resource
+            .configs
+            .into_iter()
+            .map(|config| (config.name.to_string(), ConfigOperation::Set(config.value.map(|value| value.to_string()))));
+        (Named { kind: resource.resource_type, name: resource.resource_name }, Ok(operations.collect()))
+    });
+    changes.collect()
+}
+
+fn incremental_changes(request: IncrementalAlterConfigsRequest) -> Changes {
+    let changes = request.resources.into_iter().map(|resource| {
+        let operations = resource.configs.into_iter().map(|config| {
+            let value = config.value.map(|value| value.to_string());
+            Ok((config.name.to_string(), operation(config.config_operation, value)?))
+        });
+        (Named { kind: resource.resource_type, name: resource.resource_name }, operations.collect())
+    });
+    changes.collect()
 }
 
 fn mode(validate_only: bool) -> Mode {
@@ -125,7 +136,7 @@ fn coded(outcome: Outcome) -> (i16, Option<StrBytes>) {
 async fn alter(
     services: &Services,
     call: &Call<'_>,
-    resources: Vec<(Named, Result<Operations, ApiError>)>,
+    resources: Changes,
     others: OtherOverrides,
     mode: Mode,
 ) -> Vec<(Named, Outcome)> {
@@ -134,7 +145,10 @@ async fn alter(
     let (mut changes, mut settings) = (Vec::new(), Vec::new());
     let mut outcomes = Vec::with_capacity(resources.len());
     for (named, operations) in resources {
-        let may = may_change(services, call, &named, counts[&named], others);
+        let mut may = may_change(services, call, &named, counts[&named], others);
+        if let (Ok(_), Ok(operations)) = (&may, &operations) {
+            may = check_group(services, &named, operations).await.and(may);
+        }
         let settled = match (may, operations) {
             (Err(refusal), _) | (Ok(_), Err(refusal)) => Some(Err(refusal)),
             (Ok(Changeable::Loggers), Ok(operations)) => {
@@ -152,12 +166,15 @@ async fn alter(
         };
         outcomes.push((named, settled));
     }
-    let decided: Vec<Outcome> = match services.controller.alter_configs(changes, mode).await {
-        Ok(changed) => {
-            services.partitions.wait_applied(changed.end).await;
-            changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect()
-        }
-        Err(e) => vec![Err((controller_error(&e), e.to_string())); settings.len()],
+    let is_refused = outcomes.iter().any(|(named, outcome)| named.kind == GROUP && outcome.is_some());
+    let decided = if is_refused && services.controller.member().is_some() {
+        // A broker can forward only a whole request.
+        vec![
+            Err((ErrorCode::InvalidRequest, "Not changed, because the change of a group is invalid.".into()));
+            changes.len()
+        ]
+    } else {
+        decide(services, changes, mode).await
     };
     let mut decided = decided.into_iter().zip(settings);
     let mut finished = Vec::with_capacity(outcomes.len());
@@ -172,6 +189,43 @@ async fn alter(
         finished.push((named, outcome));
     }
     finished
+}
+
+async fn decide(services: &Services, changes: Vec<ConfigChanges>, mode: Mode) -> Vec<Outcome> {
+    let count = changes.len();
+    match services.controller.alter_configs(changes, mode).await {
+        Ok(changed) => {
+            services.partitions.wait_applied(changed.end).await;
+            changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect()
+        }
+        Err(e) => vec![Err((controller_error(&e), e.to_string())); count],
+    }
+}
+
+/// Checks the settings of a group that depend on its state.
+async fn check_group(services: &Services, named: &Named, operations: &Operations) -> Outcome {
+    for (name, operation) in operations.iter().filter(|_| named.kind == GROUP) {
+        if let ConfigOperation::Set(Some(value)) = operation {
+            let checked = Box::pin(check_dead_letter_topic(services, &named.name, (name, value))).await;
+            checked.map_err(|reason| (ErrorCode::InvalidConfig, reason))?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a request has a change of a group that this broker refuses, and so must not forward.
+pub(super) async fn has_invalid_group(services: &Services, call: &Call<'_>, body: &[u8]) -> bool {
+    let changes = match call.api {
+        ApiKey::AlterConfigs => wire::decode(call.version, body).map(full_changes),
+        ApiKey::IncrementalAlterConfigs => wire::decode(call.version, body).map(incremental_changes),
+        _ => return false,
+    };
+    for (named, operations) in changes.unwrap_or_default() {
+        if check_group(services, &named, &operations.unwrap_or_default()).await.is_err() {
+            return true;
+        }
+    }
+    false
 }
 
 /// Logs the names of changed settings. Their values may be secrets.

@@ -4,6 +4,7 @@
 //!
 //! Source: `ApiKeys.forwardable`, `ForwardingManager`, `KafkaApis.forwardToController`.
 
+use super::alter_configs::{BROKER_LOGGER, has_invalid_group};
 use super::finish::{Used, finish};
 use super::{Call, RequestError, Services, respond};
 use crate::kraft::Requester;
@@ -13,9 +14,6 @@ use crate::wire::{self, ApiKey, ErrorCode, parse_header};
 use bytes::Bytes;
 use kafka_protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 use std::time::Duration;
-
-/// `ConfigResource.Type` of the loggers of one broker. That broker handles their changes itself.
-const BROKER_LOGGER: i8 = 8;
 
 /// Whether the active controller handles this request.
 pub fn is_forwarded(services: &Services, call: &Call<'_>, body: &[u8]) -> bool {
@@ -54,6 +52,11 @@ pub async fn forward(
     let Some(member) = services.controller.member() else {
         unreachable!("only a broker of a cluster forwards requests")
     };
+    if let Ok((_, body)) = parse_header(&frame)
+        && Box::pin(has_invalid_group(services, call, body)).await
+    {
+        return Box::pin(respond(services, call, body, out)).await;
+    }
     match member.forward(frame.clone(), &requester(call)).await {
         Ok(answered) => {
             let length = i32::try_from(answered.len()).map_err(|_| RequestError::UnansweredError(-1))?;

@@ -1,7 +1,5 @@
 //! Share groups in a cluster: leaders and share coordinators change under load, also between Klamm and Apache Kafka.
 
-use std::time::Instant;
-
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
@@ -10,7 +8,7 @@ use kafka_protocol::messages::{
 
 use crate::support::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::broker::Broker;
-use crate::support::queue::{Queue, SELECTING, create_group, settings};
+use crate::support::queue::{Copies, Queue, SELECTING, create_group, settings};
 use crate::support::random::seed;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, text, topic_name};
@@ -80,6 +78,23 @@ fn delays_and_order_per_key_hold_while_leaders_and_share_coordinators_are_killed
 }
 
 #[test]
+fn every_broker_refuses_a_dead_letter_topic_that_the_group_reads() {
+    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let nodes = [1, 2].map(|id| start_broker(id, controller.address(), 2));
+    let [_, dead_letters] = &topics(&nodes[0], 2);
+    create_group(&nodes.each_ref().map(|node| node.address().to_owned()), "support", dead_letters, &[]);
+    for node in &nodes {
+        let mut client = Client::connect(node.address());
+        let mut set =
+            |group| client.call(&settings_request(group, &settings(dead_letters, false)), 1).responses.remove(0);
+        wait_until("the setting is refused", || {
+            set("support").error_message.is_some_and(|text| text.contains("the group reads this topic"))
+        });
+        assert_eq!((set("support").error_code, set(GROUP).error_code), (40, 0));
+    }
+}
+
+#[test]
 fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = controller_command(&directory, "127.0.0.1:0", &["broker.session.timeout.ms=9000"]);
@@ -103,26 +118,26 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
     let brokers = &[ours.address().to_owned(), kafka.address().to_owned()];
     create_group(brokers, GROUP, topic, &settings(dead_letters, false));
     let all = [topic, &state_topic(), dead_letters];
-    Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run_from(seed(), |progress| {
-        progress();
-        all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
-        // Apache Kafka leads and coordinates everything.
-        assert!(ours.stop().0.success());
-        progress();
-        start_again(&mut ours, controller.address(), 2);
-        all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
-        // Each of them leads the partition whose state the other one coordinates.
-        for (led, coordinated) in [([1, 2], [2, 1]), ([2, 1], [1, 2])] {
-            move_leader(&ours, topic, led);
-            move_leader(&ours, all[1], coordinated);
+    Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run_with(
+        seed(),
+        Copies::Optional,
+        |progress| {
             progress();
-        }
-        drop(kafka.stop());
-        // Apache Kafka drops the dead letters that it cannot write, so only those of later rejections are certain.
-        let alone = Instant::now();
-        (0..3).for_each(|_| progress());
-        alone
-    });
+            all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
+            // Apache Kafka leads and coordinates everything.
+            assert!(ours.stop().0.success());
+            progress();
+            start_again(&mut ours, controller.address(), 2);
+            all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
+            // Each of them leads the partition whose state the other one coordinates.
+            for (led, coordinated) in [([1, 2], [2, 1]), ([2, 1], [1, 2])] {
+                move_leader(&ours, topic, led);
+                move_leader(&ours, all[1], coordinated);
+                progress();
+            }
+            drop(kafka.stop());
+        },
+    );
 }
 
 /// Makes the first of these replicas the leader of partition 0.

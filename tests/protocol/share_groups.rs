@@ -156,11 +156,13 @@ fn retention_is_reported_when_a_group_gets_delays() {
 fn kip_1191_a_dead_letter_that_cannot_be_written_holds_its_record() {
     let mut fixture = Fixture::start(&[("errors.deadletterqueue.copy.record.enable", "true")]);
     let dead_letters = Topic::create(&mut fixture.client, 1, &[]);
+    let source = fixture.topic.name.to_string();
     let wrong = [
         ("__x", "internal"),
         ("dlq.x", "must start with 't'"),
         ("typo", "does not exist"),
         (&dead_letters.name, TAKES_DEAD_LETTERS),
+        (&source, "the group reads this topic"),
     ];
     for (name, reason) in wrong {
         assert!(fixture.configure(DEAD_LETTER_TOPIC, name).is_some_and(|message| message.contains(reason)), "{name}");

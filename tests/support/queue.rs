@@ -82,6 +82,14 @@ pub struct Queue<'a> {
     pub is_selecting: bool,
 }
 
+/// Whether each dead letter must have the value of its record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Copies {
+    Always,
+    /// Apache Kafka writes dead letters without content while it loses a partition.
+    Optional,
+}
+
 /// What clients have seen, by offset.
 #[derive(Default)]
 pub struct Ledger {
@@ -101,15 +109,11 @@ impl Queue<'_> {
     /// Runs the clients during `faults`, which gets a function that waits until more records are finished. Then lets them finish all records,
     /// and checks the history.
     pub fn run(&self, seed: u64, faults: impl FnOnce(&dyn Fn())) {
-        self.run_from(seed, |progress| {
-            let begun = Instant::now();
-            faults(progress);
-            begun
-        });
+        self.run_with(seed, Copies::Always, faults);
     }
 
-    /// Like [`Queue::run`], but only rejections after the time that `faults` returns must have a dead letter.
-    pub fn run_from(&self, seed: u64, faults: impl FnOnce(&dyn Fn()) -> Instant) {
+    /// Like [`Queue::run`], with a rule for the content of dead letters.
+    pub fn run_with(&self, seed: u64, copies: Copies, faults: impl FnOnce(&dyn Fn())) {
         let (ledger, stops) = (Mutex::new(Ledger::default()), [AtomicBool::new(false), AtomicBool::new(false)]);
         let read = || ledger.lock().expect("no client panics");
         std::thread::scope(|scope| {
@@ -126,7 +130,7 @@ impl Queue<'_> {
                 let before = read().confirmed.len();
                 wait_until_within(PATIENCE, "records are finished", || read().confirmed.len() >= before + 100);
             };
-            let since = faults(&progress);
+            faults(&progress);
             progress();
             stop_producer.store(true, Ordering::Relaxed);
             producer.join().expect("the producer does not panic");
@@ -134,7 +138,7 @@ impl Queue<'_> {
                 let ledger = read();
                 ledger.produced.is_subset(&ledger.decided)
             });
-            self.expect_dead_letters(&read().rejected(since));
+            self.expect_dead_letters(read().rejected(), copies);
         });
         let ledger = read();
         assert_eq!(ledger.violations, [""; 0], "seed {seed}");
@@ -190,18 +194,21 @@ impl Queue<'_> {
         None
     }
 
-    fn expect_dead_letters(&self, rejected: &BTreeSet<String>) {
-        let (mut missing, mut next) = (rejected.clone(), 0);
+    fn expect_dead_letters(&self, mut missing: BTreeMap<i64, String>, copies: Copies) {
+        let mut next = 0;
         assert!(!missing.is_empty());
         wait_until_within(PATIENCE, "every rejected record has a dead letter", || {
             let request = fetch_request(12, self.dead_letters, &[(0, next)]);
             let response =
                 leader(self.brokers, self.dead_letters).and_then(|mut client| client.call_unless_killed(&request, 12));
             let records = response.and_then(|mut response| response.responses.pop()?.partitions.pop()?.records);
-            for (offset, value) in batch::read(&records.unwrap_or_default()).into_iter().flat_map(|batch| batch.values)
-            {
-                missing.remove(&value);
-                next = offset + 1;
+            for batch in batch::read(&records.unwrap_or_default()) {
+                for ((_, value), origin) in batch.values.iter().zip(origins(&batch.plain_records)) {
+                    if missing.get(&origin) == Some(value) || copies == Copies::Optional {
+                        missing.remove(&origin);
+                    }
+                }
+                next = batch.base_offset + i64::from(batch.last_offset_delta) + 1;
             }
             missing.is_empty()
         });
@@ -213,10 +220,10 @@ impl Ledger {
         self.produced.len().saturating_sub(self.decided.len())
     }
 
-    /// The values of the records whose rejection was confirmed after a time.
-    fn rejected(&self, since: Instant) -> BTreeSet<String> {
-        let rejected = self.confirmed.iter().filter(|(_, (at, is_rejected))| *is_rejected && *at >= since);
-        rejected.map(|(offset, _)| self.delivered[offset].0.clone()).collect()
+    /// The records whose rejection was confirmed, with their values.
+    fn rejected(&self) -> BTreeMap<i64, String> {
+        let rejected = self.confirmed.iter().filter(|(_, (_, is_rejected))| *is_rejected);
+        rejected.map(|(offset, _)| (*offset, self.delivered[offset].0.clone())).collect()
     }
 
     /// Checks a delivery in the response to a request that was sent at `asked_at`.
@@ -239,6 +246,16 @@ impl Ledger {
         of_key.insert(offset);
         self.delivered.entry(offset).or_insert((value.into(), Instant::now()));
     }
+}
+
+/// The offsets at which the dead letters of a batch have failed.
+fn origins(records: &[u8]) -> impl Iterator<Item = i64> {
+    const HEADER: &[u8] = b"__dlq.errors.offset";
+    (0..records.len()).filter_map(|at| records[at..].strip_prefix(HEADER)).map(|value| {
+        // A short length is one byte, in zigzag encoding.
+        let digits = &value[1..=usize::from(value[0] / 2)];
+        String::from_utf8_lossy(digits).parse().expect("the header has an offset")
+    })
 }
 
 /// Repeats a client's work, with a pause after each error.

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use std::time::Duration;
 
 const PARTITIONS_AT_ONCE_MAX: usize = 16;
-const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 const LATEST: i64 = -1;
 const CONSUMER: BrokerId = BrokerId(-1);
 

@@ -2,6 +2,7 @@
 
 mod acknowledgements;
 pub(super) mod alter_share_group_offsets;
+mod dead_letter_topic;
 pub(super) mod delete_share_group_offsets;
 pub(super) mod describe_share_group_offsets;
 mod lag;
@@ -11,6 +12,7 @@ pub(super) mod share_group_describe;
 pub(super) mod share_group_heartbeat;
 pub(super) mod share_group_state;
 
+pub(super) use dead_letter_topic::check_dead_letter_topic;
 pub use lag::{SharePosition, share_positions};
 
 use super::Services;
