@@ -13,13 +13,15 @@ mod world;
 
 use cluster::Cluster;
 use disk::Syncs;
+use std::ops::RangeInclusive;
 use std::panic::catch_unwind;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use world::{Flush, Link, NODES, TIMEOUT};
 
-const HISTORIES: u64 = 2000;
-const FAULTS: u64 = 5;
+/// The number of faults in a history. Short histories cover each pair of faults several times, at different moments.
+const SHORT: RangeInclusive<u64> = 1..=2;
+const LONG: RangeInclusive<u64> = 3..=10;
 
 fn simulate<T>(history: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap().block_on(history)
@@ -28,13 +30,13 @@ fn simulate<T>(history: impl Future<Output = T>) -> T {
 /// Runs a history and returns its events.
 ///
 /// With `flush.messages=1`, any nodes may lose power. Otherwise, one node may lose data, and the processes of the others keep running.
-async fn history(seed: u64, syncs: Syncs) -> Vec<String> {
+async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<String> {
     let flush = if seed.is_multiple_of(2) { Flush::EachRecord } else { Flush::Never };
     let mut cluster = Cluster::start(seed, flush, syncs).await;
     let world = cluster.world.clone();
     let victim = world.pick("victim", &NODES);
     let clients = tokio::spawn(clients::run(world.clone()));
-    for _ in 0..FAULTS {
+    for _ in 0..world.pick("faults", &Vec::from_iter(faults)) {
         sleep(world.pause("fault", TIMEOUT)).await;
         let leader = world.active().map(|process| process.id).filter(|_| world.below("at the leader", 2) == 0);
         let (node, other) = (leader.unwrap_or(world.pick("node", &NODES)), world.pick("other", &NODES));
@@ -54,20 +56,29 @@ async fn history(seed: u64, syncs: Syncs) -> Vec<String> {
             _ => cluster.heal().await,
         }
     }
-    sleep(world.pause("end", TIMEOUT * 2)).await;
+    sleep(world.pause("end", TIMEOUT * 3 / 2)).await;
     clients.abort();
     cluster.finish().await
 }
 
 #[test]
-fn no_history_of_faults_violates_an_invariant() {
+fn no_history_of_one_or_two_faults_violates_an_invariant() {
+    run_histories(2000, SHORT);
+}
+
+#[test]
+fn no_history_of_many_faults_violates_an_invariant() {
+    run_histories(800, LONG);
+}
+
+fn run_histories(count: u64, faults: RangeInclusive<u64>) {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let all = 0..number("KLAMM_TEST_ROUNDS").unwrap_or(HISTORIES);
+    let all = 0..number("KLAMM_TEST_ROUNDS").unwrap_or(count);
     let seeds = parking_lot::Mutex::new(number("KLAMM_TEST_SEED").map_or(all, |seed| seed..seed + 1));
     let run = || {
         for seed in std::iter::from_fn(|| seeds.lock().next()) {
-            let ran = catch_unwind(|| simulate(history(seed, Syncs::Honest)));
-            assert!(ran.is_ok(), "repeat this history with KLAMM_TEST_SEED={seed}");
+            let ran = catch_unwind(|| simulate(history(seed, faults.clone(), Syncs::Honest)));
+            assert!(ran.is_ok(), "repeat this history by running this test with KLAMM_TEST_SEED={seed}");
         }
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
@@ -77,7 +88,7 @@ fn no_history_of_faults_violates_an_invariant() {
 #[test]
 fn a_history_repeats_from_its_seed() {
     for seed in 0..20 {
-        let [first, second] = [(); 2].map(|()| simulate(history(seed, Syncs::Honest)));
+        let [first, second] = [(); 2].map(|()| simulate(history(seed, LONG, Syncs::Honest)));
         assert_eq!(first, second, "seed {seed}");
     }
 }
@@ -85,7 +96,7 @@ fn a_history_repeats_from_its_seed() {
 #[test]
 #[should_panic(expected = "lacks the acknowledged record")]
 fn the_invariants_detect_disks_that_only_pretend_to_sync() {
-    (0..200).for_each(|half| drop(simulate(history(2 * half, Syncs::IgnoredForRecords))));
+    (0..200).for_each(|half| drop(simulate(history(2 * half, LONG, Syncs::IgnoredForRecords))));
 }
 
 #[test]
