@@ -28,6 +28,8 @@ const RECORD_BYTES: usize = 100;
 const DRAINED_RECORDS: usize = 1_600_000;
 /// The default of Java's `max.poll.records`.
 const FETCH_RECORDS: i32 = 500;
+/// The default of Java's `fetch.max.bytes`.
+const FETCH_BYTES: i32 = 50 << 20;
 const WAIT_MS: i32 = 500;
 const TIME_MAX: Duration = Duration::from_secs(120);
 const DELIVER_AT: &str = "deliver-at";
@@ -37,12 +39,17 @@ const DRAINED: &[Figure] =
     &[figure("records", "1000/s", Higher, Best, &[]), cost("CPU ns/record", &[Ratio("kafka", 0.25)])];
 
 pub const ROWS: &[Row] = &[
-    row("share-1x1", "share group, 1 consumer, 1 partition", DRAINED, |b, p| drain(b, p, 1, 1)),
-    row("share-16x1", "share group, 16 consumers, 1 partition", DRAINED, |b, p| drain(b, p, 16, 1)),
-    row("share-200x1", "share group, 200 consumers, 1 partition", DRAINED, |b, p| drain(b, p, 200, 1)),
-    row("share-1x16", "share group, 1 consumer, 16 partitions", DRAINED, |b, p| drain(b, p, 1, 16)),
-    row("share-16x16", "share group, 16 consumers, 16 partitions", DRAINED, |b, p| drain(b, p, 16, 16)),
-    row("share-200x16", "share group, 200 consumers, 16 partitions", DRAINED, |b, p| drain(b, p, 200, 16)),
+    row("share-1x1", "share group, 1 consumer, 1 partition", DRAINED, |b, p| drain(b, p, (1, 1), FETCH_BYTES)),
+    row("share-16x1", "share group, 16 consumers, 1 partition", DRAINED, |b, p| drain(b, p, (16, 1), FETCH_BYTES)),
+    row("share-200x1", "share group, 200 consumers, 1 partition", DRAINED, |b, p| drain(b, p, (200, 1), FETCH_BYTES)),
+    row("share-1x16", "share group, 1 consumer, 16 partitions", DRAINED, |b, p| drain(b, p, (1, 16), FETCH_BYTES)),
+    row("share-16x16", "share group, 16 consumers, 16 partitions", DRAINED, |b, p| drain(b, p, (16, 16), FETCH_BYTES)),
+    row("share-200x16", "share group, 200 consumers, 16 partitions", DRAINED, |b, p| {
+        drain(b, p, (200, 16), FETCH_BYTES)
+    }),
+    row("share-small", "share group, 1 consumer, 1 partition, fetches of 64 KiB", DRAINED, |b, p| {
+        drain(b, p, (1, 1), 64 << 10)
+    }),
     row(
         "share-latency",
         "share group, from produce to delivery",
@@ -84,18 +91,23 @@ pub const ROWS: &[Row] = &[
 struct Consumer {
     link: Link,
     session: ShareSession,
+    bytes_max: i32,
 }
 
 impl Consumer {
     /// Connects a member of the group that has the topic's name.
     fn connect(peer: &Peer, (topic, id): (&str, Uuid), partitions: impl IntoIterator<Item = i32>) -> Result<Consumer> {
-        Ok(Consumer { link: peer.connect()?, session: ShareSession::new(topic, id, partitions) })
+        Ok(Consumer {
+            link: peer.connect()?,
+            session: ShareSession::new(topic, id, partitions),
+            bytes_max: FETCH_BYTES,
+        })
     }
 
     /// Accepts records, and asks for more.
     fn send(&mut self, accepted: &[Acquired], records: i32) -> Result<()> {
         accepted.iter().for_each(|range| self.session.acknowledge(*range, ACCEPT));
-        self.link.send(&frame(&self.session.fetch(records, WAIT_MS), VERSION)?)
+        self.link.send(&frame(&self.session.fetch(records, WAIT_MS).with_max_bytes(self.bytes_max), VERSION)?)
     }
 
     /// The records of the response, if it has arrived. None of them may have been delivered before.
@@ -194,13 +206,13 @@ fn fill(peer: &Peer, topic: &str, partitions: usize, records: usize) -> Result<(
 }
 
 /// Consumers that share the partitions as a coordinator would assign them, and accept all records of a topic.
-fn drain(bench: &mut Bench, peer: &Peer, members: usize, partitions: usize) -> Result<Vec<f64>> {
+fn drain(bench: &mut Bench, peer: &Peer, (members, partitions): (usize, usize), bytes_max: i32) -> Result<Vec<f64>> {
     bench.with_topic(peer, (DRAINED_RECORDS * RECORD_BYTES) as u64, partitions, &[], |topic| {
         fill(peer, topic, partitions, DRAINED_RECORDS)?;
         let id = create_group(peer, topic, partitions, &[LONG_LOCKS])?;
         let assigned = |member: usize| (member % partitions..partitions).step_by(members).map(|index| index as i32);
         let mut consumers = (0..members)
-            .map(|member| Consumer::connect(peer, (topic, id), assigned(member)))
+            .map(|member| Ok(Consumer { bytes_max, ..Consumer::connect(peer, (topic, id), assigned(member))? }))
             .collect::<Result<Vec<_>>>()?;
         let (begun, processor_time, mut delivered, mut ready) = (Instant::now(), peer.processor_time()?, 0, Vec::new());
         consumers.iter_mut().try_for_each(|consumer| consumer.send(&[], FETCH_RECORDS))?;
@@ -248,7 +260,8 @@ fn deliver_singly(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
     })
 }
 
-/// A consumer that accepts nothing. The fetch is the median of those in which it gets the last tenth.
+/// A consumer that accepts nothing. It starts with large fetches, so that a slow broker is done before the locks expire. The figure is the
+/// median of the ordinary fetches at the end.
 fn hold_a_million(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
     const RECORDS: usize = 1_000_000;
     const PARTITIONS: usize = 250;
@@ -259,9 +272,9 @@ fn hold_a_million(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
             (Consumer::connect(peer, (topic, id), 0..PARTITIONS as i32)?, peer.memory()?.anonymous);
         let (mut held, mut times) = (0, Vec::new());
         while held < RECORDS {
-            let since = Instant::now();
-            held += count(&consumer.next(&[], FETCH_RECORDS)?);
-            times.extend((held > RECORDS / 10 * 9).then(|| since.elapsed().as_secs_f64() * 1e6));
+            let (since, is_measured) = (Instant::now(), held >= RECORDS / 20 * 19);
+            held += count(&consumer.next(&[], if is_measured { FETCH_RECORDS } else { 10_000 })?);
+            times.extend(is_measured.then(|| since.elapsed().as_secs_f64() * 1e6));
         }
         Ok(vec![peer.memory()?.anonymous.saturating_sub(before) as f64 / 1e6, quantile(&mut times, 0.5)])
     })
