@@ -6,10 +6,15 @@
 //! the order of a hash table, Klamm in that of the request.
 
 use super::{Decision, Error, MIN_INSYNC_REPLICAS};
-use crate::metadata::records::{ConfigRecord, FeatureLevelRecord, MetadataRecord, resource_type};
-use crate::metadata::{ClusterImage, ELR_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_3};
+use crate::metadata::records::{
+    ConfigRecord, FeatureLevelRecord, MetadataRecord, RegisterControllerRecord, resource_type,
+};
+use crate::metadata::{
+    ClusterImage, ELR_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_3, SupportedFeature,
+};
 use crate::types::BrokerId;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use uuid::Uuid;
 
 /// The features of Kafka 4.3. Their level is 0 unless they are finalized.
 const KNOWN: [&str; 7] = [
@@ -138,6 +143,21 @@ fn check(image: &ClusterImage, update: &FeatureUpdate, finalized: i16, rules: &F
         return Err("Refusing to perform the requested downgrade because it might delete metadata information.".into());
     }
     Ok(())
+}
+
+/// Registers all controllers but `successors` with every level of every feature. Apache Kafka keeps the registrations of former controllers,
+/// and refuses a level that one of them lacks. A controller that still runs finds another incarnation, and registers again.
+pub(super) fn decide_retirements(image: &ClusterImage, successors: &[BrokerId]) -> Decision<()> {
+    let registered = image.controllers.values().flat_map(|controller| &controller.features);
+    let names: BTreeSet<&str> = registered.map(|feature| feature.name.as_str()).chain(KNOWN).collect();
+    let any_level = |name: &&str| SupportedFeature { name: (*name).into(), min_level: 0, max_level: i16::MAX };
+    let former = image.controllers.values().filter(|controller| !successors.contains(&controller.controller_id));
+    let records = former.filter_map(|controller| {
+        let features = names.iter().map(any_level).collect();
+        let retired = RegisterControllerRecord { incarnation_id: Uuid::max(), features, ..controller.clone() };
+        (retired != *controller).then(|| retired.into())
+    });
+    (records.collect(), ())
 }
 
 /// Checks that this version supports the finalized levels.

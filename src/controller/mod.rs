@@ -351,6 +351,14 @@ impl Controller {
         .await
     }
 
+    /// Prepares a hand-over to `successors`: afterwards, no other controller prevents an upgrade of a feature.
+    ///
+    /// # Errors
+    /// The quorum could not commit the change.
+    pub async fn retire_controllers(&self, successors: &[BrokerId]) -> Result<Decided<()>, Error> {
+        self.decide(|image| Ok(features::decide_retirements(image, successors))).await
+    }
+
     /// Finalizes the features that the metadata does not mention, in a new cluster or in one that an older version created.
     ///
     /// # Errors

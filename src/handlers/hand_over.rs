@@ -32,11 +32,15 @@ pub(super) async fn hand_over(services: &Services, quorum: &Quorum, ids: &[u8]) 
             ids.iter().map(|id| Ok((*id, successor(services, &image, *id, since)?))).collect();
         let error = match successors {
             Err(error) => error,
-            Ok(successors) => match quorum.end_with(image.position.offset, successors).await {
-                Ok(()) => break,
-                Err(error @ ProposeError::Stale) => error.to_string(),
-                Err(error) => return Err(error.to_string()),
-            },
+            Ok(successors) => {
+                // If this writes records, the image is stale, and the successors must fetch them first.
+                services.controller.retire_controllers(&ids).await.map_err(|error| error.to_string())?;
+                match quorum.end_with(image.position.offset, successors).await {
+                    Ok(()) => break,
+                    Err(error @ ProposeError::Stale) => error.to_string(),
+                    Err(error) => return Err(error.to_string()),
+                }
+            }
         };
         if Instant::now() >= deadline {
             return Err(error);

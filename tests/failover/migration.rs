@@ -137,6 +137,10 @@ fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
             node.start_and_kill(random.milliseconds(2000));
         });
     }
+    // Klamm's controllers are still registered, and lack this feature.
+    let streams = FeatureUpdateKey::default().with_feature(text("streams.version")).with_max_version_level(1);
+    let upgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![streams]);
+    cluster.wait_until("Streams groups are enabled", |_| ask(1, &upgrade, 2).is_some_and(|done| done.error_code == 0));
     clients.expect_progress(100, TIMEOUT);
     ledger::check(clients, &mut cluster);
 }
