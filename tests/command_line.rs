@@ -65,7 +65,7 @@ fn config_check_reports_all_errors_with_their_lines() {
     };
     let accepted = check("[kafka]\n\"num.io.threads\" = 16\n");
     assert_eq!(accepted.status.code(), Some(0));
-    assert_eq!(String::from_utf8(accepted.stdout.clone()).unwrap(), format!("{} is valid\n", file.display()));
+    assert_eq!(String::from_utf8(accepted.stdout.clone()).unwrap(), format!("{} is taken\n", file.display()));
     assert!(
         errors(&accepted).starts_with(&format!("warning: {}:2:20: num.io.threads", file.display())),
         "{}",

@@ -10,7 +10,7 @@ use crate::config::{BrokerConfig, Warning, import_file};
 use clap::{Args, Subcommand};
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -61,7 +61,9 @@ fn check(file: &Path) -> ExitCode {
         Err(errors) => refuse(&errors),
         Ok(config) => {
             warn(&config.warnings);
-            print(&format!("{} is valid\n", file.display()))
+            // Scripts may look for the second form.
+            let verdict = if io::stdout().is_terminal() { "is valid" } else { "is taken" };
+            print(&format!("{} {verdict}\n", file.display()))
         }
     }
 }

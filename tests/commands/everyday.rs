@@ -110,7 +110,9 @@ fn a_terminal_gets_units_and_confirmations_and_a_pipe_does_not() {
     assert_eq!((piped.code, piped.output.as_str(), piped.errors.as_str()), (Some(0), "", ""));
     assert_eq!(shell.output("klamm topic list"), "TOPIC  PARTITIONS  REPLICAS\na               1         1\n");
     assert!(shell.output("klamm config show topic a").contains(" 604800000 "));
-    assert!(shell.output("klamm cluster info").contains("DATA BYTES"));
+    let info = shell.output("klamm cluster info");
+    assert!(info.contains("DATA BYTES") && !info.contains("Controllers"), "{info}");
+    assert_eq!(shell.output("klamm cluster health"), "all partitions have their leaders and replicas\n");
     for (line, expected) in [
         ("topic create b -p 3", "created topic b with 3 partitions\n"),
         ("topic alter b retention.ms=1h", "changed topic b: retention.ms=3600000 (1h)\n"),
@@ -121,6 +123,8 @@ fn a_terminal_gets_units_and_confirmations_and_a_pipe_does_not() {
         ("topic describe a", "retention.ms 7d topic\n"),
         ("quotas", "producer_byte_rate 10 MB/s\n"),
         ("cluster info", "DATA FREE DIRECTORY"),
+        ("cluster info", "CONTROLLER ADDRESS STATE"),
+        ("cluster health", "all replicas are in sync\n"),
         ("topics -o json", "\"replicas\": 1,\n\"topic\": \"a\"\n}"),
     ] {
         let Some(shown) = shell.on_terminal(&format!("klamm {line}")) else { return };

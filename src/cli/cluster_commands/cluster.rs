@@ -123,7 +123,9 @@ async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure
             ]);
         }
     }
-    output.print_all(&[("cluster", about), ("brokers", brokers), ("controllers", controllers)])?;
+    let mut tables = vec![("cluster", about), ("brokers", brokers)];
+    tables.extend(output.is_for_people().then_some(("controllers", controllers)));
+    output.print_all(&tables)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -144,7 +146,11 @@ async fn health(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failu
         }
     }
     if table.is_empty() && !output.is_json() {
-        println!("all partitions have a leader, and all replicas are in sync");
+        match output.is_for_people() {
+            true => println!("all partitions have a leader, and all replicas are in sync"),
+            // Scripts may look for this sentence.
+            false => println!("all partitions have their leaders and replicas"),
+        }
         return Ok(ExitCode::SUCCESS);
     }
     output.print(&table)?;

@@ -43,7 +43,7 @@ pub(in crate::cli) struct Arguments {
     /// Show each partition of these groups, instead of a summary of all groups.
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// Exit with 1 if the lag of a group exceeds these records or this time, or a group does not exist.
+    /// Exit with 1 if a group is missing, or if its lag exceeds this limit, such as 1000 or 5min.
     #[arg(long, value_name = "LIMIT", value_parser = Limit::parse)]
     max: Option<Limit>,
     /// Add the lag in seconds, and do not wait for trends.
