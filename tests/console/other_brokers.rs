@@ -57,6 +57,7 @@ fn records_are_searched_sent_and_copied_at_their_leader() {
         assert_eq!(console.json(&page), cluster.local.json(&page), "{page}");
         assert_ne!(console.json(&page)["records"], json!([]), "{page}");
     }
+    assert!(!console.get("/topics/t/messages").1.contains("data-live"), "a search is not repeated");
     let download = "/topics/t/download?format=jsonl";
     assert_eq!((console.get(download), console.get(download).1.lines().count()), (cluster.local.get(download), 4));
 

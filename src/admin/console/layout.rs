@@ -120,7 +120,7 @@ impl Frame<'_> {
                         button.plain #switch-zone type="button" hidden { "Use UTC" }
                         button.plain #pause type="button" hidden { "Pause refreshing" }
                         span #stale role="status" {}
-                        @if content.0.contains(" data-live=\"") {
+                        @if is_live(content) {
                             noscript { a href=(self.address.with("refresh", "10")) { "Refresh every 10 seconds" } }
                         }
                     }
@@ -154,6 +154,11 @@ impl Frame<'_> {
 /// A part of a page that the script replaces every few seconds. Its name must be unique on the page.
 pub(super) fn live(name: &str, content: Markup) -> Markup {
     html! { div data-live=(name) { (content) } }
+}
+
+/// Whether the script refreshes a page with this content.
+pub(super) fn is_live(content: &Markup) -> bool {
+    content.0.contains(" data-live=\"")
 }
 
 /// A labelled value, in a `dl.tiles`.

@@ -1,7 +1,7 @@
 //! Turns pages and errors into responses, as HTML or JSON.
 
 use super::address::Address;
-use super::layout::{Frame, Head, Section, live};
+use super::layout::{Frame, Head, Section, is_live, live};
 use super::problem::Problem;
 use super::visit::{Format, Visit};
 use crate::admin::AdminState;
@@ -87,13 +87,13 @@ pub(super) fn status(visit: &Visit) -> StatusCode {
 pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
     let frame = Frame { address: &visit.address, root: &visit.root, access: Some((&visit.running, &visit.viewer)) };
     let rejection = visit.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));
-    frame.render(head, &html! {
+    let notes = html! { @for error in errors(visit) { p.problem { (error) " This page may be incomplete." } } };
+    let content = html! {
         @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.problem.sentence) } }
-        @if visit.services().controller.member().is_some() {
-            (live("errors", html! { @for error in errors(visit) { p.problem { (error) " This page may be incomplete." } } }))
-        }
+        @if is_live(content) && visit.services().controller.member().is_some() { (live("errors", notes)) } @else { (notes) }
         (content)
-    })
+    };
+    frame.render(head, &content)
 }
 
 fn errors(visit: &Visit) -> Vec<String> {
