@@ -144,6 +144,7 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
     }
     let waiting: i64 = partitions.iter().filter_map(|partition| partition.waiting).sum();
     match (group.lag, partitions.iter().find_map(|partition| partition.oldest.as_ref())) {
+        _ if partitions.iter().all(|partition| partition.lag.is_none()) => "The group has no start offsets yet.".into(),
         (0, _) => "The group has finished all records.".into(),
         _ if group.members == 0 => {
             "The group has no members, so nothing is being delivered. Start its consumers.".into()
