@@ -167,7 +167,7 @@ fn a_page_names_the_broker_whose_data_it_lacks() {
     cluster.holder.kill();
 
     let groups = console.json("/groups");
-    assert!(groups["errors"][0].as_str().unwrap().starts_with("Could not reach broker 1: "), "{groups}");
+    assert!(groups["errors"][0].as_str().unwrap().starts_with("Could not reach broker 1 at "), "{groups}");
     crate::json::assert_documented(&[groups]);
     assert!(console.get("/groups").1.contains("This page may be incomplete."));
     assert_eq!(console.json("/topics/t/messages")["errors"], json!(["Only 0 of 1 partitions are available."]));

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a page waits for the start offsets of share groups. After that, their lag is unknown.
-const SHARE_STATES_TIMEOUT: Duration = Duration::from_secs(2);
+pub(in crate::admin::console) const SHARE_STATES_TIMEOUT: Duration = Duration::from_secs(1);
 /// A lag in time takes a request if the partition is on another broker. A page asks for this many, the largest lags first.
 const REMOTE_TIMES_MAX: usize = 32;
 

@@ -144,7 +144,9 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
     }
     let waiting: i64 = partitions.iter().filter_map(|partition| partition.waiting).sum();
     match (group.lag, partitions.iter().find_map(|partition| partition.oldest.as_ref())) {
-        _ if partitions.iter().all(|partition| partition.lag.is_none()) => "The group has no start offsets yet.".into(),
+        _ if partitions.iter().all(|partition| partition.lag.is_none()) => {
+            "The lag is unknown: the group has no start offsets yet, or their coordinator is unavailable.".into()
+        }
         (0, _) => "The group has finished all records.".into(),
         _ if group.members == 0 => {
             "The group has no members, so nothing is being delivered. Start its consumers.".into()
@@ -206,7 +208,7 @@ impl SharePage {
         let (rows, links) = paged(&visit.address, &self.partitions);
         html! {
             h2 { "Partitions" }
-            @if rows.is_empty() { p.empty { "The group has not read any topic." } } @else {
+            @if rows.is_empty() { p.empty { "No start offsets are known." } } @else {
                 (table("Partitions", &COLUMNS, html! { @for row in rows { tr {
                     th scope="row" { a href=(format!("topics/{}", row.topic)) { (row.topic) } }
                     td.number { (row.partition) }

@@ -3,7 +3,7 @@
 //! Invariant: the number of requests depends on the number of brokers, not on the number of groups.
 
 use super::{CHANGE_TIMEOUT, check, collect, coordinators, leader, partitions_of, send, send_within};
-use crate::admin::console::groups::{Description, Member, Position};
+use crate::admin::console::groups::{Description, Member, Position, SHARE_STATES_TIMEOUT};
 use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
 use crate::client::{text, topic_name};
@@ -20,6 +20,7 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
 };
 use std::collections::{BTreeSet, HashMap};
+use tokio::time::timeout;
 
 const KINDS: [GroupKind; 3] = [GroupKind::Classic, GroupKind::Consumer, GroupKind::Share];
 const STATES: [&str; 6] = ["Empty", "Stable", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
@@ -168,7 +169,11 @@ async fn start_offsets(
     ids: &[WireId],
 ) -> Result<HashMap<GroupId, Vec<Position>>, Problem> {
     let mut groups = HashMap::<GroupId, Vec<Position>>::new();
-    for group in send(visit, broker, start_offsets_request(ids)).await?.groups {
+    // The broker may wait for a share coordinator that is down. The rest of its groups is still worth showing.
+    let Ok(response) = timeout(SHARE_STATES_TIMEOUT, send(visit, broker, start_offsets_request(ids))).await else {
+        return Ok(groups);
+    };
+    for group in response?.groups {
         let positions = groups.entry(group.group_id.as_str().into()).or_default();
         for topic in group.topics {
             for found in topic.partitions {

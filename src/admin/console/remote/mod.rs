@@ -11,6 +11,7 @@ pub(super) mod transactions;
 
 use super::problem::Problem;
 use super::visit::Visit;
+use crate::client::Error;
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use crate::wire::{ErrorCode, NONE, name_of};
 use axum::http::StatusCode;
@@ -71,7 +72,13 @@ async fn send_within<R: Request>(
     }
     let member = visit.services().controller.member().expect("only a broker of a cluster finds other brokers");
     member.send_to_broker(broker, timeout, |_| request).await.map_err(|error| {
-        let problem = Problem::new(StatusCode::BAD_GATEWAY, format!("Could not reach broker {broker}: {error}."));
+        let sentence = match error {
+            Error::Unreachable { address, reason } => {
+                format!("Could not reach broker {broker} at {address}: {reason}.")
+            }
+            error => format!("A request to broker {broker} failed: {error}."),
+        };
+        let problem = Problem::new(StatusCode::BAD_GATEWAY, sentence);
         visit.failed_brokers.lock().insert(broker, problem.clone());
         problem
     })
