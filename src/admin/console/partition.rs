@@ -12,7 +12,6 @@ use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
 use axum::http::StatusCode;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -39,7 +38,7 @@ impl AnyPartition {
     pub(super) fn available(visit: &Visit, names: Vec<TopicPartition>) -> Vec<AnyPartition> {
         let found: Vec<_> = names.into_iter().map(|name| (local_replica(visit, &name), name)).collect();
         let elsewhere = found.iter().filter(|(local, _)| local.is_none()).map(|(_, name)| name);
-        let offsets = remote::partitions::offsets(visit, elsewhere.collect::<BTreeSet<_>>());
+        let offsets = remote::partitions::offsets(visit, elsewhere);
         let located = found.into_iter().filter_map(|(local, name)| {
             let remote = || Some(Location::Remote(visit.clone(), Mutex::new(offsets.get(&name)?.clone())));
             Some(AnyPartition { location: local.map(Location::Local).or_else(remote)?, name })

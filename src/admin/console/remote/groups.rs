@@ -2,7 +2,7 @@
 //!
 //! Invariant: the number of requests depends on the number of brokers, not on the number of groups.
 
-use super::{CHANGE_TIMEOUT, check, collect, coordinators, leader, partitions_of, send, send_within};
+use super::{CHANGE_TIMEOUT, check, collect, coordinators, leader, partition_of, partitions_of, send, send_within};
 use crate::admin::console::groups::{Description, Member, Position, SHARE_STATES_TIMEOUT};
 use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
@@ -146,7 +146,7 @@ async fn offsets(visit: &Visit, broker: BrokerId, ids: &[WireId]) -> Result<Hash
             // From version 10 on, the response has only the topic's id.
             let name = image.topic_by_id(TopicId(topic.topic_id)).map_or(&**topic.name, |topic| topic.name.as_str());
             for found in topic.partitions.iter().filter(|found| found.committed_offset >= 0) {
-                positions.extend(partitions_of(name, &[found.partition_index]).pop().map(|partition| Position {
+                positions.extend(partition_of(name, found.partition_index).map(|partition| Position {
                     metadata: found.metadata.as_deref().unwrap_or_default().into(),
                     ..Position::new(partition, Some(Offset(found.committed_offset)))
                 }));
@@ -178,7 +178,7 @@ async fn start_offsets(
         for topic in group.topics {
             for found in topic.partitions {
                 let [start, lag] = [found.start_offset, found.lag].map(|number| (number >= 0).then_some(number));
-                let name = partitions_of(&topic.topic_name, &[found.partition_index]).pop();
+                let name = partition_of(&topic.topic_name, found.partition_index);
                 positions.extend(name.map(|name| Position { lag, ..Position::new(name, start.map(Offset)) }));
             }
         }
@@ -202,7 +202,7 @@ pub(in crate::admin::console) fn statuses(
             for topic in group.topics {
                 statuses.extend(topic.partitions.iter().filter_map(|found| {
                     let status = serde_json::from_slice(found.unknown_tagged_fields.get(&STATUS_TAG)?).ok()?;
-                    let name = partitions_of(&topic.topic_name, &[found.partition_index]).pop()?;
+                    let name = partition_of(&topic.topic_name, found.partition_index)?;
                     Some((group.group_id.as_str().into(), name, status))
                 }));
             }

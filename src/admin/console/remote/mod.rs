@@ -99,8 +99,11 @@ fn check(broker: BrokerId, code: i16) -> Result<(), Problem> {
     Err(Problem::new(StatusCode::BAD_GATEWAY, format!("Broker {broker} returned {}.{hint}", name_of(code))))
 }
 
-/// The partitions of a topic in a response.
+/// A partition in a response; `None` if the topic's name is invalid.
+fn partition_of(topic: &str, index: i32) -> Option<TopicPartition> {
+    Some(TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex(index) })
+}
+
 fn partitions_of(topic: &str, indexes: &[i32]) -> Vec<TopicPartition> {
-    let Ok(topic) = TopicName::new(topic) else { return Vec::new() };
-    indexes.iter().map(|index| TopicPartition { topic: topic.clone(), partition: PartitionIndex(*index) }).collect()
+    indexes.iter().filter_map(|index| partition_of(topic, *index)).collect()
 }

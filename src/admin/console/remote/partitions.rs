@@ -1,6 +1,6 @@
 //! Offsets and records of partitions, from their leaders. All functions block the calling thread.
 
-use super::{CHANGE_TIMEOUT, check, collect, leader, partitions_of, send};
+use super::{CHANGE_TIMEOUT, check, collect, leader, partition_of, send};
 use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
 use crate::client::topic_name;
@@ -36,7 +36,10 @@ pub(in crate::admin::console) fn offsets<'a>(
     let found = collect(visit, by_leader.keys().copied(), async |leader| {
         let starts = list_offsets(visit, leader, &by_leader[&leader], EARLIEST).await?;
         let ends = list_offsets(visit, leader, &by_leader[&leader], LATEST).await?;
-        Ok(starts.into_iter().filter_map(|(name, start)| ends.get(&name).map(|end| (name, start..*end))).collect())
+        Ok(starts
+            .into_iter()
+            .filter_map(|(name, start)| ends.get(&name).map(|end| (name, start..start.max(*end))))
+            .collect())
     });
     found.into_iter().collect()
 }
@@ -69,7 +72,7 @@ async fn list_offsets(
     for topic in send(visit, leader, request).await?.topics {
         for found in topic.partitions {
             check(leader, found.error_code)?;
-            let name = partitions_of(&topic.name, &[found.partition_index]).pop().filter(|_| found.offset >= 0);
+            let name = partition_of(&topic.name, found.partition_index).filter(|_| found.offset >= 0);
             offsets.extend(name.map(|name| (name, Offset(found.offset))));
         }
     }
