@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use world::{Flush, Link, NODES, TIMEOUT};
 
-/// The number of faults in a history. Short histories cover each pair of faults several times, at different moments.
+/// The number of faults in a history.
 const SHORT: RangeInclusive<u64> = 1..=2;
 const LONG: RangeInclusive<u64> = 3..=10;
 
