@@ -251,7 +251,7 @@ fn log_verify_accepts_kafkas_directory_before_and_after_the_adoption() {
         assert!(kafkas.lines().any(|line| line.starts_with(&format!("{topic} "))), "{kafkas}");
     }
     assert!(adopt(&data, &[]).status.success());
-    assert!(verify().contains("__cluster_metadata "), "Klamm's metadata log has the same format");
+    assert!(verify().contains("segments "));
 }
 
 #[test]

@@ -42,7 +42,8 @@ pub struct Verifier {
     /// Damaged checkpoint files, to be reported with the findings of the directory.
     unreadable: Vec<Finding>,
     folders: BTreeMap<TopicPartition, PathBuf>,
-    formatted_by: FormattedBy,
+    /// The folder of Klamm's metadata log. Kafka's is verified like a partition.
+    metadata_folder: Option<PathBuf>,
 }
 
 /// The contents of the checkpoint files.
@@ -81,9 +82,11 @@ impl Verifier {
             high_watermarks: read(checkpoint_files::HIGH_WATERMARKS),
             cleaned: read(checkpoint_files::CLEANED),
         };
-        let mut folders = BTreeMap::new();
+        let (mut folders, mut metadata_folder) = (BTreeMap::new(), None);
         for name in partition_folder::folders(path)? {
-            if let Some(topic_partition) = partition_folder::parse_folder_name(&name) {
+            if name == partition_folder::CLUSTER_METADATA && meta.formatted_by == FormattedBy::Us {
+                metadata_folder = Some(path.join(name));
+            } else if let Some(topic_partition) = partition_folder::parse_folder_name(&name) {
                 folders.insert(topic_partition, path.join(name));
             }
         }
@@ -102,7 +105,7 @@ impl Verifier {
             offsets,
             unreadable,
             folders,
-            formatted_by: meta.formatted_by,
+            metadata_folder,
         })
     }
 
@@ -136,6 +139,9 @@ impl Verifier {
             }
         }
         self.compare_topic_ids(&mut reporter);
+        if let Some(folder) = &self.metadata_folder {
+            metadata::verify(folder, self.last_stop, &mut reporter);
+        }
         VerifierSummary { problems: reporter.finish(), ..VerifierSummary::default() }
     }
 
@@ -146,11 +152,6 @@ impl Verifier {
         on_event: &mut dyn FnMut(VerifierEvent<'_>),
     ) -> VerifierSummary {
         let Some(folder) = self.folders.get(topic_partition) else { return VerifierSummary::default() };
-        if self.formatted_by == FormattedBy::Us && topic_partition.to_string() == partition_folder::CLUSTER_METADATA {
-            let mut reporter = Reporter::new(&self.path, on_event);
-            let tally = metadata::verify(folder, self.last_stop, &mut reporter);
-            return VerifierSummary { problems: reporter.finish(), ..tally };
-        }
         let last_stop = self.failed.get(topic_partition).copied().unwrap_or(self.last_stop);
         let recovery_point = self.offsets.recovery_points.get(topic_partition).copied();
         // An interrupted compaction has not saved its progress, but it cannot have passed the recovery point.

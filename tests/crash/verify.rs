@@ -90,9 +90,7 @@ fn verify_finds_no_problem_after_a_clean_stop_or_a_kill_and_changes_nothing() {
         assert_eq!(before.contains_key(&data.join(".kafka_cleanshutdown")), way == "stopped");
         let (code, output, errors) = verify(&["--data-dir", &directory]);
         assert_eq!((code, errors.as_str()), (0, ""), "{way}: {output}");
-        assert_eq!(output.lines().count(), 4, "{output}");
-        assert!(output.lines().any(|line| line.starts_with("__cluster_metadata ")), "{output}");
-        let output = verify(&[&directory, &topic]).1;
+        assert_eq!(output.lines().count(), 3, "{output}");
         let logs = files_in(&data, ".log");
         let bytes: u64 = logs.iter().map(|path| logical_bytes(path)).sum();
         let segments = logs.len() as u64;
@@ -124,6 +122,19 @@ fn verify_reports_file_position_and_offset_of_damage_and_exits_with_1() {
     assert!(output.starts_with(&expected), "{output}");
     assert_eq!(totals(&output)[5], 1);
     assert_eq!(verify(&[&directory]).0, 1, "verify must not repair damage");
+}
+
+#[test]
+fn verify_reports_a_damaged_metadata_log() {
+    let mut broker = Broker::start_ours(&[]);
+    assert!(broker.stop().0.success());
+    let log = broker.data().join("__cluster_metadata-0/00000000000000000000.log");
+    let mut bytes = fs::read(&log).expect("a segment can be read");
+    bytes[30] ^= 4;
+    fs::write(&log, bytes).expect("a segment can be written");
+    let (code, output, _) = verify(&[broker.data().to_str().expect("a path is text")]);
+    assert_eq!((code, totals(&output)[5]), (1, 1), "{output}");
+    assert!(output.starts_with("__cluster_metadata-0: "), "{output}");
 }
 
 #[test]
