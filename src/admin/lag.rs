@@ -48,16 +48,13 @@ impl PartitionLag {
 impl GroupLag {
     /// The lag in records, of all partitions or of those of one topic.
     pub(super) fn records(&self, topic: Option<&TopicName>) -> i64 {
-        self.of(topic).filter_map(PartitionLag::records).sum()
+        let wanted = self.partitions.iter().filter(|lag| topic.is_none_or(|topic| lag.partition.topic == *topic));
+        wanted.filter_map(PartitionLag::records).sum()
     }
 
-    /// The lag in time: the maximum over all partitions, or over those of one topic.
-    pub(super) fn time(&self, topic: Option<&TopicName>, now: TimestampMs) -> Option<Duration> {
-        self.of(topic).filter_map(|lag| lag.time(now)).max()
-    }
-
-    fn of(&self, topic: Option<&TopicName>) -> impl Iterator<Item = &PartitionLag> {
-        self.partitions.iter().filter(move |lag| topic.is_none_or(|topic| lag.partition.topic == *topic))
+    /// The lag in time: the maximum over all partitions.
+    pub(super) fn time(&self, now: TimestampMs) -> Option<Duration> {
+        self.partitions.iter().filter_map(|lag| lag.time(now)).max()
     }
 }
 

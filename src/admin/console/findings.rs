@@ -248,7 +248,7 @@ fn check_groups(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
 /// Reports groups that fall behind or were abandoned, the largest lag first. `grows` returns whether a group's lag is growing.
 fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> bool, now: TimestampMs) -> Vec<Finding> {
     let check = |group| {
-        let time = GroupLag::time(group, None, now).filter(|time| *time > LAGS)?;
+        let time = GroupLag::time(group, now).filter(|time| *time > LAGS)?;
         let grows = grows(&group.id);
         (grows || group.members == 0 && time > ABANDONED).then_some((group, time, grows))
     };

@@ -59,8 +59,8 @@ pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
         snapshot.groups.iter().map(|group| (group.records(None), group)).filter(|(lag, _)| *lag > 0).collect();
     lagging.sort_by_key(|(lag, _)| Reverse(*lag));
     let slowest: Vec<_> = lagging.iter().take(TOP).map(|(_, group)| (*group).clone()).collect();
-    let mut slowest = groups::rows(visit, &slowest, None);
-    let shared = Vec::from_iter(groups::share_rows(visit, &shared, None).into_iter().filter(|group| group.lag > 0));
+    let mut slowest = groups::rows(visit, &slowest);
+    let shared = Vec::from_iter(groups::share_rows(visit, &shared).into_iter().filter(|group| group.lag > 0));
     let lagging_groups = lagging.len() + shared.len();
     slowest.extend(shared);
     slowest.sort_by_key(|group| Reverse(group.lag));

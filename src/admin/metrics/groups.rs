@@ -40,8 +40,7 @@ pub(super) fn write(
     page.untyped(&name("current_offset_sum"), "The sum of a group's committed offsets in a topic", offsets)?;
     let lags = by_topic(groups, |lag| lag.records().unwrap_or(0));
     page.untyped(&name("lag_sum"), "The lag of a group in a topic, in records", lags)?;
-    let lags =
-        groups.iter().filter_map(|group| Some(([("group", group.id.as_str())], group.time(None, now)?.as_secs_f64())));
+    let lags = groups.iter().filter_map(|group| Some(([("group", group.id.as_str())], group.time(now)?.as_secs_f64())));
     page.gauges(&name("group_max_lag_seconds"), "The age of the oldest unread record of a group", lags)?;
     let unknown = groups.iter().map(|group| {
         let unknown = group.partitions.iter().filter(|lag| lag.end.is_none()).count();

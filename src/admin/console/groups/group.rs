@@ -113,7 +113,7 @@ fn build_for_consumers(visit: &Visit, described: Description, lag: GroupLag) -> 
     let chart = || Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64));
     GroupPage {
         coordinator: coordinator.unwrap_or(visit.services().config.node_id.0),
-        group: rows(visit, std::slice::from_ref(&lag), None).remove(0),
+        group: rows(visit, std::slice::from_ref(&lag)).remove(0),
         diagnosis: diagnosis(&described, &lag, &course),
         charts: coordinator.is_none().then(chart).into_iter().collect(),
         members: members(visit, &described.members),

@@ -21,8 +21,8 @@ pub(super) struct Groups {
 
 pub(super) fn build(visit: &Visit) -> Result<Groups, Problem> {
     let found = all(visit, snapshot::groups(&visit.running), visit.name_filter());
-    let (mut groups, sort) = (rows(visit, &found.consumers, None), Sort::new(&visit.address, ORDER));
-    groups.extend(share_group::rows(visit, &found.shared, None));
+    let (mut groups, sort) = (rows(visit, &found.consumers), Sort::new(&visit.address, ORDER));
+    groups.extend(share_group::rows(visit, &found.shared));
     sort.apply(&mut groups, |a, b| match sort.key {
         "state" => a.state.cmp(b.state),
         "members" => a.members.cmp(&b.members),

@@ -6,9 +6,10 @@ use crate::admin::console::problem::Problem;
 use crate::admin::console::remote;
 use crate::admin::console::visit::Visit;
 use crate::admin::lag::{GroupLag, PartitionLag, time_of};
+use crate::admin::snapshot;
 use crate::coordinator::GroupKind;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, TopicPartition};
+use crate::types::{GroupId, TopicName, TopicPartition};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -27,11 +28,29 @@ pub(in crate::admin::console) struct Groups {
 }
 
 /// Adds the groups of other brokers to those of this one, and keeps those with a wanted name.
-pub(in crate::admin::console) fn all(
-    visit: &Visit,
-    mut local: Vec<GroupLag>,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Groups {
+pub(in crate::admin::console) fn all(visit: &Visit, local: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Groups {
+    let mut groups = collect(visit, local, is_wanted);
+    complete(visit, &mut groups.consumers);
+    groups
+}
+
+/// The groups with offsets in a topic, without their other topics.
+pub(in crate::admin::console) fn of_topic(visit: &Visit, topic: &TopicName) -> Groups {
+    let mut groups = collect(visit, snapshot::groups(&visit.running), |_| true);
+    groups.consumers.retain_mut(|group| {
+        group.partitions.retain(|lag| lag.partition.topic == *topic);
+        !group.partitions.is_empty()
+    });
+    groups.shared.retain_mut(|group| {
+        group.positions.retain(|position| position.partition.topic == *topic);
+        !group.positions.is_empty()
+    });
+    complete(visit, &mut groups.consumers);
+    groups
+}
+
+/// Like [`all`], without the lag in partitions on other brokers.
+fn collect(visit: &Visit, mut local: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Groups {
     let is_wanted = |id: &str| is_wanted(id) && visit.sees(Resource::Group(id));
     local.retain(|group| is_wanted(group.id.as_str()));
     let (shared, mut consumers): (Vec<_>, Vec<_>) = local.into_iter().partition(|group| group.kind == GroupKind::Share);
@@ -48,7 +67,6 @@ pub(in crate::admin::console) fn all(
         }
     }
     shared.iter_mut().for_each(|group| hide_topics(visit, group));
-    complete(visit, &mut consumers);
     Groups { consumers, shared }
 }
 

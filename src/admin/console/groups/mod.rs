@@ -14,7 +14,7 @@ use crate::admin::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use description::{Description, Member, Position};
-pub(super) use lookup::{Groups, SHARE_STATES_TIMEOUT, all};
+pub(super) use lookup::{Groups, SHARE_STATES_TIMEOUT, all, of_topic};
 pub(super) use offsets::{commit, committed};
 pub(super) use row::{GroupRow, rows, table};
 pub(super) use share_group::rows as share_rows;

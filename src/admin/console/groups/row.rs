@@ -8,7 +8,6 @@ use crate::admin::console::visit::Visit;
 use crate::admin::history::grows;
 use crate::admin::lag::GroupLag;
 use crate::coordinator::GroupKind;
-use crate::types::TopicName;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::time::Duration;
@@ -28,16 +27,16 @@ pub(in crate::admin::console) struct GroupRow {
     pub(super) is_growing: bool,
 }
 
-/// The rows of classic and consumer groups, with their lag in all topics or in one.
-pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[GroupLag], topic: Option<&TopicName>) -> Vec<GroupRow> {
+/// The rows of classic and consumer groups.
+pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[GroupLag]) -> Vec<GroupRow> {
     let (history, now) = (visit.running.history.lock(), visit.now());
     let row = |group: &GroupLag| GroupRow {
         id: group.id.to_string(),
         kind: group.kind.name(),
         state: group.state,
         members: group.members,
-        lag: group.records(topic),
-        lag_seconds: group.time(topic, now).map(|time| time.as_secs_f64()),
+        lag: group.records(None),
+        lag_seconds: group.time(now).map(|time| time.as_secs_f64()),
         is_growing: history.lags_of(&group.id).is_some_and(grows),
     };
     groups.iter().map(row).collect()

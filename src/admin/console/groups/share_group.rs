@@ -10,7 +10,7 @@ use crate::admin::console::text::{count, counted, name};
 use crate::admin::console::visit::Visit;
 use crate::config::DEAD_LETTER_TOPIC;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, TimestampMs, TopicName, TopicPartition};
+use crate::types::{GroupId, TimestampMs, TopicPartition};
 use crate::wire::share_status::{ShareStatus, ShareTotals};
 use maud::{Markup, html};
 use serde::Serialize;
@@ -56,19 +56,10 @@ struct PartitionRow {
     dead_letters: Option<u64>,
 }
 
-/// The rows of share groups with their lag in all topics; or of those that read one topic, with their lag there.
-pub(in crate::admin::console) fn rows(
-    visit: &Visit,
-    groups: &[Description],
-    topic: Option<&TopicName>,
-) -> Vec<GroupRow> {
+/// The rows of share groups.
+pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[Description]) -> Vec<GroupRow> {
     let statuses = statuses(visit, groups);
-    let rows = groups.iter().filter_map(|group| {
-        let mut partitions = partitions(group, &statuses);
-        partitions.retain(|partition| topic.is_none_or(|topic| topic.as_str() == partition.topic));
-        (topic.is_none() || !partitions.is_empty()).then(|| row(group, &partitions))
-    });
-    rows.collect()
+    groups.iter().map(|group| row(group, &partitions(group, &statuses))).collect()
 }
 
 fn row(group: &Description, partitions: &[PartitionRow]) -> GroupRow {

@@ -13,7 +13,6 @@ use crate::admin::console::table::{Column, first, paged, table};
 use crate::admin::console::text::{bytes, count, list, name};
 use crate::admin::console::visit::Visit;
 use crate::admin::history::TopicRates;
-use crate::admin::snapshot;
 use crate::handlers::TopicAccess;
 use crate::metadata::Topic;
 use crate::partition::LookupError;
@@ -60,10 +59,9 @@ struct PartitionRow {
 
 pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, Problem> {
     let topic = find(visit, name, Operation::Describe)?;
-    let Groups { consumers: mut readers, shared } = groups::all(visit, snapshot::groups(&visit.running), |_| true);
-    readers.retain(|group| group.partitions.iter().any(|lag| lag.partition.topic == topic.name));
-    let mut groups = groups::rows(visit, &readers, Some(&topic.name));
-    groups.extend(groups::share_rows(visit, &shared, Some(&topic.name)));
+    let Groups { consumers, shared } = groups::of_topic(visit, &topic.name);
+    let mut groups = groups::rows(visit, &consumers);
+    groups.extend(groups::share_rows(visit, &shared));
     groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
     let (row, rates, end) = {
         let history = visit.running.history.lock();
