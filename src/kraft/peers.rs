@@ -4,7 +4,7 @@ use super::ClusterMembership;
 use crate::client::{Connection, Error, address, topic_name};
 use crate::metadata::Topic;
 use crate::types::{BrokerId, Offset, PartitionIndex};
-use crate::wire::{NONE, name_of};
+use crate::wire::{ErrorCode, NONE, name_of};
 use bytes::Bytes;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -81,6 +81,9 @@ impl ClusterMembership {
         let message = result.error_message.as_deref().unwrap_or_default();
         match result.error_code {
             NONE => Ok(Offset(result.base_offset)),
+            code if code == ErrorCode::TopicAuthorizationFailed.code() => {
+                Err(format!("broker {leader} returned {}: grant the brokers' user Write on the topic", name_of(code)))
+            }
             code => Err(format!("broker {leader} returned {} {message}", name_of(code)).trim_end().to_owned()),
         }
     }

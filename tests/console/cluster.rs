@@ -9,28 +9,31 @@ use crate::support::requests::{Topic, metadata_request, produce, topic_name};
 use crate::support::wait_until;
 use serde_json::{Value, json};
 
-pub fn start_controller() -> Broker {
-    let settings = "[node]\nid = 100\n[kafka]\n\"process.roles\" = \"controller\"\n\"controller.listener.names\" = \"CONTROLLER\"\n";
-    Broker::start_listening(
-        tempfile::tempdir().unwrap(),
-        &["CONTROLLER"],
-        &format!("[admin]\nlisten = \"\"\n{settings}"),
-    )
+/// Starts a controller. `kafka` has further settings of the section `[kafka]`.
+pub fn start_controller(kafka: &str) -> Broker {
+    let mut text = "[admin]\nlisten = \"\"\n[node]\nid = 100\n[kafka]\n\"process.roles\" = \"controller\"\n".to_owned();
+    text += &format!("\"controller.listener.names\" = \"CONTROLLER\"\n{kafka}");
+    Broker::start_listening(tempfile::tempdir().unwrap(), &["CONTROLLER"], &text)
 }
 
 /// Starts a broker whose internal topics have one partition with one replica. `admin` has settings of its console.
 pub fn start_broker(id: i32, controller: &Broker, admin: &str) -> (Broker, Console) {
+    start(&broker_settings(id, controller, admin))
+}
+
+/// The settings of [`start_broker`], from within the section `[admin]` into the section `[kafka]`.
+pub fn broker_settings(id: i32, controller: &Broker, admin: &str) -> String {
     let mut text = format!("{admin}\n[node]\nid = {id}\n[kafka]\n\"process.roles\" = \"broker\"\n");
     text += &format!("\"controller.quorum.bootstrap.servers\" = {:?}\n", controller.address());
     for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
         text += &format!("\"{topic}.num.partitions\" = 1\n\"{topic}.replication.factor\" = 1\n");
     }
-    start(&(text + "\"transaction.state.log.min.isr\" = 1\n\"share.coordinator.state.topic.min.isr\" = 1"))
+    text + "\"transaction.state.log.min.isr\" = 1\n\"share.coordinator.state.topic.min.isr\" = 1\n"
 }
 
 #[test]
 fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
-    let controller = start_controller();
+    let controller = start_controller("");
     let [(one, console), (mut two, other)] = [1, 2].map(|id| start_broker(id, &controller, ""));
     for name in ["relaxed", "strict", "gone"] {
         console.change("/topics", &format!("name={name}&partitions=2&replicas=2"));

@@ -11,6 +11,7 @@ mod other_brokers;
 mod permissions;
 mod queues;
 mod records;
+mod secured_cluster;
 mod speed;
 
 use http::Console;

@@ -26,7 +26,7 @@ struct Cluster {
 
 impl Cluster {
     fn start() -> Cluster {
-        let controller = start_controller();
+        let controller = start_controller("");
         let (holder, local) = start_broker(1, &controller, "");
         let mut records = ["a", "b", "c", "d"].map(|key| record(key, format!(r#"{{"id": "{key}"}}"#), &[]));
         (1..).zip(&mut records).for_each(|(second, record)| record.timestamp -= 60_000 - second * 1000);
@@ -65,6 +65,27 @@ fn records_are_searched_sent_and_copied_at_their_leader() {
     assert_eq!(each(&console.json("/topics/t")["partitions"], "end_offset"), json!([5]));
     assert!(console.post("/topics/t/copy", "to=copies&most=9&question=text%3Dnew").1.contains("1 record copied"));
     assert_eq!(cluster.local.json("/topics/copies/0/0")["payload"], "new");
+}
+
+#[test]
+fn a_topic_is_emptied_at_all_its_leaders() {
+    let cluster = Cluster::start();
+    let (_other, console) = cluster.join();
+    console.change("/topics", "name=spread&partitions=2");
+    wait_until("each broker leads a partition", || {
+        each(&console.json("/topics/spread")["partitions"], "end_offset") == json!([0, 0])
+    });
+    let leaders = each(&console.json("/topics/spread")["partitions"], "leader");
+    assert_ne!(leaders[0], leaders[1]);
+    for partition in 0..2 {
+        console.change("/topics/spread/send", &format!("partition={partition}&value=v"));
+    }
+    console.change("/topics/spread/change", "what=empty&name=spread");
+    assert_eq!(each(&console.json("/topics/spread")["partitions"], "first_offset"), json!([1, 1]));
+
+    cluster.local.change("/topics/t/change", "what=set&name=cleanup.policy&value=compact");
+    let (status, refusal) = console.post("/topics/t/change", "what=empty&name=t");
+    assert!(status == 400 && refusal.contains("cleanup.policy=compact"), "{status} {refusal}");
 }
 
 #[test]

@@ -31,7 +31,8 @@ fn start_secured(admin: &str) -> (Broker, Console) {
     (broker, operator)
 }
 
-fn allow(operator: &Console, user: &str, operation: &str, kind: &str, more: &str) {
+/// Allows an operation on the resource `open`, or on the cluster.
+pub fn allow(operator: &Console, user: &str, operation: &str, kind: &str, more: &str) {
     let fields = format!(
         "{more}&principal={user}&permission=Allow&operation={operation}&type={kind}&pattern=Literal&resource=open"
     );

@@ -2,7 +2,10 @@
 //!
 //! Invariant: the number of requests depends on the number of brokers, not on the number of groups.
 
-use super::{CHANGE_TIMEOUT, check, collect, coordinators, leader, partition_of, partitions_of, send, send_within};
+use super::{
+    ANY_NAME, CHANGE_TIMEOUT, check, collect, coordinators, is_denial, leader, partition_of, partitions_of, send,
+    send_within,
+};
 use crate::admin::console::groups::{Description, Member, Position, SHARE_STATES_TIMEOUT};
 use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
@@ -52,6 +55,11 @@ pub(in crate::admin::console) fn one(
 }
 
 async fn list(visit: &Visit, broker: BrokerId) -> Result<Vec<(WireId, GroupKind)>, Problem> {
+    if visit.services().authorizer.is_on() {
+        let any =
+            send(visit, broker, DescribeGroupsRequest::default().with_groups(vec![WireId(text(ANY_NAME))])).await?;
+        any.groups.iter().filter(|of| is_denial(of.error_code)).try_for_each(|of| check(broker, of.error_code))?;
+    }
     let response = send(visit, broker, ListGroupsRequest::default()).await?;
     check(broker, response.error_code)?;
     let kind = |name: &str| KINDS.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name));

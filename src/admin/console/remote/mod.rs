@@ -22,6 +22,14 @@ use std::time::Duration;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A change waits for its replicas.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Lists of groups and transactions omit, without an error, what the brokers' user may not describe. A request for this name, which no ACL
+/// is likely to have, shows whether that user may describe all.
+const ANY_NAME: &str = "__klamm_console";
+const DENIALS: [ErrorCode; 3] = [
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::TransactionalIdAuthorizationFailed,
+];
 
 /// The leader of a partition, if that is another broker.
 pub(super) fn leader(visit: &Visit, topic: &str, partition: PartitionIndex) -> Option<BrokerId> {
@@ -86,17 +94,16 @@ async fn send_within<R: Request>(
 
 /// Turns an error code in a broker's response into an error of the console.
 fn check(broker: BrokerId, code: i16) -> Result<(), Problem> {
-    let denials = [
-        ErrorCode::TopicAuthorizationFailed,
-        ErrorCode::GroupAuthorizationFailed,
-        ErrorCode::TransactionalIdAuthorizationFailed,
-    ];
     let hint = match code {
         NONE => return Ok(()),
-        _ if denials.iter().any(|denial| denial.code() == code) => " Add the brokers' user to super.users.",
+        _ if is_denial(code) => " Add the brokers' user to super.users.",
         _ => "",
     };
     Err(Problem::new(StatusCode::BAD_GATEWAY, format!("Broker {broker} returned {}.{hint}", name_of(code))))
+}
+
+fn is_denial(code: i16) -> bool {
+    DENIALS.iter().any(|denial| denial.code() == code)
 }
 
 /// A partition in a response; `None` if the topic's name is invalid.

@@ -1,6 +1,6 @@
 //! Offsets and records of partitions, from their leaders. All functions block the calling thread.
 
-use super::{CHANGE_TIMEOUT, check, collect, leader, partition_of, send};
+use super::{CHANGE_TIMEOUT, check, collect, leader, partition_of, send, send_within};
 use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
 use crate::client::topic_name;
@@ -9,13 +9,14 @@ use crate::types::{BrokerId, Offset, TimestampMs, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use axum::http::StatusCode;
 use bytes::Bytes;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
+use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-/// The timestamps with which ListOffsets returns the high watermark and the log start offset.
+/// The numbers that stand for the high watermark and the log start offset in a request.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
@@ -118,6 +119,26 @@ pub(in crate::admin::console) fn produce(visit: &Visit, name: &TopicPartition, b
     let found = services.controller.member().zip(image.topic(name.topic.as_str()));
     let (member, topic) = found.ok_or("the topic was deleted")?;
     visit.wait(member.produce(topic, name.partition, batch, CHANGE_TIMEOUT))
+}
+
+/// Deletes all records of these partitions. Returns false if the topic's `cleanup.policy` forbids that.
+pub(in crate::admin::console) fn delete_records(
+    visit: &Visit,
+    leader: BrokerId,
+    topic: &TopicName,
+    indexes: &[i32],
+) -> Result<bool, Problem> {
+    let partition = |index: &i32| DeleteRecordsPartition::default().with_partition_index(*index).with_offset(LATEST);
+    let topic = DeleteRecordsTopic::default().with_name(topic_name(topic.as_str()));
+    let topics = vec![topic.with_partitions(indexes.iter().map(partition).collect())];
+    let request =
+        DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(CHANGE_TIMEOUT.as_millis() as i32);
+    let response = visit.wait(send_within(visit, leader, 2 * CHANGE_TIMEOUT, request))?;
+    let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|result| result.error_code);
+    if codes.clone().any(|code| code == ErrorCode::PolicyViolation.code()) {
+        return Ok(false);
+    }
+    codes.try_for_each(|code| check(leader, code)).map(|()| true)
 }
 
 fn find_leader(visit: &Visit, name: &TopicPartition) -> Result<BrokerId, Problem> {

@@ -1,6 +1,8 @@
 //! The transactions that other brokers coordinate. All public functions block the calling thread.
 
-use super::{CHANGE_TIMEOUT, check, collect, coordinators, leader, partitions_of, send, send_within};
+use super::{
+    ANY_NAME, CHANGE_TIMEOUT, check, collect, coordinators, is_denial, leader, partitions_of, send, send_within,
+};
 use crate::admin::console::problem::Problem;
 use crate::admin::console::transactions::Described;
 use crate::admin::console::visit::Visit;
@@ -21,6 +23,10 @@ pub(in crate::admin::console) fn coordinator(visit: &Visit, id: &TransactionalId
 /// The transactions in one of these states.
 pub(in crate::admin::console) fn all(visit: &Visit, states: &[TransactionState]) -> Vec<Described> {
     collect(visit, coordinators(visit, TRANSACTIONS_TOPIC), async |broker| {
+        if visit.services().authorizer.is_on() {
+            let any = describe(visit, broker, vec![WireId(text(ANY_NAME))]).await?;
+            any.iter().filter(|of| is_denial(of.error_code)).try_for_each(|of| check(broker, of.error_code))?;
+        }
         let states = states.iter().map(|state| text(state.name())).collect();
         let listed = send(visit, broker, ListTransactionsRequest::default().with_state_filters(states)).await?;
         check(broker, listed.error_code)?;

@@ -4,17 +4,21 @@ use super::{find, list, settings};
 use crate::admin::console::address::{Address, encoded};
 use crate::admin::console::posted::Posted;
 use crate::admin::console::problem::Problem;
+use crate::admin::console::remote;
 use crate::admin::console::requests::{TIMEOUT_MS, check, send};
 use crate::admin::console::visit::Visit;
 use crate::client::{text, topic_name};
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::controller::NewTopic;
+use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
+use crate::types::{BrokerId, PartitionIndex};
 use axum::extract::Path;
 use axum::response::Response;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
+use std::collections::BTreeMap;
 use tracing::info;
 
 /// `ConfigResource.Type.TOPIC`.
@@ -131,23 +135,34 @@ async fn delete(posted: &Posted, topic: &str) -> Result<String, Problem> {
 async fn empty(posted: &Posted, name: &str) -> Result<String, Problem> {
     let topic = find(&posted.visit, name, Operation::Delete)?;
     posted.confirm(name)?;
-    let delete_records = move |visit: &Visit| {
-        let hosted = visit.services().partitions.hosted();
-        let online = hosted.topic(topic.name.as_str()).into_iter().flat_map(|topic| topic.online_partitions());
-        let led: Vec<_> = online.filter(|partition| partition.leadership().is_local).collect();
-        if topic.name.is_internal() || led.iter().any(|partition| !partition.config().deletes) {
-            return Err(Problem::bad(
-                "what",
-                "Records of internal topics and of topics with cleanup.policy=compact cannot be deleted.",
-            ));
-        }
-        if led.len() < topic.partitions.len() {
-            return Err(Problem::refused(
-                "This broker does not lead all partitions of the topic. Use klamm topic trim.",
-            ));
-        }
-        led.iter().try_for_each(|partition| partition.delete_records(None).map(drop)).map_err(Problem::refused)
-    };
-    posted.visit.blocking(delete_records).await?;
+    posted.visit.blocking(move |visit| delete_records(visit, &topic)).await?;
     Ok(format!("topics/{name}"))
+}
+
+/// Deletes all records of a topic at the leaders of its partitions. Blocks the calling thread.
+fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
+    let hosted = visit.services().partitions.hosted();
+    let online = hosted.topic(topic.name.as_str()).into_iter().flat_map(|topic| topic.online_partitions());
+    let led: Vec<_> = online.filter(|partition| partition.leadership().is_local).collect();
+    let mut by_leader: BTreeMap<BrokerId, Vec<i32>> = BTreeMap::new();
+    for index in (0..).take(topic.partitions.len()) {
+        if let Some(leader) = remote::leader(visit, topic.name.as_str(), PartitionIndex(index)) {
+            by_leader.entry(leader).or_default().push(index);
+        }
+    }
+    let forbidden = || {
+        Problem::bad("what", "Records of internal topics and of topics with cleanup.policy=compact cannot be deleted.")
+    };
+    if topic.name.is_internal() || led.iter().any(|partition| !partition.config().deletes) {
+        return Err(forbidden());
+    }
+    if led.len() + by_leader.values().map(Vec::len).sum::<usize>() < topic.partitions.len() {
+        return Err(Problem::refused("A partition of this topic is offline. The first page has the next step."));
+    }
+    for (leader, indexes) in by_leader {
+        if !remote::partitions::delete_records(visit, leader, &topic.name, &indexes)? {
+            return Err(forbidden());
+        }
+    }
+    led.iter().try_for_each(|partition| partition.delete_records(None).map(drop)).map_err(Problem::refused)
 }
