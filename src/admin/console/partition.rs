@@ -7,7 +7,7 @@ use super::remote;
 use super::visit::Visit;
 use crate::admin::lag;
 use crate::metadata::Topic;
-use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};
+use crate::partition::{Partition, Read, ReadError, ReadOutcome, Replica};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
 use axum::http::StatusCode;
@@ -63,9 +63,20 @@ impl AnyPartition {
         AnyPartition::available(visit, vec![name]).pop().ok_or_else(|| {
             let failure =
                 remote::leader(visit, topic, partition).and_then(|id| visit.failed_brokers.lock().get(&id).cloned());
-            let sentence = format!("Cannot read {what}: it is offline. The first page has the next step.");
+            let sentence = format!("Cannot read {what}: it is offline. See Overview for what to do.");
             failure.unwrap_or_else(|| Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
         })
+    }
+
+    /// The same partition at its leader, if the replica here does not show this offset yet. A follower's high watermark trails the leader's.
+    pub(super) fn reaching(self, visit: &Visit, offset: Offset) -> AnyPartition {
+        if offset < self.offsets().end || matches!(self.location, Location::Remote(..)) {
+            return self;
+        }
+        match remote::partitions::offsets(visit, [&self.name]).remove(&self.name) {
+            Some(offsets) => AnyPartition { location: Location::Remote(visit.clone(), Mutex::new(offsets)), ..self },
+            None => self,
+        }
     }
 
     pub(super) fn index(&self) -> i32 {
@@ -138,27 +149,14 @@ impl AnyPartition {
 
     /// The offset of the first record with this timestamp or a later one; the end if there is none.
     pub(super) fn offset_at(&self, at: TimestampMs) -> Result<Offset, Problem> {
-        let Range { start: mut from, end: mut to } = self.offsets();
-        match &self.location {
-            Location::Remote(visit, _) => {
-                return Ok(remote::partitions::offset_at(visit, &self.name, at)?.unwrap_or(to));
+        let end = self.offsets().end;
+        let found = match &self.location {
+            Location::Local(partition) => {
+                partition.local_offset_for_timestamp(at).map_err(Problem::refused)?.map(|found| found.offset)
             }
-            Location::Local(partition) if partition.leadership().is_local => {
-                let found = partition.offset_for_timestamp(at, Bound::HighWatermark, None).map_err(Problem::refused)?;
-                return Ok(found.map_or(to, |found| found.offset));
-            }
-            Location::Local(_) => {}
-        }
-        // Only leaders look up timestamps. A follower finds the start of the batch by bisection.
-        while from < to {
-            let middle = Offset(from.0.midpoint(to.0));
-            match self.header_at(middle) {
-                Some(batch) if batch.max_timestamp < at => from = batch.next_offset().max(middle.plus(1)).min(to),
-                Some(batch) => to = batch.base_offset.clamp(from, middle),
-                None => to = middle,
-            }
-        }
-        Ok(from)
+            Location::Remote(visit, _) => remote::partitions::offset_at(visit, &self.name, at)?,
+        };
+        Ok(found.unwrap_or(end))
     }
 }
 

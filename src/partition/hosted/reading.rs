@@ -144,6 +144,14 @@ impl Partition {
         Ok(self.log.offset_for_timestamp(at, up_to)?.map(TimestampOffset::from))
     }
 
+    /// Like [`Self::offset_for_timestamp`] up to the high watermark, but also on a follower.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub fn local_offset_for_timestamp(&self, at: TimestampMs) -> Result<Option<TimestampOffset>, ReadError> {
+        Ok(self.log.offset_for_timestamp(at, Bound::HighWatermark)?.map(TimestampOffset::from))
+    }
+
     /// Finds the record with the largest timestamp.
     ///
     /// # Errors

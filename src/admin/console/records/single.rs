@@ -37,7 +37,8 @@ impl Serialize for RecordPage {
 
 pub(super) async fn show(visit: Visit, Path((topic, index, offset)): Path<Location>) -> Response {
     let build = move |visit: &Visit| {
-        let (partition, presenter) = (find_partition(visit, &topic, index)?, Presenter::new(visit, &topic));
+        let partition = find_partition(visit, &topic, index)?.reaching(visit, Offset(offset));
+        let presenter = Presenter::new(visit, &topic);
         let record = with_record(&partition, Offset(offset), |batch, stored| {
             presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page))
         })?;
