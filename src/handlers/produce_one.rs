@@ -4,7 +4,7 @@ use super::produce;
 use super::{Call, Client, Services};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::produce_one::{VERSION, answer, request};
-use crate::wire::{ApiKey, NONE};
+use crate::wire::{ApiKey, NONE, name_of};
 use std::collections::VecDeque;
 use tokio::time::Instant;
 
@@ -42,6 +42,6 @@ pub async fn produce_one(
     let answer = answer(&out).map_err(|e| e.to_string())?;
     match answer.error_code {
         NONE => Ok(Offset(answer.base_offset)),
-        code => Err(answer.message.unwrap_or_else(|| format!("could not append batch: Kafka error code {code}"))),
+        code => Err(answer.message.unwrap_or_else(|| format!("could not append batch: {}", name_of(code)))),
     }
 }

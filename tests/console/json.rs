@@ -93,7 +93,7 @@ fn errors_are_json_too_and_name_the_field() {
     for (path, fields, status, field) in [
         ("/topics", "name=t", 409, "name"),
         ("/topics", "name=u&partitions=0", 400, "partitions"),
-        ("/topics", "name=u&replicas=2", 409, "replicas"),
+        ("/topics", "name=u&replicas=2", 400, "replicas"),
         ("/topics", "name=u&settings=retention.sm%3D1", 400, "settings"),
         ("/topics/t/change", "what=set&name=retention.ms&value=soon", 409, "value"),
         ("/topics/t/change", "what=grow&value=1", 409, "value"),

@@ -4,7 +4,9 @@ use crate::http::{Console, each, query};
 use crate::support::batch::Record;
 use crate::support::broker::Broker;
 use crate::support::process::run;
+use crate::support::raw::Client;
 use crate::support::registry::{Apicurio, FakeRegistry};
+use crate::support::requests::{commit_request, new_group};
 use crate::{record, start, topic_with};
 use serde_json::{Value, json};
 use std::process::Command;
@@ -62,6 +64,30 @@ fn conditions_are_those_of_consume_and_all_must_hold() {
     assert_eq!(found(&console, &[("where", "$.total > 6"), ("where", ""), ("where", "key=k1")]), json!([7, 9]));
     assert_eq!(found(&console, &[("where", "header.n~[12]$")]), json!([1, 2]));
     assert_eq!([found(&console, &[("text", "h3")]), found(&console, &[("text", ":4")])], [json!([3]), json!([4])]);
+}
+
+#[test]
+fn a_text_is_found_where_json_escapes_it() {
+    let (broker, console) = start("");
+    let values = ["Zoë 😀", r#""Zo\u00eb \ud83d\ude00""#, r#""Zo\u00EB \uD83D\uDE00""#, "Zoe 😀"];
+    topic_with(&broker, "t", values.map(|value| record("k", value, &[])).into());
+    assert_eq!(found(&console, &[("text", "Zoë 😀")]), json!([0, 1, 2]));
+}
+
+#[test]
+fn the_brokers_own_topics_have_no_schemas_and_cannot_be_deleted() {
+    let (broker, console) = start("");
+    let (topic, mut client) = (topic_with(&broker, "t", Vec::new()), Client::connect(broker.address()));
+    let group = new_group(&mut client);
+    client.call(&commit_request(&group, &topic, 0), 8);
+    let page = console.get("/topics/__consumer_offsets/messages").1;
+    assert!(
+        page.contains("__consumer_offsets/") && !page.contains("Confluent format") && !page.contains("Send a record")
+    );
+    assert!(!console.get("/topics/__consumer_offsets/settings").1.contains("Delete topic"));
+    for change in ["what=delete&name=__consumer_offsets", "what=grow&value=99"] {
+        assert_eq!(console.post("/topics/__consumer_offsets/change", change).0, 400, "{change}");
+    }
 }
 
 #[test]

@@ -10,7 +10,30 @@ use serde_json_path::JsonPath;
 /// Conditions in the field `where`, at most.
 const FILTERS_MAX: usize = 10;
 
-type Text = Option<Finder<'static>>;
+/// A text to search for, as it is and in the ways in which JSON libraries escape it.
+#[derive(Debug)]
+struct Spellings(Vec<Finder<'static>>);
+
+impl Spellings {
+    fn of(text: &str) -> Spellings {
+        let escaped = |escape: fn(u16) -> String| {
+            let unit = |unit| {
+                char::from_u32(u32::from(unit)).filter(char::is_ascii).map_or_else(|| escape(unit), String::from)
+            };
+            text.encode_utf16().map(unit).collect::<String>()
+        };
+        let mut all =
+            vec![text.to_owned(), escaped(|unit| format!("\\u{unit:04x}")), escaped(|unit| format!("\\u{unit:04X}"))];
+        all.dedup();
+        Spellings(all.iter().map(|text| Finder::new(text).into_owned()).collect())
+    }
+
+    fn is_in(&self, bytes: &[u8]) -> bool {
+        self.0.iter().any(|spelling| spelling.find(bytes).is_some())
+    }
+}
+
+type Text = Option<Spellings>;
 
 /// The conditions that a record must meet. Those that are `None` match all records.
 #[derive(Debug)]
@@ -34,8 +57,7 @@ impl Conditions {
         }
         let filters = filters.into_iter().map(Filter::parse).collect::<Result<_, _>>();
         let path = Some(query.get("path").trim()).filter(|path| !path.is_empty()).map(JsonPath::parse).transpose();
-        let text =
-            |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(|text| Finder::new(text).into_owned());
+        let text = |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(Spellings::of);
         Ok(Conditions {
             filters: filters.map_err(|error| Problem::bad("where", error))?,
             text: text("text"),
@@ -53,9 +75,9 @@ impl Conditions {
     }
 
     pub(super) fn matches(&self, record: &RecordView<'_>) -> bool {
-        let has = |bytes: Option<&[u8]>, text: &Finder<'_>| bytes.is_some_and(|bytes| text.find(bytes).is_some());
+        let has = |bytes: Option<&[u8]>, text: &Spellings| bytes.is_some_and(|bytes| text.is_in(bytes));
         let in_headers =
-            |text: &Finder<'_>| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
+            |text: &Spellings| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
         self.text.as_ref().is_none_or(|text| has(record.value, text) || has(record.key, text) || in_headers(text))
             && self.key.as_ref().is_none_or(|text| has(record.key, text))
             && self.header.as_ref().is_none_or(in_headers)
@@ -71,8 +93,8 @@ impl Conditions {
         let Ok(json) = serde_json::from_slice(value) else { return false };
         path.query(&json).iter().any(|found| match (found, &self.value) {
             (_, None) => true,
-            (serde_json::Value::String(found), Some(text)) => text.find(found.as_bytes()).is_some(),
-            (other, Some(text)) => text.find(other.to_string().as_bytes()).is_some(),
+            (serde_json::Value::String(found), Some(text)) => text.is_in(found.as_bytes()),
+            (other, Some(text)) => text.is_in(other.to_string().as_bytes()),
         })
     }
 }

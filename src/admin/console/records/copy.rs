@@ -78,7 +78,7 @@ impl Copying {
             SearchEvent::Progress(_) => html! { p.progress role="status" { (counted(self.sent, "record")) " copied" } },
             SearchEvent::Ended { next_start, .. } => html! {
                 p.end role="status" {
-                    (counted(self.sent, "record")) " copied" @if next_start.is_some() { "; there are more" } ". "
+                    (counted(self.sent, "record")) " copied" @if next_start.is_some() && self.failure.is_none() { "; there are more" } ". "
                     a href=(format!("topics/{}/messages", self.to)) { "View copies" }
                 }
                 @if let Some(failure) = &self.failure { p.problem { (failure) ". Later records were not copied." } }

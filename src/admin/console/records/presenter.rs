@@ -7,7 +7,7 @@ use crate::admin::console::visit::Visit;
 use crate::config::MaskedField;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::schema::{self, Registry, SchemaId};
-use crate::types::{Offset, TimestampMs};
+use crate::types::{Offset, TimestampMs, is_internal};
 use serde_json::Value;
 use serde_json_path::JsonPath;
 use std::borrow::Cow;
@@ -52,6 +52,8 @@ pub(super) struct Shown<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Presenter {
     registry: Option<Arc<Result<Registry, schema::Error>>>,
+    /// Whether the records are the broker's own. They start with a version, which looks like the start of Confluent's format.
+    is_internal: bool,
     masks: Vec<MaskedField>,
     pub(super) hides_records: bool,
 }
@@ -61,6 +63,7 @@ impl Presenter {
         let admin = &visit.services().config.admin;
         Presenter {
             registry: visit.running.registry.clone().filter(|_| admin.shows_records),
+            is_internal: is_internal(topic),
             masks: admin.masks.iter().filter(|mask| mask.applies_to(topic)).map(|mask| mask.field.clone()).collect(),
             hides_records: !admin.shows_records,
         }
@@ -119,7 +122,7 @@ impl Presenter {
     }
 
     fn decode<'a>(&self, stored: Option<&'a [u8]>) -> (Option<Cow<'a, [u8]>>, Option<Encoding>) {
-        let Some((bytes, id)) = stored.zip(stored.and_then(schema::schema_id)) else {
+        let Some((bytes, id)) = stored.zip(stored.filter(|_| !self.is_internal).and_then(schema::schema_id)) else {
             return (stored.map(Cow::from), None);
         };
         let decoded = self.registry.as_deref().map(|registry| registry.as_ref().map_err(Clone::clone)?.decode(bytes));

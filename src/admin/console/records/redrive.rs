@@ -117,7 +117,7 @@ impl Page for Preview {
     }
 
     fn render(&self, visit: &Visit) -> Markup {
-        const COLUMNS: [Column; 3] = [Column::text("Dead letter"), Column::text("Value"), Column::text("Goes")];
+        const COLUMNS: [Column; 3] = [Column::text("Dead letter"), Column::text("Value"), Column::text("Destination")];
         let (select, confirm, query) = (Form::new(visit, "select"), Form::new(visit, "redrive"), &visit.address.query);
         let (action, total) = (format!("topics/{}/redrive", self.topic), self.targets.values().sum::<usize>());
         let conditions: Vec<&str> = query.all("where").filter(|condition| !condition.trim().is_empty()).collect();

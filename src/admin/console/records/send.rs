@@ -41,10 +41,25 @@ pub(super) fn append(
         record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
     let mut batch = BatchBuilder::new(Offset::ZERO);
     batch.append(at, record.key.as_deref(), record.value.as_deref(), &headers);
-    match remote::leader(visit, topic, partition).and(TopicName::new(topic).ok()) {
+    if visit
+        .services()
+        .image()
+        .topic(topic)
+        .and_then(|of| of.partition(partition))
+        .is_some_and(|of| of.leader.is_none())
+    {
+        return Err(format!("partition {partition} has no leader. See Overview for what to do"));
+    }
+    let appended = match remote::leader(visit, topic, partition).and(TopicName::new(topic).ok()) {
         Some(topic) => remote::partitions::produce(visit, &TopicPartition { topic, partition }, batch.build()),
         None => visit.wait(produce_one(visit.services(), &client(visit), CLIENT_ID, topic, partition, &batch.build())),
-    }
+    };
+    appended.map_err(|error| record_error(&error).unwrap_or(&error).to_owned())
+}
+
+/// The reason in Kafka's message about a rejected record, which wraps it in a list in Java's notation.
+fn record_error(message: &str) -> Option<&str> {
+    message.split_once("[RecordError(batchIndex=0, message='")?.1.strip_suffix("')]")
 }
 
 /// How the fields of the form encode bytes.

@@ -97,6 +97,7 @@ fn check(broker: BrokerId, code: i16) -> Result<(), Problem> {
     let hint = match code {
         NONE => return Ok(()),
         _ if is_denial(code) => " Add the brokers' user to super.users.",
+        _ if code == ErrorCode::NonEmptyGroup.code() => " Stop the group's consumers first.",
         _ => "",
     };
     Err(Problem::new(StatusCode::BAD_GATEWAY, format!("Broker {broker} returned {}.{hint}", name_of(code))))

@@ -12,7 +12,7 @@ use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_u
 use crate::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
-use crate::types::{BrokerId, PartitionIndex};
+use crate::types::{BrokerId, PartitionIndex, is_internal};
 use axum::extract::Path;
 use axum::response::Response;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -49,6 +49,10 @@ async fn try_create(posted: &Posted) -> Result<String, Problem> {
     };
     let (partitions, replicas) =
         (positive("partitions", "the number of partitions")?, positive("replicas", "the number of replicas")?);
+    let brokers = visit.services().image().brokers.len();
+    if replicas.is_some_and(|replicas| replicas as usize > brokers) {
+        return Err(Problem::bad("replicas", format!("Enter at most {brokers}, the number of brokers.")));
+    }
     let replication_factor = replicas.map(|replicas| i16::try_from(replicas).unwrap_or(i16::MAX));
     let topic = NewTopic { name: name.into(), partitions, replication_factor, configs, ..NewTopic::default() };
     visit.services().create_topic(topic).await.map_err(|error| {
@@ -74,6 +78,9 @@ fn setting_value(name: &str, typed: &str) -> Result<String, String> {
 pub(super) async fn change(Path(topic): Path<String>, posted: Posted) -> Response {
     let changed = match posted.text("what") {
         "set" => set(&posted, &topic).await,
+        _ if is_internal(&topic) => {
+            Err(Problem::bad("what", "The broker needs this topic as it is, so only its settings can change here."))
+        }
         "grow" => grow(&posted, &topic).await,
         "empty" => empty(&posted, &topic).await,
         "delete" => delete(&posted, &topic).await,
@@ -150,14 +157,12 @@ fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
             by_leader.entry(leader).or_default().push(index);
         }
     }
-    let forbidden = || {
-        Problem::bad("what", "Records of internal topics and of topics with cleanup.policy=compact cannot be deleted.")
-    };
-    if topic.name.is_internal() || led.iter().any(|partition| !partition.config().deletes) {
+    let forbidden = || Problem::bad("what", "Records of a topic with cleanup.policy=compact cannot be deleted.");
+    if led.iter().any(|partition| !partition.config().deletes) {
         return Err(forbidden());
     }
     if led.len() + by_leader.values().map(Vec::len).sum::<usize>() < topic.partitions.len() {
-        return Err(Problem::refused("A partition of this topic is offline. The first page has the next step."));
+        return Err(Problem::refused("A partition of this topic is offline. See Overview for what to do."));
     }
     for (leader, indexes) in by_leader {
         if !remote::partitions::delete_records(visit, leader, &topic.name, &indexes)? {

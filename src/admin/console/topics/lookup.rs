@@ -5,6 +5,7 @@ use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
+use crate::types::is_internal;
 use std::sync::Arc;
 
 /// A topic on which the viewer has a permission. Without it, the error does not reveal whether the topic exists.
@@ -23,7 +24,7 @@ pub(in crate::admin::console) fn head(visit: &Visit, name: &str, current: &'stat
         ("", "Overview", visit.sees(topic)),
         ("/messages", "Records", visit.allows(Operation::Read, topic)),
         ("/settings", "Settings", visit.allows(Operation::DescribeConfigs, topic)),
-        ("/send", "Send a record", visit.may_change(Operation::Write, topic)),
+        ("/send", "Send a record", !is_internal(name) && visit.may_change(Operation::Write, topic)),
         ("/redrive", "Redrive", takes_dead_letters && visit.may_change(Operation::Read, topic)),
     ];
     let tabs = tabs.into_iter().filter(|tab| tab.2).map(|(path, title, _)| (format!("topics/{name}{path}"), title));

@@ -11,6 +11,7 @@ use crate::admin::console::text::counted;
 use crate::admin::console::visit::Visit;
 use crate::config::{Check, Disposition, Kind, TOPIC_SETTINGS, topic_entries};
 use crate::security::{Operation, Resource};
+use crate::types::is_internal;
 use maud::{Markup, html};
 use serde::Serialize;
 
@@ -107,6 +108,9 @@ impl TopicSettings {
     }
 
     fn change_forms(&self, visit: &Visit) -> Markup {
+        if is_internal(&self.topic) {
+            return html! {};
+        }
         let (topic, partitions) = (Resource::Topic(&self.topic), self.partitions.to_string());
         let confirmed = |what: &str, title: &str, warning: String| {
             let form = Form::new(visit, what);
