@@ -108,9 +108,8 @@ impl History {
         }
     }
 
-    /// Takes a sample.
-    pub(super) fn sample(&mut self, parts: &Parts) {
-        let groups = self.lags.update(&parts.services.groups, &parts.services.partitions.hosted());
+    /// Takes a sample. `groups` are those that this broker coordinates.
+    pub(super) fn sample(&mut self, parts: &Parts, groups: &[GroupLag]) {
         self.traffic.update::<PartitionState>(&partitions(parts).0);
         let now = Counters::now(&self.traffic, parts.server.requests());
         let time = now.at - self.last.at;
@@ -128,7 +127,7 @@ impl History {
         push(&mut self.samples, sample);
         self.sampled_at = parts.services.clock.now();
         self.record_rates(&now);
-        self.record_lags(&groups);
+        self.record_lags(groups);
         push(&mut self.refused, refused(parts));
         if self.sample_count.is_multiple_of(TIMES_EVERY) {
             self.times.push_back(now.requests.clone());

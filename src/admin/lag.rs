@@ -8,7 +8,13 @@ use crate::partition::{HostedTopics, Partition, Read, ReadOutcome, Replica, Slic
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{GroupId, Offset, TimestampMs, TopicName, TopicPartition};
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::time::Duration;
+
+/// Stands for the timestamp of the first unread record if only transaction markers are unread. Its age is always 0.
+const ONLY_MARKERS: TimestampMs = TimestampMs(i64::MAX);
+/// The transaction markers that are skipped in search of the first unread record.
+const MARKERS_MAX: usize = 16;
 
 /// A consumer group and its lag.
 #[derive(Clone, Debug)]
@@ -50,6 +56,11 @@ impl GroupLag {
     pub(super) fn records(&self, topic: Option<&TopicName>) -> i64 {
         let wanted = self.partitions.iter().filter(|lag| topic.is_none_or(|topic| lag.partition.topic == *topic));
         wanted.filter_map(PartitionLag::records).sum()
+    }
+
+    /// The number of partitions whose lag is unknown.
+    pub(super) fn unknown_partitions(&self) -> usize {
+        self.partitions.iter().filter(|lag| lag.end.is_none()).count()
     }
 
     /// The lag in time: the maximum over all partitions.
@@ -104,7 +115,7 @@ fn lags(offsets: &TopicOffsets, last: &[PartitionLag], hosted: &HostedTopics) ->
             let unread = found.filter(|_| end.is_some_and(|end| committed < end));
             let unread_since = unread.and_then(|found| {
                 let known = known.filter(|known| known.committed == committed).and_then(|known| known.unread_since);
-                known.or_else(|| time_of(found, committed))
+                known.filter(|since| *since != ONLY_MARKERS).or_else(|| time_of(found, committed))
             });
             lags.push(PartitionLag { partition, committed, end, unread_since });
         }
@@ -112,9 +123,28 @@ fn lags(offsets: &TopicOffsets, last: &[PartitionLag], hosted: &HostedTopics) ->
     lags
 }
 
-/// The timestamp of the record at an offset, approximated by its batch.
-pub(super) fn time_of(partition: &Partition, offset: Offset) -> Option<TimestampMs> {
-    header_at(partition, offset).as_ref().map(first_time)
+/// [`first_unread_time`] in a partition on this broker.
+pub(super) fn time_of(partition: &Partition, committed: Offset) -> Option<TimestampMs> {
+    first_unread_time(committed..partition.positions().high_watermark.offset, |offset| header_at(partition, offset))
+}
+
+/// The timestamp of the first record in a range of unread offsets, approximated by its batch. Many clients do not commit past the marker
+/// that ends a transaction, so markers do not count.
+pub(super) fn first_unread_time(
+    unread: Range<Offset>,
+    header_at: impl Fn(Offset) -> Option<BatchInfo>,
+) -> Option<TimestampMs> {
+    let mut batch = header_at(unread.start)?;
+    for _ in 0..MARKERS_MAX {
+        if !batch.attributes.is_control() {
+            break;
+        }
+        if batch.next_offset() >= unread.end {
+            return Some(ONLY_MARKERS);
+        }
+        batch = header_at(batch.next_offset())?;
+    }
+    Some(first_time(&batch))
 }
 
 /// The timestamp of a batch's first record, or a later one if the header lacks it.
@@ -138,4 +168,36 @@ pub(super) fn header_at(partition: &Partition, offset: Offset) -> Option<BatchIn
         }
     }
     BatchInfo::parse_header(&header).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::BatchBuilder;
+    use crate::types::PartitionIndex;
+
+    /// The lag in seconds at second 100, from offset 0 on. Each batch has one record, written in the second of its offset.
+    fn seconds(is_marker: &[bool]) -> Option<u64> {
+        /// The position and the value of the control bit in a batch.
+        const CONTROL: (usize, u8) = (22, 0x20);
+        let header_at = |offset: Offset| {
+            let mut batch =
+                BatchBuilder::new(offset).append(TimestampMs(offset.0 * 1000), None, None, &[]).build().to_vec();
+            batch[CONTROL.0] |= CONTROL.1 * u8::from(is_marker[offset.0 as usize]);
+            BatchInfo::parse_header(&batch).ok()
+        };
+        let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
+        let (committed, end) = (Offset::ZERO, Offset(is_marker.len() as i64));
+        let unread_since = first_unread_time(committed..end, header_at);
+        PartitionLag { partition, committed, end: Some(end), unread_since }
+            .time(TimestampMs(100_000))
+            .map(|time| time.as_secs())
+    }
+
+    #[test]
+    fn transaction_markers_are_not_unread_records() {
+        assert_eq!(seconds(&[false, true]), Some(100));
+        assert_eq!(seconds(&[true, true, false, true]), Some(98));
+        assert_eq!(seconds(&[true, true]), Some(0));
+    }
 }

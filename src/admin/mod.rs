@@ -13,6 +13,7 @@ mod faults;
 mod health;
 mod history;
 mod lag;
+mod leader_offsets;
 mod listener;
 mod metrics;
 mod process;
@@ -172,21 +173,31 @@ impl Admin {
 /// Samples the history until the broker stops.
 async fn sample_history(running: Arc<RunningBroker>, stop: CancellationToken) {
     while timeout(history::INTERVAL, stop.cancelled()).await.is_err() {
-        let running = running.clone();
-        let done = tokio::task::spawn_blocking(move || running.history.lock().sample(&running.parts)).await;
-        done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+        let mut groups = blocking(running.clone(), |running| snapshot::groups(running)).await;
+        if let Some(member) = running.parts.services.controller.member() {
+            stop.run_until_cancelled(leader_offsets::add_ends(member, &mut groups)).await;
+        }
+        blocking(running.clone(), move |running| running.history.lock().sample(&running.parts, &groups)).await;
     }
+}
+
+/// Runs `work` on a thread that may block.
+async fn blocking<T: Send + 'static>(
+    running: Arc<RunningBroker>,
+    work: impl FnOnce(&Arc<RunningBroker>) -> T + Send + 'static,
+) -> T {
+    let done = tokio::task::spawn_blocking(move || work(&running)).await;
+    done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
 }
 
 type State = axum::extract::State<Arc<AdminState>>;
 
-/// Runs `work` on a thread that may block; `None` if the broker has not started yet.
+/// Like [`blocking`]; `None` if the broker has not started yet.
 async fn with_broker<T: Send + 'static>(
     state: Arc<AdminState>,
     work: impl FnOnce(&Arc<RunningBroker>) -> T + Send + 'static,
 ) -> Option<T> {
-    let done = tokio::task::spawn_blocking(move || state.running.get().map(work)).await;
-    done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
+    Some(blocking(state.running.get()?.clone(), work).await)
 }
 
 async fn answer_metrics(axum::extract::State(state): State, headers: HeaderMap) -> Response {

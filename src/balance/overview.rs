@@ -170,7 +170,7 @@ impl Overview {
         if self.quorum.is_none() {
             obstacles.push("no controller is active".into());
         } else if !own.is_empty() && left <= voters / 2 {
-            obstacles.push(format!("only {left} of {voters} controllers would be left, which is no majority"));
+            obstacles.push(format!("only {left} of {voters} controllers would be left, which is not a majority"));
         }
         for ((topic, index), partition) in self.partitions.iter().filter(|(_, partition)| partition.isr.contains(&id)) {
             let left = partition.isr.iter().filter(|other| **other != id && self.is_up(**other)).count();

@@ -91,7 +91,7 @@ fn a_node_may_restart_unless_the_quorum_or_a_partition_needs_it() {
     // The controllers have not noticed yet that node 3 is down.
     overview.brokers.get_mut(&3).unwrap().free_bytes = None;
     let expected = [
-        "only 1 of 3 controllers would be left, which is no majority",
+        "only 1 of 3 controllers would be left, which is not a majority",
         "t-0 needs 2 of 3 replicas in sync, and would have 1",
     ];
     assert_eq!(overview.restart_obstacles(1), expected);

@@ -1,12 +1,12 @@
 //! The console of a broker in a cluster.
 
 use crate::http::{Console, each};
-use crate::start;
-use crate::support::batch::Batch;
+use crate::support::batch::{Batch, Record};
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, produce, topic_name};
 use crate::support::wait_until;
+use crate::{record, start};
 use serde_json::{Value, json};
 
 /// Starts a controller. `kafka` has further settings of the section `[kafka]`.
@@ -33,7 +33,7 @@ pub fn broker_settings(id: i32, controller: &Broker, admin: &str) -> String {
 
 #[test]
 fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
-    let controller = start_controller("");
+    let mut controller = start_controller("");
     let [(one, console), (mut two, other)] = [1, 2].map(|id| start_broker(id, &controller, ""));
     for name in ["relaxed", "strict", "gone"] {
         console.change("/topics", &format!("name={name}&partitions=2&replicas=2"));
@@ -50,20 +50,29 @@ fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
     wait_until("the other broker has the user", || each(&other.json("/users")["users"], "name") == json!(["ada"]));
     assert_eq!(each(&console.json("/cluster")["nodes"], "id"), json!([1, 2, 100]));
 
-    // The follower of a partition finds records by their time, too.
+    // The follower of a partition finds records by their time, too, also within a batch.
     let (mut client, name) = (Client::connect(one.address()), topic_name("strict"));
     let found = client.call(&metadata_request(&[&name]), 12).topics.remove(0);
     let led = found.partitions.iter().find(|partition| partition.leader_id.0 == 1).unwrap().partition_index;
     let topic = Topic { name, id: found.topic_id };
-    for second in 1..=5 {
-        assert_eq!(produce(&mut client, 9, &topic, led, Batch::at(&["v"], second * 1000).build()).error_code, 0);
-    }
+    let records = (1..=5).map(|second| Record { timestamp: second * 1000, ..record("k", "v", &[]) }).collect();
+    assert_eq!(produce(&mut client, 9, &topic, led, Batch { records, ..Batch::of(&[""]) }.build()).error_code, 0);
     let later = "/topics/strict/messages?from=time&at=1970-01-01+00:00:03.500";
     wait_until("the follower shows the records", || each(&other.json(later)["records"], "offset") == json!([3, 4]));
+    // It shows a record before it has learned that the record is committed.
+    other.change("/topics/strict/send", &format!("partition={led}&value=sent"));
+    assert_eq!(other.json(&format!("/topics/strict/{led}/5"))["payload"], "sent");
+    assert_eq!(console.json("/")["findings"].as_array().unwrap().iter().find(|of| of["harm"] == "outage"), None);
 
     two.stop();
     wait_until("the first page reports the missing replicas", || {
         let kinds = each(&console.json("/")["findings"], "kind");
-        kinds.as_array().unwrap().starts_with(&[json!("under_min_isr"), json!("under_replicated")])
+        kinds.as_array().unwrap().starts_with(&[
+            json!("under_min_isr"),
+            json!("brokers_down"),
+            json!("under_replicated"),
+        ])
     });
+    controller.kill();
+    wait_until("the first page reports the controller", || console.json("/")["findings"][0]["kind"] == "no_controller");
 }

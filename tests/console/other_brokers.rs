@@ -67,12 +67,10 @@ fn records_are_searched_sent_and_copied_at_their_leader() {
     assert_eq!(cluster.local.json("/topics/copies/0/0")["payload"], "new");
 }
 
-#[test]
-fn a_topic_is_emptied_at_all_its_leaders() {
-    let cluster = Cluster::start();
-    let (_other, console) = cluster.join();
+/// Creates the topic `spread`, of which each broker leads one partition with one record.
+fn spread(console: &Console) {
     console.change("/topics", "name=spread&partitions=2");
-    wait_until("each broker leads a partition", || {
+    wait_until("the partitions have leaders", || {
         each(&console.json("/topics/spread")["partitions"], "end_offset") == json!([0, 0])
     });
     let leaders = each(&console.json("/topics/spread")["partitions"], "leader");
@@ -80,12 +78,37 @@ fn a_topic_is_emptied_at_all_its_leaders() {
     for partition in 0..2 {
         console.change("/topics/spread/send", &format!("partition={partition}&value=v"));
     }
+}
+
+#[test]
+fn a_groups_lag_includes_other_brokers_or_says_that_it_cannot() {
+    let cluster = Cluster::start();
+    let (mut other, console) = cluster.join();
+    spread(&console);
+    let topics = fields(&console.json("/topics")["topics"], &["name", "records", "local_partitions"]);
+    assert_eq!(topics, [json!(["spread", "t"]), json!([2, 4]), json!([1, 0])]);
+    cluster.local.change("/group/reset", "id=g&plan=spread,0,0%0Aspread,1,0");
+    wait_until("the chart has a sample", || cluster.local.json("/group?id=g")["charts"][0]["values"] != json!([]));
+    assert_eq!(cluster.local.json("/group?id=g")["charts"][0]["values"][0].as_f64(), Some(2.0));
+
+    other.stop();
+    wait_until("a partition is unknown", || cluster.local.json("/groups")["groups"][0]["unknown_partitions"] == 1);
+    assert!(cluster.local.get("/groups").1.contains("at least 1"));
+}
+
+#[test]
+fn a_topic_is_emptied_at_all_its_leaders() {
+    let cluster = Cluster::start();
+    let (_other, console) = cluster.join();
+    spread(&console);
     console.change("/topics/spread/change", "what=empty&name=spread");
     assert_eq!(each(&console.json("/topics/spread")["partitions"], "first_offset"), json!([1, 1]));
 
     cluster.local.change("/topics/t/change", "what=set&name=cleanup.policy&value=compact");
     let (status, refusal) = console.post("/topics/t/change", "what=empty&name=t");
     assert!(status == 400 && refusal.contains("cleanup.policy=compact"), "{status} {refusal}");
+    let (_, refusal) = console.post("/topics/t/send", "value=v");
+    assert!(refusal.starts_with(r#"{"error":"Compacted topic cannot accept"#), "{refusal}");
 }
 
 #[test]

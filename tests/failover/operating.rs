@@ -77,7 +77,7 @@ fn a_single_broker_grows_into_three_nodes_whose_roles_can_change() {
         node.configure(&format!("{SETTINGS}{WITH_ACLS}controller.quorum.bootstrap.servers={}\n", controllers(&[2, 3])));
     });
     assert_eq!(column("roles"), ["broker", "broker,controller", "broker,controller"]);
-    assert!(klamm(1, &["cluster", "ready-to-restart", "2"]).output.contains("no majority"));
+    assert!(klamm(1, &["cluster", "ready-to-restart", "2"]).output.contains("not a majority"));
     cluster.restart(1, |node, _| {
         node.role = Role::Both;
         node.configure(&together);

@@ -1,12 +1,12 @@
 //! The nodes of the cluster: their roles, lag and disk use, whether each may restart, and what a rebalance would move.
 
+use super::cluster_findings::min_isr;
 use super::layout::{Head, Section, Tone, badge, live};
 use super::page::{self, Page};
 use super::problem::Problem;
 use super::table::{Column, first, table};
 use super::text::{bytes, count, counted, list};
 use super::visit::Visit;
-use crate::admin::Parts;
 use crate::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
 use crate::handlers::describe_own_quorum;
 use crate::metadata::ClusterImage;
@@ -62,8 +62,7 @@ struct Move {
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     visit.authorize(Operation::Describe, Resource::Cluster)?;
-    let (mut overview, services) =
-        (visit.blocking(|visit| local_overview(&visit.running.parts)).await, visit.services());
+    let (mut overview, services) = (visit.blocking(local_overview).await, visit.services());
     match services.controller.member() {
         Some(member) => {
             let others = Vec::from_iter(overview.brokers.keys().copied().filter(|id| *id != services.config.node_id.0));
@@ -90,7 +89,8 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
 }
 
 /// The metadata, and the sizes of this broker's replicas.
-fn local_overview(parts: &Parts) -> Overview {
+fn local_overview(visit: &Visit) -> Overview {
+    let parts = &visit.running.parts;
     let (image, hosted, mut overview) = (parts.controller.image(), &parts.services.partitions, Overview::default());
     let config = hosted.config();
     for broker in image.brokers.values().filter(|broker| !broker.fenced) {
@@ -100,7 +100,7 @@ fn local_overview(parts: &Parts) -> Overview {
     }
     let (replicas, mut partitions) = (hosted.hosted(), Vec::new());
     for topic in image.topics() {
-        let min_isr = topic.configs.get("min.insync.replicas").and_then(|count| count.trim().parse().ok());
+        let min_isr = min_isr(visit, topic);
         let here = replicas.topic(topic.name.as_str());
         for (index, partition) in (0..).zip(&topic.partitions) {
             let local = here.and_then(|here| here.partition(PartitionIndex(index)).ok());
@@ -108,7 +108,7 @@ fn local_overview(parts: &Parts) -> Overview {
                 leader: partition.leader.map_or(-1, |id| id.0),
                 replicas: partition.replicas.iter().map(|id| id.0).collect(),
                 isr: partition.isr.iter().map(|id| id.0).collect(),
-                min_isr: min_isr.unwrap_or(config.log.insync_replicas_min as usize),
+                min_isr,
                 sizes: local.map(|local| [(config.node_id.0, local.size_bytes())].into()).unwrap_or_default(),
                 bytes_per_second: 0,
             };
@@ -218,7 +218,7 @@ impl Cluster {
             Column::number("Partition"),
             Column::text("From"),
             Column::text("To"),
-            Column::number("Copied"),
+            Column::number("To copy"),
         ];
         let (moves, more) = first(&self.moves);
         html! {
@@ -228,7 +228,7 @@ impl Cluster {
                 p.empty { "No move would spread disk use, leaders or racks more evenly." }
             } @else {
                 p {
-                    "An even cluster needs " (counted(self.moves.len(), "move")) ", with "
+                    "Balancing the cluster takes " (counted(self.moves.len(), "move")) ", with "
                     (bytes(self.moves.iter().map(|one| one.bytes).sum())) " to copy. Run "
                     code { "klamm cluster rebalance" } ", which also measures the load."
                 }

@@ -3,17 +3,19 @@
 //! To report something new, write a function like those below and add it to [`CHECKS`].
 
 use super::address::of_group;
+use super::cluster_findings::{check_nodes, check_partitions};
+use super::finding::{Finding, Harm};
+use super::remote;
 use super::text::{bytes, count, counted, duration, name};
 use super::transactions;
 use super::visit::Visit;
 use crate::admin::history::grows;
 use crate::admin::lag::GroupLag;
-use crate::admin::snapshot::{PartitionState, Snapshot};
+use crate::admin::snapshot::Snapshot;
 use crate::security::{ListenerSecurity, Resource};
 use crate::share::LedSharePartition;
 use crate::storage::Leftovers;
-use crate::types::{GroupId, TimestampMs, TopicPartition};
-use serde::Serialize;
+use crate::types::{GroupId, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -22,6 +24,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const LAGS: Duration = Duration::from_secs(30);
 /// A group without members is reported when it is this far behind, whether or not its lag grows.
 const ABANDONED: Duration = Duration::from_secs(3600);
+/// Only its coordinator has the trend of a group's lag. Other brokers report the group when it is this far behind.
+const LAGS_WITHOUT_TREND: Duration = Duration::from_secs(300);
 /// A certificate is reported when it expires within this time.
 const EXPIRES_SOON: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The disk is reported as too slow when records wait this long to be flushed.
@@ -34,47 +38,9 @@ const NAMED_MAX: usize = 5;
 type Check = fn(&Visit, &Snapshot) -> Vec<Finding>;
 
 /// The checks of the broker, for viewers who may describe the cluster. Findings of equal harm appear in this order.
-const CHECKS: [Check; 4] = [check_broker, check_partitions, check_disk, check_logins];
+const CHECKS: [Check; 5] = [check_nodes, check_broker, check_partitions, check_disk, check_logins];
 /// The checks of resources, for all viewers. Each leaves out what the viewer may not see.
 const CHECKS_FOR_ALL: [Check; 3] = [check_transactions, check_share_groups, check_groups];
-
-/// How much harm a finding does, the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Harm {
-    /// Clients fail now.
-    Outage,
-    /// Clients will fail, or records can be lost, unless somebody acts.
-    Risk,
-    /// Records are processed late.
-    Delay,
-    /// Nothing fails.
-    Notice,
-}
-
-/// Something that needs attention.
-#[derive(Debug, Serialize)]
-pub(super) struct Finding {
-    pub(super) harm: Harm,
-    /// The name by which programs recognize it.
-    kind: &'static str,
-    pub(super) problem: String,
-    pub(super) next_step: String,
-    /// The page with the details.
-    pub(super) link: Option<String>,
-}
-
-impl Harm {
-    fn finding(self, kind: &'static str, problem: impl Into<String>, next_step: impl Into<String>) -> Finding {
-        Finding { harm: self, kind, problem: problem.into(), next_step: next_step.into(), link: None }
-    }
-}
-
-impl Finding {
-    fn at(self, link: impl Into<String>) -> Finding {
-        Finding { link: Some(link.into()), ..self }
-    }
-}
 
 /// All findings, in the order of their harm. `snapshot` has only the groups that the viewer may see.
 pub(super) fn find(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
@@ -100,41 +66,6 @@ fn check_broker(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
         findings.push(Harm::Outage.finding("fenced", problem, next_step).at("cluster"));
     }
     findings
-}
-
-fn check_partitions(_: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let topic = |first: &TopicPartition| format!("topics/{}", first.topic);
-    let leaderless = snapshot.leaderless();
-    if let Some(first) = snapshot.offline.first() {
-        let problem = format!("Offline on this broker: {}.", partitions(snapshot.offline.len(), first));
-        let next_step =
-            "Find the failed disk or damaged file in the broker's log, and check the logs with klamm log verify.";
-        findings.push(Harm::Outage.finding("offline_partitions", problem, next_step).at(topic(first)));
-    } else if leaderless > 0 {
-        let problem = format!("Without a leader in the cluster: {}.", counted(leaderless, "partition"));
-        findings.push(
-            Harm::Outage.finding("no_leader", problem, "Start the brokers that hold their replicas.").at("cluster"),
-        );
-    }
-    let lacking = snapshot.partitions.iter().filter(|state| state.is_under_replicated());
-    let (too_few, enough): (Vec<&PartitionState>, Vec<_>) = lacking.partition(|state| state.in_sync().is_lt());
-    let next_step = "Start the brokers that are down, or check the disks and network of those that lag.";
-    if let Some(first) = too_few.first() {
-        let partitions = partitions(too_few.len(), first.name());
-        let problem = format!("Writes with acks=all fail in {partitions}: fewer than min.insync.replicas are in sync.");
-        findings.push(Harm::Outage.finding("under_min_isr", problem, next_step).at("cluster"));
-    }
-    if let Some(first) = enough.first() {
-        let problem = format!("Under-replicated: {}.", partitions(enough.len(), first.name()));
-        findings.push(Harm::Risk.finding("under_replicated", problem, next_step).at("cluster"));
-    }
-    findings
-}
-
-/// A number of partitions and the name of the first.
-fn partitions(number: usize, first: &TopicPartition) -> String {
-    format!("{} ({first}{})", counted(number, "partition"), if number > 1 { ", …" } else { "" })
 }
 
 fn check_disk(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
@@ -205,7 +136,8 @@ fn expiry(listener: &str, expires_at: SystemTime, now: TimestampMs) -> Option<Fi
 
 fn check_transactions(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
     let hanging = transactions::count_hanging(visit);
-    let problem = format!("Open for longer than transaction.max.timeout.ms: {}.", counted(hanging, "transaction"));
+    let problem =
+        format!("{} stayed open for longer than transaction.max.timeout.ms.", counted(hanging, "transaction"));
     let next_step = "Abort them: consumers of committed records cannot read past an open transaction.";
     Vec::from_iter(
         (hanging > 0).then(|| Harm::Outage.finding("hanging_transactions", problem, next_step).at("transactions")),
@@ -242,15 +174,19 @@ fn check_share_groups(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
 
 fn check_groups(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
     let history = visit.running.history.lock();
-    lagging_groups(&snapshot.groups, |group| history.lags_of(group).is_some_and(grows), visit.now())
+    let trend =
+        |id: &GroupId| remote::groups::coordinator(visit, id).is_none().then(|| history.lags_of(id).is_some_and(grows));
+    lagging_groups(&snapshot.groups, trend, visit.now())
 }
 
-/// Reports groups that fall behind or were abandoned, the largest lag first. `grows` returns whether a group's lag is growing.
-fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> bool, now: TimestampMs) -> Vec<Finding> {
+/// Reports groups that fall behind or were abandoned, the largest lag first. `grows` returns whether a group's lag is growing, if
+/// that is known.
+fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> Option<bool>, now: TimestampMs) -> Vec<Finding> {
     let check = |group| {
         let time = GroupLag::time(group, now).filter(|time| *time > LAGS)?;
         let grows = grows(&group.id);
-        (grows || group.members == 0 && time > ABANDONED).then_some((group, time, grows))
+        let is_reported = grows.unwrap_or(time > LAGS_WITHOUT_TREND) || group.members == 0 && time > ABANDONED;
+        is_reported.then_some((group, time, grows == Some(true)))
     };
     let mut lagging: Vec<(&GroupLag, Duration, bool)> = groups.iter().filter_map(check).collect();
     lagging.sort_by_cached_key(|(group, ..)| std::cmp::Reverse(group.records(None)));
@@ -281,7 +217,7 @@ mod tests {
     use super::*;
     use crate::admin::lag::PartitionLag;
     use crate::coordinator::GroupKind;
-    use crate::types::{Offset, PartitionIndex, TopicName};
+    use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
     const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
 
@@ -302,7 +238,8 @@ mod tests {
             group("stopped", 0, minutes),
             group("<b>", 0, hours),
         ];
-        let grows = |id: &GroupId| id.as_str().starts_with("growing");
+        let grows = |id: &GroupId| Some(id.as_str().starts_with("growing"));
+        assert_eq!(lagging_groups(&groups[..3], |_| None, NOW).len(), 1, "without a trend, only the time counts");
         let found = lagging_groups(&groups, grows, NOW);
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found[0].problem.starts_with("Group growing is falling behind: 1,200 unread records"), "{found:?}");

@@ -1,7 +1,8 @@
 //! The first page: what needs attention, key figures, charts, and the busiest topics and slowest groups.
 
 use super::chart::{Chart, Unit, charts};
-use super::findings::{self, Finding, Harm};
+use super::finding::{Finding, Harm};
+use super::findings;
 use super::groups::{self, GroupRow, Groups};
 use super::layout::{Head, Section, Tone, badge, live, tile};
 use super::page::Page;
@@ -82,7 +83,10 @@ pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
 fn busiest(visit: &Visit, mut topics: Vec<&Topic>) -> Vec<TopicRow> {
     let (hosted, history) = (visit.services().partitions.hosted(), visit.running.history.lock());
     topics.sort_by_cached_key(|topic| Reverse(history.rate_of(&topic.name).written_bytes as u64));
-    topics.iter().take(TOP).map(|topic| TopicRow::new(topic, &hosted, &history)).collect()
+    let mut rows = Vec::from_iter(topics.iter().take(TOP).map(|topic| TopicRow::new(topic, &hosted, &history)));
+    drop(history);
+    topics::add_remote_records(visit, &mut rows);
+    rows
 }
 
 fn load(visit: &Visit, snapshot: &Snapshot) -> Load {
@@ -114,7 +118,7 @@ impl Page for Overview {
 
     fn render(&self, visit: &Visit) -> Markup {
         html! {
-            (live("findings", self.render_findings()))
+            (live("findings", self.render_findings(visit)))
             (live("figures", html! {
                 dl.tiles {
                     (tile("Topics", count(self.topics)))
@@ -143,7 +147,7 @@ impl Page for Overview {
 }
 
 impl Overview {
-    fn render_findings(&self) -> Markup {
+    fn render_findings(&self, visit: &Visit) -> Markup {
         let harm = |harm| match harm {
             Harm::Outage => badge(Tone::Bad, "Outage"),
             Harm::Risk => badge(Tone::Warning, "Risk"),
@@ -151,7 +155,9 @@ impl Overview {
             Harm::Notice => badge(Tone::Neutral, "Notice"),
         };
         html! {
-            @if self.findings.is_empty() { p.well { "Nothing needs attention." } } @else {
+            @if self.findings.is_empty() {
+                @if visit.failed_brokers.lock().is_empty() { p.well { "Nothing needs attention." } }
+            } @else {
                 ol.findings aria-label="What needs attention" { @for finding in &self.findings { li {
                     (harm(finding.harm))
                     div {
@@ -169,8 +175,8 @@ impl Overview {
             @if self.busiest_topics.is_empty() { p.empty { "There are no " a href="topics" { "topics" } " yet." } } @else {
                 (table("Busiest topics", &COLUMNS, html! { @for topic in &self.busiest_topics { tr {
                     th scope="row" { a href=(format!("topics/{}", topic.name)) { (topic.name) } }
-                    td.number { (Unit::RecordsPerSecond.format(topic.records_per_second.into())) }
-                    td.number { (bytes(topic.size_bytes)) }
+                    td.number { (topic.if_local(Unit::RecordsPerSecond.format(topic.records_per_second.into()))) }
+                    td.number { (topic.if_local(bytes(topic.size_bytes))) }
                 } } }))
             }
         }

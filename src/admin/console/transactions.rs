@@ -114,8 +114,7 @@ impl Page for Transactions {
         ];
         let may_write = visit.services().config.admin.may_write;
         let (rows, links) = paged(&visit.address, &self.transactions);
-        let hint =
-            html! { "There are no transactions yet. Start a producer with a transactional.id, and they appear here." };
+        let hint = html! { "There are no transactions yet. Start a producer with a transactional.id, and its transactions appear here." };
         html! {
             (name_filter(&visit.address, "transactions", html! {}))
             (live("list", html! {

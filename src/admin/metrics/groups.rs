@@ -42,10 +42,7 @@ pub(super) fn write(
     page.untyped(&name("lag_sum"), "The lag of a group in a topic, in records", lags)?;
     let lags = groups.iter().filter_map(|group| Some(([("group", group.id.as_str())], group.time(now)?.as_secs_f64())));
     page.gauges(&name("group_max_lag_seconds"), "The age of the oldest unread record of a group", lags)?;
-    let unknown = groups.iter().map(|group| {
-        let unknown = group.partitions.iter().filter(|lag| lag.end.is_none()).count();
-        ([("consumergroup", group.id.as_str())], unknown)
-    });
+    let unknown = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.unknown_partitions()));
     let help = "Partitions not included in a group's lag, because this broker has no replica of them";
     page.gauges("klamm_consumergroup_unknown_partitions", help, unknown)?;
     let members = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.members));

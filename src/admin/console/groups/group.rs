@@ -14,7 +14,7 @@ use crate::admin::console::page::Page;
 use crate::admin::console::problem::Problem;
 use crate::admin::console::remote;
 use crate::admin::console::table::{Column, first, paged, table};
-use crate::admin::console::text::{count, name};
+use crate::admin::console::text::{count, counted, name};
 use crate::admin::console::visit::Visit;
 use crate::admin::lag::{GroupLag, PartitionLag};
 use crate::coordinator::GroupKind;
@@ -125,6 +125,12 @@ fn build_for_consumers(visit: &Visit, described: Description, lag: GroupLag) -> 
 /// The likely cause of the group's lag.
 fn diagnosis(group: &Description, lag: &GroupLag, course: &[i64]) -> String {
     let unread = lag.records(None);
+    if let unknown @ 1.. = lag.unknown_partitions() {
+        return format!(
+            "The lag in {} is unknown, because no leader responds. See Overview.",
+            counted(unknown, "partition")
+        );
+    }
     if unread == 0 {
         return "The group has read all records.".into();
     }
@@ -217,7 +223,7 @@ impl Page for GroupPage {
                 dl.tiles {
                     (tile("State", state(self.group.state)))
                     (tile("Members", count(self.group.members)))
-                    (tile("Unread records", count(self.group.lag)))
+                    (tile("Unread records", self.group.unread()))
                     (tile("Behind", behind(self.group.lag_seconds)))
                     (tile("Assignor", if self.assignor.is_empty() { "–" } else { self.assignor.as_str() }))
                 }

@@ -40,7 +40,10 @@ impl Page for Groups {
 
     fn render(&self, visit: &Visit) -> Markup {
         let (rows, links) = paged(&visit.address, &self.groups);
-        let hint = html! { "There are no groups yet. Start a consumer with a group.id, and its group appears here." };
+        let hint = html! {
+            @if visit.viewer.is_limited() { "There are no groups that your ACLs let you describe." }
+            @else { "There are no groups yet. Start a consumer with a group.id, and its group appears here." }
+        };
         html! {
             (name_filter(&visit.address, "groups", html! {}))
             (live("list", html! {

@@ -5,7 +5,7 @@ use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::problem::Problem;
 use crate::admin::console::remote;
 use crate::admin::console::visit::Visit;
-use crate::admin::lag::{GroupLag, PartitionLag, time_of};
+use crate::admin::lag::{GroupLag, PartitionLag, first_unread_time, time_of};
 use crate::admin::snapshot;
 use crate::coordinator::GroupKind;
 use crate::security::{Operation, Resource};
@@ -130,6 +130,7 @@ fn complete(visit: &Visit, groups: &mut [GroupLag]) {
     unknown.iter_mut().for_each(|lag| lag.end = found.get(&lag.partition).map(|found| found.offsets().end));
     unknown.sort_by_key(|lag| Reverse(lag.records()));
     for lag in unknown.into_iter().take(REMOTE_TIMES_MAX).filter(|lag| lag.records() > Some(0)) {
-        lag.unread_since = found[&lag.partition].time_of(lag.committed);
+        let found = found[&lag.partition];
+        lag.unread_since = first_unread_time(lag.committed..found.offsets().end, |offset| found.header_at(offset));
     }
 }

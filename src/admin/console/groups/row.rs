@@ -21,10 +21,23 @@ pub(in crate::admin::console) struct GroupRow {
     pub(super) members: usize,
     /// Unread records.
     pub(in crate::admin::console) lag: i64,
+    /// The partitions that `lag` lacks, because they are unavailable.
+    pub(super) unknown_partitions: usize,
     /// The age of the oldest unread record.
     pub(super) lag_seconds: Option<f64>,
     /// Whether the lag in all topics has grown in the last five minutes.
     pub(super) is_growing: bool,
+}
+
+impl GroupRow {
+    /// The lag in records, as far as it is known.
+    pub(super) fn unread(&self) -> String {
+        match (self.unknown_partitions, self.lag) {
+            (0, lag) => count(lag),
+            (_, 0) => "unknown".into(),
+            (_, lag) => format!("at least {}", count(lag)),
+        }
+    }
 }
 
 /// The rows of classic and consumer groups.
@@ -36,6 +49,7 @@ pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[GroupLag]) -> Vec
         state: group.state,
         members: group.members,
         lag: group.records(None),
+        unknown_partitions: group.unknown_partitions(),
         lag_seconds: group.time(now).map(|time| time.as_secs_f64()),
         is_growing: history.lags_of(&group.id).is_some_and(grows),
     };
@@ -58,7 +72,7 @@ pub(in crate::admin::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_
             th scope="row" { a href=(of_group(&group.id)) { (name(&group.id)) } @if group.kind == GroupKind::Share.name() { " " (badge(Tone::Neutral, "share group")) } }
             td { (state(group.state)) }
             td.number { (count(group.members)) }
-            td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (count(group.lag)) }
+            td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }
             td.number { (behind(group.lag_seconds)) }
         } } },
     )

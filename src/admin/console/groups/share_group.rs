@@ -69,6 +69,7 @@ fn row(group: &Description, partitions: &[PartitionRow]) -> GroupRow {
         state: group.state,
         members: group.members.len(),
         lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
+        unknown_partitions: partitions.iter().filter(|partition| partition.lag.is_none()).count(),
         lag_seconds: None,
         is_growing: false,
     }
@@ -169,7 +170,7 @@ impl Page for SharePage {
                 dl.tiles {
                     (tile("Share group", state(self.group.state)))
                     (tile("Members", count(self.group.members)))
-                    (tile("Unfinished records", count(self.group.lag)))
+                    (tile("Unfinished records", self.group.unread()))
                     (tile("In flight", sum(|row| row.in_flight)))
                     (tile("Waiting", sum(|row| row.waiting)))
                     (tile("Redelivered", sum(|row| row.redelivered.map(u64::cast_signed))))

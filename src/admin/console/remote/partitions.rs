@@ -3,6 +3,7 @@
 use super::{CHANGE_TIMEOUT, check, collect, leader, partition_of, send, send_within};
 use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
+use crate::admin::leader_offsets::{self, EARLIEST, Indexes, LATEST};
 use crate::client::topic_name;
 use crate::record::BatchInfo;
 use crate::types::{BrokerId, Offset, TimestampMs, TopicName, TopicPartition};
@@ -11,17 +12,9 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
+use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
-
-/// The numbers that stand for the high watermark and the log start offset in a request.
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
-
-/// The partitions of each topic.
-type Indexes<'a> = BTreeMap<&'a TopicName, Vec<i32>>;
 
 /// The offsets that consumers can read in each of these partitions that another broker leads.
 pub(in crate::admin::console) fn offsets<'a>(
@@ -31,7 +24,7 @@ pub(in crate::admin::console) fn offsets<'a>(
     let mut by_leader: BTreeMap<BrokerId, Indexes<'_>> = BTreeMap::new();
     for TopicPartition { topic, partition } in partitions {
         if let Some(leader) = leader(visit, topic.as_str(), *partition) {
-            by_leader.entry(leader).or_default().entry(topic).or_default().push(partition.0);
+            by_leader.entry(leader).or_default().entry(topic).or_default().insert(partition.0);
         }
     }
     let found = collect(visit, by_leader.keys().copied(), async |leader| {
@@ -51,7 +44,7 @@ pub(in crate::admin::console) fn offset_at(
     name: &TopicPartition,
     at: TimestampMs,
 ) -> Result<Option<Offset>, Problem> {
-    let indexes = Indexes::from([(&name.topic, vec![name.partition.0])]);
+    let indexes = Indexes::from([(&name.topic, [name.partition.0].into())]);
     let found = visit.wait(list_offsets(visit, find_leader(visit, name)?, &indexes, at.0.max(0)))?;
     Ok(found.get(name).copied())
 }
@@ -62,15 +55,8 @@ async fn list_offsets(
     indexes: &Indexes<'_>,
     timestamp: i64,
 ) -> Result<HashMap<TopicPartition, Offset>, Problem> {
-    let partition =
-        |index: &i32| ListOffsetsPartition::default().with_partition_index(*index).with_timestamp(timestamp);
-    let topics = indexes.iter().map(|(topic, indexes)| {
-        let partitions = indexes.iter().map(partition).collect();
-        ListOffsetsTopic::default().with_name(topic_name(topic.as_str())).with_partitions(partitions)
-    });
-    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(topics.collect());
     let mut offsets = HashMap::new();
-    for topic in send(visit, leader, request).await?.topics {
+    for topic in send(visit, leader, leader_offsets::request(indexes, timestamp)).await?.topics {
         for found in topic.partitions {
             check(leader, found.error_code)?;
             let name = partition_of(&topic.name, found.partition_index).filter(|_| found.offset >= 0);

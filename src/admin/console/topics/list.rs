@@ -5,6 +5,7 @@ use crate::admin::console::form::Form;
 use crate::admin::console::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use crate::admin::console::page::Page;
 use crate::admin::console::problem::Problem;
+use crate::admin::console::remote;
 use crate::admin::console::table::{Column, Sort, paged, sorted_table};
 use crate::admin::console::text::{bytes, count, counted};
 use crate::admin::console::visit::Visit;
@@ -12,8 +13,10 @@ use crate::admin::history::History;
 use crate::metadata::Topic;
 use crate::partition::HostedTopics;
 use crate::security::Resource;
+use crate::types::{PartitionIndex, TopicPartition};
 use maud::{Markup, html};
 use serde::Serialize;
+use std::collections::HashMap;
 
 const COLUMNS: [Column; 8] = [
     Column::text("Topic").sorted_by("name"),
@@ -26,7 +29,7 @@ const COLUMNS: [Column; 8] = [
     Column::number("Own settings").sorted_by("settings"),
 ];
 
-/// The key figures of a topic. Records, size and rates are those of the replicas on this broker.
+/// The key figures of a topic. Size and rates are those of the replicas on this broker.
 #[derive(Serialize)]
 pub(in crate::admin::console) struct TopicRow {
     pub(in crate::admin::console) name: String,
@@ -34,6 +37,8 @@ pub(in crate::admin::console) struct TopicRow {
     pub(super) replication_factor: usize,
     /// Partitions without a leader, or with a replica that is not in sync.
     unhealthy_partitions: usize,
+    /// Partitions with a replica on this broker that is online.
+    pub(super) local_partitions: usize,
     is_compacted: bool,
     pub(super) records: i64,
     pub(in crate::admin::console) size_bytes: u64,
@@ -45,9 +50,11 @@ pub(in crate::admin::console) struct TopicRow {
 
 impl TopicRow {
     pub(in crate::admin::console) fn new(topic: &Topic, hosted: &HostedTopics, history: &History) -> TopicRow {
-        let (mut records, mut size_bytes, mut is_compacted) = (0, 0, false);
+        let (mut local_partitions, mut records, mut size_bytes) = (0, 0, 0);
+        let mut is_compacted = topic.configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
         for partition in hosted.topic(topic.name.as_str()).into_iter().flat_map(|topic| topic.online_partitions()) {
             let positions = partition.positions();
+            local_partitions += 1;
             records += positions.high_watermark.offset.0 - positions.log_start.0;
             size_bytes += partition.size_bytes();
             is_compacted = is_compacted || partition.config().compaction.is_some();
@@ -59,6 +66,7 @@ impl TopicRow {
             partitions: topic.partitions.len(),
             replication_factor: topic.replication_factor(),
             unhealthy_partitions: unhealthy.count(),
+            local_partitions,
             is_compacted,
             records,
             size_bytes,
@@ -68,25 +76,48 @@ impl TopicRow {
         }
     }
 
+    /// A figure that this broker measures, or a dash if it has no replica.
+    pub(in crate::admin::console) fn if_local(&self, figure: String) -> String {
+        if self.local_partitions == 0 { "–".into() } else { figure }
+    }
+
     fn render(&self) -> Markup {
-        let rate = |unit: Unit, rate: f32| html! { td.number.note[rate == 0.0] { (unit.format(rate.into())) } };
+        let rate =
+            |unit: Unit, rate: f32| html! { td.number.note[rate == 0.0] { (self.if_local(unit.format(rate.into()))) } };
         html! {
             tr {
                 th scope="row" {
                     a href=(format!("topics/{}", self.name)) { (self.name) }
                     @if self.is_compacted { " " (badge(Tone::Neutral, "compacted")) }
-                    @if self.unhealthy_partitions > 0 { " " (badge(Tone::Bad, &format!("{} not in sync", count(self.unhealthy_partitions)))) }
+                    @if self.unhealthy_partitions > 0 { " " (badge(Tone::Bad, &format!("{} unhealthy", count(self.unhealthy_partitions)))) }
                 }
                 td.number { (count(self.partitions)) }
                 td.number { (self.replication_factor) }
                 td.number { a href=(format!("topics/{}/messages", self.name)) title="Browse records" { (count(self.records)) } }
-                td.number { (bytes(self.size_bytes)) }
+                td.number { (self.if_local(bytes(self.size_bytes))) }
                 (rate(Unit::RecordsPerSecond, self.records_per_second))
                 (rate(Unit::BytesPerSecond, self.read_bytes_per_second))
                 td.number.note[self.own_settings == 0] { (self.own_settings) }
             }
         }
     }
+}
+
+/// Adds the records of the partitions without a replica on this broker. Blocks the calling thread.
+pub(in crate::admin::console) fn add_remote_records(visit: &Visit, rows: &mut [TopicRow]) {
+    let (image, partitions) = (visit.services().image(), &visit.services().partitions);
+    let topics =
+        rows.iter().filter(|row| row.local_partitions < row.partitions).filter_map(|row| image.topic(&row.name));
+    let names = topics.flat_map(|topic| {
+        let name = |index| TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) };
+        (0..).take(topic.partitions.len()).map(name)
+    });
+    let names = Vec::from_iter(names.filter(|name| partitions.find(name.topic.as_str(), name.partition).is_err()));
+    let (offsets, mut records) = (remote::partitions::offsets(visit, &names), HashMap::<&str, i64>::new());
+    for (name, offsets) in &offsets {
+        *records.entry(name.topic.as_str()).or_default() += offsets.end.0 - offsets.start.0;
+    }
+    rows.iter_mut().for_each(|row| row.records += records.get(row.name.as_str()).unwrap_or(&0));
 }
 
 /// Whether a topic belongs to the broker or to a tool, by the convention that such names start with an underscore.
@@ -117,6 +148,7 @@ pub(super) fn build(visit: &Visit) -> Result<Topics, Problem> {
     if !visit.address.query.has("internal") && !is_internal(visit.param("q").trim()) {
         topics.retain(|topic| !is_internal(&topic.name));
     }
+    add_remote_records(visit, &mut topics);
     let sort = Sort::new(&visit.address, "name");
     sort.apply(&mut topics, |a, b| match sort.key {
         "partitions" => a.partitions.cmp(&b.partitions),
@@ -150,6 +182,9 @@ impl Page for Topics {
                     (sorted_table("Topics", &COLUMNS, Some(Sort::new(address, "name")), html! { @for row in rows { (row.render()) } }))
                 }
                 (links)
+                @if rows.iter().any(|row| row.local_partitions < row.partitions) {
+                    p.note { "Sizes and rates count only the partitions on this broker." }
+                }
                 @if self.hidden > 0 { p.note { "Not shown: " (counted(self.hidden, "internal topic")) "." } }
             }))
         }

@@ -10,7 +10,7 @@ use super::page::{page, page_of};
 use crate::admin::AdminState;
 use axum::Router;
 use axum::routing::post;
-pub(super) use list::{TopicRow, is_internal};
+pub(super) use list::{TopicRow, add_remote_records, is_internal};
 pub(super) use lookup::{find, head};
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! The overview of a topic: its traffic, groups, clients and partitions.
 
-use super::list::TopicRow;
+use super::list::{TopicRow, add_remote_records};
 use super::{find, head};
 use crate::admin::console::chart::{Chart, Unit, charts};
 use crate::admin::console::clients::software;
@@ -63,7 +63,7 @@ pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, Problem> {
     let mut groups = groups::rows(visit, &consumers);
     groups.extend(groups::share_rows(visit, &shared));
     groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
-    let (row, rates, end) = {
+    let (mut row, rates, end) = {
         let history = visit.running.history.lock();
         (
             TopicRow::new(&topic, &visit.services().partitions.hosted(), &history),
@@ -71,6 +71,7 @@ pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, Problem> {
             history.sampled_at(),
         )
     };
+    add_remote_records(visit, std::slice::from_mut(&mut row));
     let chart =
         |name, unit, value: fn(&TopicRates) -> f32| Chart::new(name, unit, end, rates.iter().map(value).map(f64::from));
     Ok(TopicPage {
@@ -139,11 +140,11 @@ impl Page for TopicPage {
                     (tile("Partitions", count(self.topic.partitions)))
                     (tile("Replicas", self.topic.replication_factor))
                     (tile("Records", count(self.topic.records)))
-                    (tile("Size", bytes(self.topic.size_bytes)))
+                    (tile("Size", self.topic.if_local(bytes(self.topic.size_bytes))))
                     (tile("Created", moment(TimestampMs(self.created_ms), Precision::Minute)))
                 }
                 @if self.partitions.iter().any(|partition| partition.size_bytes.is_none()) {
-                    p.note { "Records, size and traffic count only the partitions on this broker." }
+                    p.note { "Size and traffic count only the partitions on this broker." }
                 }
             }))
             (live("charts", charts(&visit.address, "Traffic", &self.charts)))
