@@ -108,7 +108,7 @@ fn a_topic_is_emptied_at_all_its_leaders() {
     let (status, refusal) = console.post("/topics/t/change", "what=empty&name=t");
     assert!(status == 400 && refusal.contains("cleanup.policy=compact"), "{status} {refusal}");
     let (_, refusal) = console.post("/topics/t/send", "value=v");
-    assert!(refusal.starts_with(r#"{"error":"Compacted topic cannot accept"#), "{refusal}");
+    assert!(refusal.contains("Could not send the record: Compacted topic cannot accept"), "{refusal}");
 }
 
 #[test]

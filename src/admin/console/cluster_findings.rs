@@ -20,10 +20,10 @@ pub(super) fn check_nodes(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
     let is_down = |id| snapshot.image.brokers.get(id).is_none_or(|broker| broker.fenced);
     let down: BTreeSet<i32> = replicas.filter(|id| **id != snapshot.node_id && is_down(*id)).map(|id| id.0).collect();
     if !down.is_empty() {
-        let (ids, next_step) =
-            (list(&Vec::from_iter(down.iter().copied())), "Start what is down, or move its replicas.");
-        let problem =
-            if down.len() == 1 { format!("Broker {ids} is down.") } else { format!("Brokers {ids} are down.") };
+        let (problem, next_step) = match down.len() {
+            1 => (format!("Broker {} is down.", list(&down)), "Start it, or move its replicas to other brokers."),
+            _ => (format!("Brokers {} are down.", list(&down)), "Start them, or move their replicas to other brokers."),
+        };
         findings.push(Harm::Risk.finding("brokers_down", problem, next_step));
     }
     findings.into_iter().map(|finding| finding.at("cluster")).collect()

@@ -48,7 +48,7 @@ pub(super) fn append(
         .and_then(|of| of.partition(partition))
         .is_some_and(|of| of.leader.is_none())
     {
-        return Err(format!("partition {partition} has no leader. See Overview for what to do"));
+        return Err(format!("partition {partition} has no leader"));
     }
     let appended = match remote::leader(visit, topic, partition).and(TopicName::new(topic).ok()) {
         Some(topic) => remote::partitions::produce(visit, &TopicPartition { topic, partition }, batch.build()),
@@ -233,7 +233,8 @@ fn try_send(posted: &Posted, topic: &str) -> Result<String, Problem> {
         (None, Some(key)) => partition_of(key, partitions),
         (None, None) => (0..).take(partitions).map(PartitionIndex).find(is_led).unwrap_or(PartitionIndex(0)),
     };
-    let offset = append(visit, topic, &record, partition, visit.now()).map_err(Problem::refused)?;
+    let offset = append(visit, topic, &record, partition, visit.now())
+        .map_err(|error| Problem::refused(format!("Could not send the record: {}.", error.trim_end_matches('.'))))?;
     info!(topic, %partition, %offset, user = visit.viewer.user(), "record sent from the console");
     Ok(match find_partition(visit, topic, partition.0) {
         Ok(_) => format!("topics/{topic}/{partition}/{offset}"),
