@@ -101,7 +101,7 @@ pub use jaas::{LoginModule, parse as parse_login_module};
 pub use listener::{HostPort, Listener, Protocol};
 pub use log::{Compaction, LogConfig, TimestampType};
 pub use mask::{Mask, MaskedField};
-pub use names::unknown_name;
+pub use names::{is_known_name, unknown_name};
 pub use outgoing::{LoginConfig, OutgoingConfig};
 pub use password::Password;
 pub use properties::{Property, read as read_properties};

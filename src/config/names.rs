@@ -61,6 +61,16 @@ pub(super) fn find(name: &str) -> Option<(String, &'static Setting)> {
     Some((name[..name.len() - setting.name.len()].to_lowercase(), setting))
 }
 
+/// Whether this is a setting of brokers or topics, or a key of the configuration file as `SECTION.KEY`.
+pub fn is_known_name(name: &str) -> bool {
+    let (section, key) = name.split_once('.').unwrap_or_default();
+    let name = if section == "kafka" { key } else { name };
+    find(name).is_some()
+        || topic_table::find(name).is_some()
+        || KEYS.iter().any(|known| (known.section, known.key) == (section, key))
+        || section == "listener" && LISTENER_KEYS.iter().any(|known| known.key == key)
+}
+
 /// Whether single listeners can have their own value.
 fn can_be_set_per_listener(name: &str) -> bool {
     name.starts_with("ssl.") || name.starts_with("sasl.") || name == "connections.max.reauth.ms"

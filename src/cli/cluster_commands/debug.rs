@@ -1,16 +1,17 @@
 //! `klamm debug`: packs what a bug report needs into one archive.
 //!
 //! Invariants:
-//! * no record is read, and every text passes [`Secrets::remove_from`];
+//! * no record is read, and every text passes [`without_secrets`];
+//! * errors about options are not packed, because they quote what the user typed;
 //! * a part that fails leaves its error in the archive, because the command is for brokers that do not work;
 //! * an existing file is never overwritten.
 
-use super::secrets::Secrets;
+use super::secrets::{Secrets, without_secrets};
 use super::settings::{ResourceType, Setting, settings_of};
 use super::{ConnectionOptions, Failure, nodes, run_to_end, usage};
 use crate::cli::{health, printable, units};
-use crate::client::Cluster;
-use crate::config::{BrokerConfig, Environment, read_properties, read_text};
+use crate::client::{Cluster, Settings};
+use crate::config::{BrokerConfig, Environment, Property, is_known_name, read_properties, read_text};
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -55,8 +56,9 @@ const SYSTEM_FILES: [&str; 7] = [
     after_help = "The archive has the version, the machine, and the cluster's nodes, partitions, groups and settings.
 On a broker's machine it also has the broker's metrics; the address is that of `klamm health`.
 
-It has no records, passwords or keys. It does have names: of hosts, topics, groups and users. Read it
-before you publish it.
+It has no records, passwords or keys, and no values of settings that Klamm does not have. Log lines
+with a password of the configuration are hidden. It does have names: of hosts, topics, groups and
+users. Read it before you publish it.
 
 Example:
   klamm debug report.tar.gz"
@@ -78,6 +80,8 @@ pub(in crate::cli) struct Arguments {
 struct Report {
     files: Vec<(String, String)>,
     secrets: Secrets,
+    /// `None` if the cluster did not respond.
+    cluster_id: Option<String>,
 }
 
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
@@ -94,13 +98,24 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
         if let Some(config) = &arguments.config {
             report.add_configuration(config)?;
         }
-        if let Some(log) = &arguments.log {
-            report.add("log.txt", end_of(log).map_err(|error| usage(format!("{}: {error}", log.display())))?);
+        let read = |log: &Path| end_of(log).map_err(|error| usage(format!("{}: {error}", log.display())));
+        let log = arguments.log.as_deref().map(read).transpose()?;
+        let failure = match client_settings(&arguments.connection) {
+            Ok(settings) => {
+                let added = report.add_cluster(settings, &arguments.connection).await;
+                added.inspect_err(|failure| report.add_log("error.txt", &failure.to_string())).err()
+            }
+            Err(failure) => {
+                report.add("error.txt", "the options for the connection are invalid\n".into());
+                Some(failure)
+            }
+        };
+        if let Some(failure) = failure {
+            eprintln!("klamm: the archive lacks parts of the cluster's state: {}", printable(failure));
         }
         report.add_admin_pages(arguments.config.as_deref()).await;
-        if let Err(failure) = report.add_cluster(&arguments.connection).await {
-            eprintln!("klamm: the archive lacks parts of the cluster's state: {}", printable(&failure));
-            report.add("error.txt", format!("{failure}\n"));
+        if let Some(log) = log {
+            report.add_log("log.txt", &log);
         }
         let written = report.write(&path, now);
         written
@@ -116,6 +131,11 @@ impl Report {
         self.files.push((name.into(), text));
     }
 
+    /// Adds a text that can quote settings. Their secrets must have been collected before.
+    fn add_log(&mut self, name: &str, text: &str) {
+        self.add(name, self.secrets.remove_from_log(text));
+    }
+
     /// Adds names and values only, because comments and invalid lines can contain passwords.
     fn add_configuration(&mut self, path: &Path) -> Result<(), Failure> {
         let text = read_text(path).map_err(|error| usage(error.to_string()))?;
@@ -124,12 +144,15 @@ impl Report {
             Ok(table) => flatten("", &table.into(), &mut settings),
             Err(error) if path.extension().is_none_or(|extension| extension != "properties") => {
                 let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
-                settings.push(("first line with invalid TOML".into(), before.split('\n').count().to_string()));
+                self.add(
+                    "configuration.txt",
+                    format!("first line with invalid TOML: {}\n", before.split('\n').count()),
+                );
+                return Ok(());
             }
             Err(_) => {
                 let properties = read_properties(path).map_err(|error| usage(error.to_string()))?;
-                // The rest of a login module whose line lacks a backslash looks like a setting.
-                let named = properties.into_iter().filter(|property| is_setting_name(&property.name));
+                let named = properties.into_iter().filter(is_setting);
                 settings.extend(named.map(|property| (property.name, property.value)));
             }
         }
@@ -147,14 +170,21 @@ impl Report {
         for page in ["healthz", "metrics"] {
             let response = health::get(&address, has_tls, page, METRICS_BYTES_MAX).await;
             let text = response.map_or_else(|error| format!("no response from {address}: {error}\n"), |(_, text)| text);
+            let health: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+            if let (Some(local), Some(wanted)) = (health["cluster_id"].as_str(), &self.cluster_id)
+                && local != wanted
+            {
+                let reason = format!("the broker at {address} belongs to cluster {local}, not to {wanted}");
+                return eprintln!("klamm: the archive lacks metrics: {}", printable(reason));
+            }
             self.add(format!("local-{page}.txt"), text);
         }
     }
 
-    async fn add_cluster(&mut self, connection: &ConnectionOptions) -> Result<(), Failure> {
-        let settings = connection.settings()?;
+    async fn add_cluster(&mut self, settings: Settings, connection: &ConnectionOptions) -> Result<(), Failure> {
         self.secrets.hide("sasl.password", &settings.login.password);
         let cluster = &mut Cluster::connect(settings).await?;
+        self.cluster_id = cluster.metadata(Some(Vec::new())).await?.cluster_id.map(|id| id.to_string());
         let of_broker = |id| (format!("settings-of-broker-{id}.txt"), format!("config show broker {id}"));
         let commands = COMMANDS.into_iter().map(|(file, command)| (file.to_owned(), command.to_owned()));
         for (file, command) in commands.chain(cluster.brokers().into_iter().map(of_broker)) {
@@ -186,7 +216,7 @@ impl Report {
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
         let mut archive = tar::Builder::new(GzEncoder::new(file, Compression::default()));
         for (name, text) in &self.files {
-            let text = self.secrets.remove_from(text);
+            let text = without_secrets(text);
             let mut header = tar::Header::new_ustar();
             header.set_size(text.len() as u64);
             header.set_mode(0o644);
@@ -195,6 +225,15 @@ impl Report {
         }
         archive.into_inner()?.finish()?.sync_all()
     }
+}
+
+/// Rejects a login in an address, which every error about the connection would quote.
+fn client_settings(connection: &ConnectionOptions) -> Result<Settings, Failure> {
+    let settings = connection.settings()?;
+    if settings.brokers.iter().any(|address| address.contains('@')) {
+        return Err(usage("the address of a broker cannot contain a login: set sasl.username and sasl.password"));
+    }
+    Ok(settings)
 }
 
 fn system(time: &str) -> String {
@@ -221,8 +260,10 @@ fn flatten(name: &str, value: &toml::Value, into: &mut Vec<(String, String)>) {
     }
 }
 
-fn is_setting_name(name: &str) -> bool {
-    name.contains('.') || name == "listeners"
+/// A password on a line of its own, or the rest of a login module whose line lacks a backslash, is parsed as a setting, too.
+fn is_setting(Property { name, value, .. }: &Property) -> bool {
+    let is_of_name = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || "._-".contains(letter);
+    is_known_name(name) || name.contains('.') && name.chars().all(is_of_name) && !value.is_empty()
 }
 
 /// The last whole lines of a file or of standard input.
