@@ -54,3 +54,30 @@ fn a_profile_keeps_its_comments_and_hides_its_passwords() {
     shell.fails("klamm profile set a sasl.usrname=b", 2, "did you mean 'sasl.username'?");
     shell.fails("klamm profile set a security.protocol=tls", 2, "expected plaintext");
 }
+
+#[test]
+fn a_profile_keeps_its_protocol_and_expands_the_home_directory() {
+    let shell = Shell::new("127.0.0.1:1");
+    let after = |words: &str| shell.output(&format!("klamm profile set p {words}; cat .config/klamm/profiles/p.*"));
+    after("-b SASL_SSL://127.0.0.1:1");
+    assert_eq!(after("-b 127.0.0.1:2"), "security.protocol=SASL_SSL\nbootstrap.servers=127.0.0.1:2\n");
+    assert!(after("-b SSL://127.0.0.1:1").starts_with("security.protocol=SSL\n"));
+    assert!(!after("-b SSL://127.0.0.1:1 -X security.protocol=sasl_ssl").contains("protocol=SSL"));
+    assert!(after("'ssl.ca.location=~/ca.pem'").ends_with(&format!("={}/ca.pem\n", shell.home.path().display())));
+    assert!(shell.run("klamm profile use p").errors.contains("KLAMM_BROKERS overrides bootstrap.servers"));
+}
+
+#[test]
+fn a_password_on_standard_input_is_text_in_utf_8() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.write("marked", "\u{feff}sesame\r\n");
+    let stored = shell.output("klamm profile set p sasl.password < marked; cat .config/klamm/profiles/p.*");
+    assert_eq!(stored, "sasl.password=sesame\n");
+    for command in ["klamm profile set p sasl.password", "klamm user set ada"] {
+        shell.fails(&format!("{command} < /dev/null"), 2, "the password is empty");
+        shell.fails(&format!(r"printf '\xef\xbb\xbf\n' | {command}"), 2, "the password is empty");
+        shell.fails(&format!(r"printf '\xff\xfea\0' | {command}"), 1, "UTF-16");
+        shell.fails(&format!(r"printf 'a\0b\0' | {command}"), 1, "UTF-16");
+    }
+}

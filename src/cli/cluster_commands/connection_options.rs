@@ -15,7 +15,8 @@ use std::path::PathBuf;
 
 /// The section of the help for these options. clap prints it after a command's own options.
 const CONNECTION: &str = "Connection";
-const VARIABLES: [(&str, &str); 2] =
+/// Environment variables, and the settings that they override.
+pub(super) const VARIABLES: [(&str, &str); 2] =
     [("KLAMM_BROKERS", "bootstrap.servers"), ("KLAMM_SCHEMA_REGISTRY", "schema.registry.url")];
 
 /// The addresses of the cluster, and the client settings for connecting to it.
@@ -105,19 +106,28 @@ impl ConnectionOptions {
 
 /// Removes `NAME://` from the addresses, as Kafka's tools do. If the name is a security protocol and none was set, it is used.
 fn use_named_protocol(settings: &mut Settings, is_protocol_set: bool) -> Result<(), Error> {
-    const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
-    let mut named = BTreeSet::new();
+    if !is_protocol_set && let Some(protocol) = named_protocol(settings.brokers.iter().map(String::as_str))? {
+        settings.set("security.protocol", &protocol)?;
+    }
     for address in &mut settings.brokers {
-        if let Some((name, rest)) = address.split_once("://") {
-            named.insert(name.to_ascii_uppercase());
+        if let Some((_, rest)) = address.split_once("://") {
             *address = rest.to_owned();
         }
     }
-    named.retain(|name| PROTOCOLS.contains(&name.as_str()));
+    Ok(())
+}
+
+/// The security protocol with which addresses start.
+///
+/// # Errors
+/// They have different ones.
+pub(super) fn named_protocol<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Option<String>, Error> {
+    const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+    let names = addresses.filter_map(|address| Some(address.split_once("://")?.0.trim().to_ascii_uppercase()));
+    let mut named: BTreeSet<String> = names.filter(|name| PROTOCOLS.contains(&name.as_str())).collect();
     match named.pop_first() {
-        _ if is_protocol_set => Ok(()),
-        None => Ok(()),
-        Some(protocol) if named.is_empty() => settings.set("security.protocol", &protocol),
+        None => Ok(None),
+        Some(protocol) if named.is_empty() => Ok(Some(protocol)),
         Some(protocol) => Err(Error::Usage(format!(
             "the addresses have different security protocols, {protocol} and {}: use addresses with the same one",
             named.into_iter().collect::<Vec<_>>().join(", ")

@@ -30,6 +30,7 @@ mod names;
 mod nodes;
 mod offsets_file;
 mod output;
+mod password_input;
 mod position;
 mod produce;
 pub(super) mod profile;

@@ -5,15 +5,18 @@
 //! * a change keeps the comments and other settings of a file;
 //! * no password is printed.
 
+use super::connection_options::{VARIABLES, named_protocol};
 use super::output::{Table, report_done};
 use super::secrets::{HIDDEN, is_secret, without_credentials};
-use super::{ClusterCommand, Confirmation, Failure, profile_files, run_to_end, usage};
+use super::{ClusterCommand, Confirmation, Failure, password_input, profile_files, run_to_end, usage};
 use crate::client::Settings;
 use crate::config::{Property, read_properties, read_text, to_number};
 use clap::Subcommand;
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
+
+const BROKERS: [&str; 2] = ["bootstrap.servers", "metadata.broker.list"];
 
 /// The subcommands of `klamm profile`.
 #[derive(Subcommand, Clone, Debug)]
@@ -86,6 +89,11 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 if profile_files::current() != *name {
                     eprintln!("klamm: KLAMM_PROFILE overrides this selection");
                 }
+                for (variable, setting) in VARIABLES {
+                    if std::env::var_os(variable).is_some_and(|value| !value.is_empty()) {
+                        eprintln!("klamm: {variable} overrides {setting} of this profile");
+                    }
+                }
             }
             Command::Delete { name, confirmation } => delete(name, *confirmation)?,
         }
@@ -102,9 +110,7 @@ fn list(current: &str) -> Table {
     let mut table = Table::new(&["profile", "brokers", "current"]);
     for name in profile_files::all() {
         let brokers = properties(&name).ok().map(|properties| {
-            let is_brokers =
-                |property: &Property| ["bootstrap.servers", "metadata.broker.list"].contains(&&*property.name);
-            let found = properties.into_iter().rfind(is_brokers);
+            let found = properties.into_iter().rfind(|property| BROKERS.contains(&property.name.as_str()));
             found.map_or_else(|| Settings::default().brokers.join(","), |property| property.value)
         });
         table.row([name.as_str().into(), brokers.into(), (name == current).into()]);
@@ -117,7 +123,14 @@ fn set(profile: &str, changes: &[String]) -> Result<(), Failure> {
     if changes.is_empty() {
         return Err(usage("nothing to set: add -b HOST:PORT or NAME=VALUE"));
     }
-    let changes: Vec<(String, Option<String>)> = changes.iter().map(|text| change(text)).collect::<Result<_, _>>()?;
+    let mut changes: Vec<(String, Option<String>)> =
+        changes.iter().map(|text| change(text)).collect::<Result<_, _>>()?;
+    // As a setting of its own, the protocol also applies to other addresses. It comes first, so that an explicit one replaces it.
+    if let Some((_, Some(brokers))) = changes.iter().rfind(|(name, _)| BROKERS.contains(&name.as_str()))
+        && let Some(protocol) = named_protocol(brokers.split(','))?
+    {
+        changes.insert(0, ("security.protocol".into(), Some(protocol)));
+    }
     let (text, existing) = match path.exists() {
         true => (read_text(&path).map_err(|error| usage(error.to_string()))?, properties(profile)?),
         false => Default::default(),
@@ -149,8 +162,7 @@ fn change(text: &str) -> Result<(String, Option<String>), Failure> {
         Some((name, "")) => return Ok((name.trim().to_ascii_lowercase(), None)),
         Some((name, value)) => (name.trim().to_ascii_lowercase(), value.to_owned()),
         None if !is_secret(text) => return Err(usage(format!("'{text}': expected NAME=VALUE"))),
-        None if io::stdin().is_terminal() => (text.to_owned(), rpassword::prompt_password(format!("{text}: "))?),
-        None => (text.to_owned(), io::stdin().lock().lines().next().transpose()?.unwrap_or_default()),
+        None => (text.to_owned(), password_input::read(&format!("{text}: "))?),
     };
     let mut value = to_number(&name, &value).unwrap_or(value);
     // A reference is resolved when the profile is used.
@@ -162,7 +174,9 @@ fn change(text: &str) -> Result<(String, Option<String>), Failure> {
         }
     }
     if name.ends_with(".location") && !is_reference {
-        value = std::path::absolute(value.trim())?.display().to_string();
+        // Most shells do not expand a tilde after `NAME=`.
+        let in_home = value.trim().strip_prefix("~/").and_then(|rest| Some(std::env::home_dir()?.join(rest)));
+        value = std::path::absolute(in_home.unwrap_or_else(|| value.trim().into()))?.display().to_string();
     }
     Ok((name, Some(value)))
 }

@@ -5,14 +5,13 @@
 //! * only the salted hash of a password is sent to the cluster.
 
 use super::output::{Table, report_done};
-use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
+use super::{ClusterCommand, Confirmation, Failure, password_input, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use clap::Subcommand;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
-use std::io::{self, BufRead, IsTerminal};
 use std::process::ExitCode;
 
 const ITERATIONS: u32 = 4096;
@@ -60,7 +59,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 arguments.output.print(&table)?;
             }
             Command::Set { user } => {
-                let password = read_password(user)?;
+                let password = password_input::read(&format!("New password for {user}: "))?;
                 let credential = |(mechanism, name): &(i8, &str)| {
                     let (salt, salted) = salted_password(name, &password, ITERATIONS);
                     ScramCredentialUpsertion::default()
@@ -120,12 +119,4 @@ async fn alter(cluster: &mut Cluster, request: AlterUserScramCredentialsRequest)
         check(result.error_code, result.error_message.as_deref(), format!("user {}", result.user.as_str()))?;
     }
     Ok(())
-}
-
-fn read_password(user: &str) -> Result<String, Failure> {
-    let password = match io::stdin().is_terminal() {
-        true => rpassword::prompt_password(format!("New password for {user}: "))?,
-        false => io::stdin().lock().lines().next().transpose()?.unwrap_or_default(),
-    };
-    if password.is_empty() { Err(usage("the password is empty")) } else { Ok(password) }
 }
