@@ -9,6 +9,7 @@ use super::position::{Position, offsets_at};
 use super::renderer::Renderer;
 use super::{Failure, PrintedRecord};
 use crate::client::{Cluster, OffsetSpec, Partition, Reader};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
 use std::ops::{ControlFlow, Range};
 
@@ -85,17 +86,29 @@ async fn read_ranges(
     Ok(tails)
 }
 
-/// Takes the newest of the partitions' last records, `count` times.
+/// Takes the newest of the partitions' last records, `count` times. Among equal timestamps, the record that is closest to
+/// the end of its partition counts as the newest.
 fn merge(mut tails: Vec<Tail>, count: usize) -> Vec<Vec<u8>> {
-    let last_of = |tail: &Tail, at: usize| Some((tail.back()?.0, at));
-    let mut newest: BinaryHeap<_> = tails.iter().zip(0..).filter_map(|(tail, at)| last_of(tail, at)).collect();
+    let last_of = |tail: &Tail, taken: usize, at: usize| Some((tail.back()?.0, Reverse(taken), at));
+    let mut newest: BinaryHeap<_> = tails.iter().zip(0..).filter_map(|(tail, at)| last_of(tail, 0, at)).collect();
     let next = || {
-        let (_, at) = newest.pop()?;
+        let (_, Reverse(taken), at) = newest.pop()?;
         let (_, output) = tails[at].pop_back()?;
-        newest.extend(last_of(&tails[at], at));
+        newest.extend(last_of(&tails[at], taken + 1, at));
         Some(output)
     };
     let mut outputs: Vec<Vec<u8>> = std::iter::from_fn(next).take(count).collect();
     outputs.reverse();
     outputs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn with_equal_timestamps_each_partition_contributes_its_last_records() {
+        let tail = |values: &[u8]| values.iter().map(|value| (7, vec![*value])).collect();
+        assert_eq!(merge(vec![tail(b"adg"), tail(b"beh"), tail(b"cfi")], 4).concat(), b"fghi");
+    }
 }
