@@ -10,6 +10,7 @@ mod cluster;
 mod connection;
 mod error;
 mod groups;
+mod library_settings;
 mod member;
 mod offsets;
 mod producer;

@@ -1,6 +1,6 @@
 //! Client settings, by their names in librdkafka and the Java clients.
 
-use super::{Error, registry_settings};
+use super::{Error, library_settings, registry_settings};
 use crate::config::{OutgoingConfig, Password, Providers, Store, parse_login_module, read_properties, unknown_name};
 use crate::record::Compression;
 use crate::schema::RegistryConfig;
@@ -274,7 +274,9 @@ impl Settings {
                 self.tls.stores.identity = Some(Store::Text { pem: Password(pem), key_password: None });
             }
             _ if registry_settings::set(&mut self.registry, &name, value) => {}
-            _ if WITHOUT_EFFECT.contains(&name.as_str()) => self.without_effect.push(name),
+            _ if WITHOUT_EFFECT.contains(&name.as_str()) || library_settings::contains(&name) => {
+                self.without_effect.push(name)
+            }
             _ => {
                 let known = WITHOUT_EFFECT.iter().chain(WITH_EFFECT).chain(registry_settings::NAMES).copied();
                 return Err(Error::Usage(unknown_name("client setting", &name, known)));
@@ -545,6 +547,8 @@ mod tests {
              config.providers.mine.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
         );
         assert_eq!(settings.unwrap().tls.trusted_password, std::env::var("PATH").ok());
+        let of_libraries = load("specific.avro.reader=true\nvalue.subject.name.strategy=a\napplication.id=a");
+        assert_eq!(of_libraries.unwrap().without_effect.len(), 3);
         for (text, expected) in [
             ("\ngrup.id=a", "client.properties:2: unknown client setting 'grup.id': did you mean 'group.id'?"),
             (
