@@ -22,7 +22,8 @@ pub(super) fn readable_setting(name: &str, value: &str) -> Option<String> {
     let number: i64 = value.strip_suffix(".0").unwrap_or(value).parse().ok()?;
     let text = match (unit, u64::try_from(number)) {
         (Unit::Time(_), _) if number == -1 && can_be_unlimited(name) => return Some("forever".into()),
-        (_, _) if number == i64::MAX || number == -1 && can_be_unlimited(name) => return Some("unlimited".into()),
+        (_, _) if number == -1 && can_be_unlimited(name) => return Some("unlimited".into()),
+        (_, _) if number == i64::MAX => return to_number(name, "unlimited").map(|_| "unlimited".into()),
         (_, Err(_) | Ok(0)) => return None,
         (Unit::Time(unit), Ok(count)) => time(Duration::from_millis(count.checked_mul(unit.as_millis() as u64)?)),
         (Unit::Bytes, Ok(count)) => {
@@ -77,6 +78,12 @@ pub(super) fn counted(number: usize, noun: &str) -> String {
     format!("{} {noun}{}", count(number as u64), if number == 1 { "" } else { "s" })
 }
 
+/// Like [`counted`] without commas, for messages that scripts may read.
+pub(super) fn plural(number: impl std::fmt::Display, noun: &str) -> String {
+    let number = number.to_string();
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -88,6 +95,8 @@ mod tests {
             ("retention.ms=7d", "604800000"),
             ("retention.ms= 1h 30min", "5400000"),
             ("retention.ms=forever", "-1"),
+            ("flush.ms=unlimited", "9223372036854775807"),
+            ("max.compaction.lag.ms=forever", "9223372036854775807"),
             ("log.retention.hours=2d", "48"),
             ("log.retention.bytes=unlimited", "-1"),
             ("segment.bytes=1GiB", "1073741824"),
@@ -105,6 +114,8 @@ mod tests {
             "retention.ms=-1",
             "retention.ms=1.5",
             "retention.ms=7GB",
+            "retention.ms=1M",
+            "consumer_byte_rate=80Mb/s",
             "retention.ms=",
             "retention.ms=500000000000y",
             "retention.bytes=99999999PB",

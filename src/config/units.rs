@@ -1,5 +1,6 @@
 //! Parses the sizes and durations of Klamm's own keys, and those that users type for Kafka's settings.
 
+use super::{broker_table, topic_table};
 use std::time::Duration;
 
 /// Milliseconds of a duration such as `"7d"`, `"12h"` or `"1h 30m"`.
@@ -50,6 +51,20 @@ impl Unit {
             _ => return None,
         })
     }
+
+    /// Says what to write instead of a value that people read in different ways.
+    pub fn ambiguity(self, value: &str) -> Option<&'static str> {
+        let mut units = value.split(|letter: char| !letter.is_alphabetic());
+        match self {
+            Unit::Time(_) => {
+                units.any(|unit| unit == "M").then_some("M is ambiguous: write min for minutes, or d for days")
+            }
+            Unit::BytesPerSecond => units
+                .any(|unit| unit.ends_with('b'))
+                .then_some("b can mean bits: write bytes with B, such as 10MB/s for 80 Mbit/s"),
+            Unit::Bytes => None,
+        }
+    }
 }
 
 /// Whether −1 means that the setting sets no limit.
@@ -57,12 +72,24 @@ pub fn can_be_unlimited(name: &str) -> bool {
     name.trim_start_matches("log.").starts_with("retention.")
 }
 
+/// The number that means "no limit" for this setting, if there is one.
+fn unlimited(name: &str) -> Option<i64> {
+    let name_of_broker = topic_table::find(name).and_then(|setting| setting.broker_name).unwrap_or(name);
+    let default = broker_table::find(name_of_broker).and_then(|setting| setting.default);
+    // The broker's setting behind `flush.ms` has no default.
+    let is_largest_by_default = name == "flush.ms" || default.is_some_and(|default| default.parse() == Ok(i64::MAX));
+    if can_be_unlimited(name) { Some(-1) } else { is_largest_by_default.then_some(i64::MAX) }
+}
+
 /// Converts a value with a unit, such as `7d` or `10MB/s`, to the number that the setting `name` takes.
 pub fn to_number(name: &str, value: &str) -> Option<String> {
     let (name, value) = (name.trim(), value.trim());
     let unit = Unit::of(name).filter(|_| value.parse::<f64>().ok().is_none_or(f64::is_infinite))?;
     if ["forever", "unlimited", "infinite"].contains(&value.to_ascii_lowercase().as_str()) {
-        return can_be_unlimited(name).then(|| "-1".to_owned());
+        return unlimited(name).map(|number| number.to_string());
+    }
+    if unit.ambiguity(value).is_some() {
+        return None;
     }
     let number = match unit {
         Unit::Time(unit) => {
@@ -78,7 +105,11 @@ pub fn to_number(name: &str, value: &str) -> Option<String> {
 /// Says what the setting takes, if `value` is neither a number nor has a valid unit.
 pub fn unit_hint(name: &str, value: &str) -> Option<String> {
     let is_valid = value.is_empty() || value.trim().parse::<i64>().is_ok() || to_number(name, value).is_some();
-    let examples = match Unit::of(name).filter(|_| !is_valid)? {
+    let unit = Unit::of(name).filter(|_| !is_valid)?;
+    if let Some(hint) = unit.ambiguity(value) {
+        return Some(hint.into());
+    }
+    let examples = match unit {
         Unit::Time(_) => "a time such as 30s, 15min or 7d",
         Unit::Bytes => "a size such as 500MB or 2GiB",
         Unit::BytesPerSecond => "a rate such as 10MB/s",
@@ -92,6 +123,9 @@ pub fn unit_hint(name: &str, value: &str) -> Option<String> {
 /// # Errors
 /// The setting is a time or size, and the value is neither a number nor one with a unit.
 pub fn without_unit(name: &str, value: &str) -> Result<String, String> {
+    if let Some(hint) = Unit::of(name).and_then(|unit| unit.ambiguity(value)) {
+        return Err(hint.into());
+    }
     match (to_number(name, value), Unit::of(name)) {
         (Some(number), _) => Ok(number),
         _ if value.parse::<f64>().is_ok() => Ok(value.to_owned()),

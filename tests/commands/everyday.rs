@@ -28,6 +28,13 @@ fn set_values_with_units(shell: &Shell) {
     wait_until("the quota is listed", || shell.json("klamm quotas")[0]["value"] == 10_000_000.0);
 
     shell.fails("klamm topic alter units retention=7d", 1, "did you mean 'retention.ms'?");
+    shell.fails("klamm topic alter units retension.ms=", 1, "did you mean 'retention.ms'?");
+    shell.fails("klamm topic alter units log.retention.ms=1d", 1, "did you mean 'retention.ms'?");
+    shell.fails("klamm topic alter units retention.hours=5", 1, "did you mean 'retention.ms'?");
+    shell.fails("klamm topic alter units partitions=5", 1, "klamm topic add-partitions");
+    shell.fails("klamm topic alter units segment.bytes=5GiB", 1, "segment.bytes is at most 2147483647");
+    shell.fails("klamm quota set --user a consumer_byte_rate=80Mb/s", 2, "b can mean bits");
+    shell.output("klamm -o json config set topic units flush.ms=unlimited segment.ms=");
     shell.fails("klamm topic create other cleanup.polcy=compact", 1, "did you mean 'cleanup.policy'?");
     shell.fails("klamm topic alter units retention.ms=7GB", 1, "a time such as 30s, 15min or 7d");
     shell.fails("klamm quota set --user a consumer_bytes_rate=1", 1, "did you mean 'consumer_byte_rate'?");

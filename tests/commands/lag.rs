@@ -28,7 +28,9 @@ pub fn check_seconds(shell: &Shell) {
     for (row, age) in [(0, 7200), (1, 90), (2, 0)] {
         assert!((age..age + 60).contains(&seconds(row)), "{row}: {}", seconds(row));
     }
-    assert_eq!(shell.run("klamm lag slow --max 1h").code, Some(1));
+    shell.fails("klamm lag slow --max 1h", 1, "group slow is 2h");
+    shell.fails("klamm lag slow --max 4", 1, "group slow is 5 records behind, which exceeds the limit of 4");
+    shell.fails("klamm lag --max 1M", 2, "M is ambiguous");
     shell.output("klamm topic trim aged -p 0 --before 1 -y; klamm lag slow --max 1h");
     assert!((600..660).contains(&seconds(0)), "deleted records do not count");
     assert_eq!(shell.run("klamm lag --max 5min").code, Some(1));

@@ -8,6 +8,7 @@ use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, position, share_group, with_cluster};
 use crate::cli::{FAILED, printable, units};
 use crate::client::{Cluster, Partition};
+use crate::config::Unit;
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
 use serde_json::Value;
@@ -69,6 +70,9 @@ enum Limit {
 
 impl Limit {
     fn parse(text: &str) -> Result<Limit, &'static str> {
+        if Unit::Time(Duration::from_secs(1)).ambiguity(text).is_some() {
+            return Err("M is ambiguous: write a number of records such as 1000000, or a time such as 1min");
+        }
         let time = || humantime::parse_duration(text).map(Limit::Time).ok();
         text.parse()
             .map(Limit::Records)
@@ -77,11 +81,19 @@ impl Limit {
             .ok_or("expected a number of records, or a time such as 5min")
     }
 
-    fn is_exceeded_by(self, group: &GroupLag) -> bool {
-        match self {
-            Limit::Records(max) => group.records() > max,
-            Limit::Time(max) => group.seconds().is_some_and(|seconds| seconds as f64 > max.as_secs_f64()),
-        }
+    /// Describes how a group exceeds the limit, if it does.
+    fn excess_of(self, group: &GroupLag) -> Option<String> {
+        let (lag, max) = match self {
+            Limit::Records(max) => (
+                Some(group.records()).filter(|lag| *lag > max).map(|lag| units::plural(lag, "record"))?,
+                max.to_string(),
+            ),
+            Limit::Time(max) => {
+                let lag = Duration::from_secs(group.seconds()?.try_into().ok()?);
+                ((lag > max).then(|| units::time(lag))?, units::time(max))
+            }
+        };
+        Some(format!("group {} is {lag} behind, which exceeds the limit of {max}", group.name))
     }
 }
 
@@ -161,8 +173,9 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             if arguments.output.is_for_people() && !arguments.trend && !arguments.seconds && arguments.max.is_none() {
                 follow_up(cluster, &all, &mut trends).await?;
             }
-            let is_exceeded = arguments.max.is_some_and(|max| all.iter().any(|group| max.is_exceeded_by(group)));
-            return Ok(if is_exceeded { ExitCode::from(FAILED) } else { ExitCode::SUCCESS });
+            let excesses: Vec<String> = all.iter().filter_map(|group| arguments.max?.excess_of(group)).collect();
+            excesses.iter().for_each(|excess| eprintln!("klamm: {}", printable(excess)));
+            return Ok(if excesses.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) });
         }
     })
 }

@@ -5,7 +5,7 @@ use super::secrets::{HIDDEN, is_secret};
 use super::{ConnectionOptions, Failure, share_group, usage, with_cluster};
 use crate::cli::{printable, units};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
-use crate::config::{GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings, to_number, unit_hint, unknown_name};
+use crate::config::{self, GROUP_SETTINGS, Kind, TOPIC_SETTINGS, broker_settings, to_number, unit_hint, unknown_name};
 use crate::wire::ErrorCode;
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -23,6 +23,8 @@ const SOURCE_DEFAULT: i8 = 5;
 /// The group setting that turns delays on.
 const DELIVERY_TIME_HEADER: &str = "share.delivery.time.header";
 const OF_TOPIC: &str = "topic";
+const HINT_FOR_PARTITIONS: &str =
+    "create a topic with --partitions and --replicas, or add partitions with `klamm topic add-partitions`";
 
 /// Types of resources that have settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -56,27 +58,51 @@ impl ResourceType {
         }
     }
 
+    /// The settings that Klamm has.
+    fn known(self) -> Vec<&'static config::Setting> {
+        match self {
+            ResourceType::Topic => TOPIC_SETTINGS.iter().collect(),
+            ResourceType::Broker => broker_settings().to_vec(),
+            ResourceType::Group => GROUP_SETTINGS.iter().collect(),
+            ResourceType::ClientMetrics => Vec::new(),
+        }
+    }
+
     /// Suggests a setting if `name` is unknown but similar to one of Kafka's.
     fn suggestion(self, name: &str) -> Option<String> {
         if self == ResourceType::Topic && ["partitions", "replicas", "replication.factor"].contains(&name) {
-            return Some("set the numbers of partitions and replicas with --partitions and --replicas".into());
+            return Some(HINT_FOR_PARTITIONS.into());
         }
-        let known: Vec<&'static str> = match self {
-            ResourceType::Topic => TOPIC_SETTINGS.iter().map(|setting| setting.name).collect(),
-            ResourceType::Broker => broker_settings().iter().map(|setting| setting.name).collect(),
-            ResourceType::Group => GROUP_SETTINGS.iter().map(|setting| setting.name).collect(),
-            ResourceType::ClientMetrics => vec!["interval.ms", "match", "metrics"],
-        };
-        let is_known = known.contains(&name) || name.starts_with("listener.name.");
-        Some(unknown_name("setting", name, known.into_iter())).filter(|message| !is_known && message.ends_with('?'))
+        let mut names: Vec<&str> = self.known().iter().map(|setting| setting.name).collect();
+        if self == ResourceType::ClientMetrics {
+            names = vec!["interval.ms", "match", "metrics"];
+        }
+        if names.contains(&name) || name.starts_with("listener.name.") {
+            return None;
+        }
+        // The same setting by the broker's name, or in another unit.
+        let in_ms = name.replace(".hours", ".ms").replace(".minutes", ".ms");
+        match self.known().iter().find(|setting| setting.name == in_ms || setting.broker_name == Some(&in_ms)) {
+            Some(meant) => Some(format!("unknown setting '{name}': did you mean '{}'?", meant.name)),
+            None => Some(unknown_name("setting", name, names.into_iter())).filter(|message| message.ends_with('?')),
+        }
+    }
+
+    /// Names the limit of a setting with 32 bits, if `value` exceeds it.
+    fn limit_hint(self, name: &str, value: &str) -> Option<String> {
+        let number: i64 = to_number(name, value).as_deref().unwrap_or(value).parse().ok()?;
+        let is_int = self.known().iter().any(|setting| setting.name == name && setting.kind == Kind::Int);
+        (is_int && number > i32::MAX.into()).then(|| format!("{name} is at most {}", i32::MAX))
     }
 
     /// Adds the likely mistake in `settings` to a broker's refusal. The broker decides, because it can have settings that Klamm lacks.
     pub(super) fn with_hint(self, error: Error, settings: &[String]) -> Error {
         let Error::Refused(refused) = &error else { return error };
         let mut pairs = settings.iter().filter_map(|setting| setting.split_once('='));
-        let hint =
-            pairs.find_map(|(name, value)| self.suggestion(name.trim()).or_else(|| unit_hint(name.trim(), value)));
+        let hint = pairs.find_map(|(name, value)| {
+            let name = name.trim();
+            self.suggestion(name).or_else(|| unit_hint(name, value)).or_else(|| self.limit_hint(name, value))
+        });
         let is_invalid = [ErrorCode::InvalidConfig.code(), ErrorCode::InvalidRequest.code()].contains(&refused.code);
         let Some(hint) = hint.filter(|_| is_invalid) else { return error };
         let message = refused.message.as_deref().unwrap_or_default().trim_end_matches('.');
@@ -132,6 +158,9 @@ pub(in crate::cli) struct Set {
     changes: Vec<String>,
     #[command(flatten)]
     connection: ConnectionOptions,
+    // Accepted like in `topic alter`, so that a script can pass the same options to all commands.
+    #[command(flatten)]
+    _output: Output,
 }
 
 /// A setting with its current value.
@@ -236,6 +265,7 @@ pub(super) async fn alter(
         .with_resource_type(resource_type.code())
         .with_resource_name(text(name))
         .with_configs(settings.iter().map(config).collect::<Result<_, _>>()?);
+    check_resets(cluster, resource_type, name, settings).await?;
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     for result in cluster.ask(resource_type.whom(name)?, |_| request).await?.responses {
         let checked =
@@ -262,6 +292,28 @@ pub(super) async fn alter(
     }
     let resource = if name.is_empty() { "all brokers".to_owned() } else { format!("{} {name}", resource_type.name()) };
     report_done(format_args!("changed {resource}: {}", changes.join(", ")));
+    Ok(())
+}
+
+/// Rejects `NAME=` for a misspelled name, which brokers accept without effect. A name is valid if the cluster lists it.
+async fn check_resets(
+    cluster: &mut Cluster,
+    resource_type: ResourceType,
+    name: &str,
+    settings: &[String],
+) -> Result<(), Failure> {
+    // Brokers can have any setting, for plugins.
+    if resource_type == ResourceType::Broker {
+        return Ok(());
+    }
+    for reset in settings.iter().filter_map(|setting| setting.split_once('=')).filter(|(_, value)| value.is_empty()) {
+        if let Some(suggestion) = resource_type.suggestion(reset.0.trim())
+            && let Ok(listed) = settings_of(cluster, resource_type, name).await
+            && listed.iter().all(|setting| setting.name != reset.0.trim())
+        {
+            check(ErrorCode::InvalidConfig.code(), Some(&suggestion), format!("{} {name}", resource_type.name()))?;
+        }
+    }
     Ok(())
 }
 
