@@ -1,7 +1,8 @@
 //! Completes the names of topics, groups and profiles. The scripts of `klamm completion` run `klamm __complete LINE [WORD]`.
 //!
 //! Invariants:
-//! * the exit code is 1 if the cursor is not at such a name; the script then completes commands and options;
+//! * the exit code is 1 if the cursor is not at such a name; the script then completes commands and options. It cannot do that if a shared
+//!   option precedes the command, so this module does;
 //! * an unreachable cluster gives no names and no message;
 //! * scripts insert names quoted and never evaluate them: any client of a cluster can name a group.
 
@@ -33,9 +34,11 @@ const ZSH: &str = r#"    local names
     fi
 "#;
 const FISH: &str = r#"function __klamm_names
-    set -g __klamm_names (klamm __complete (commandline -cp | string collect) 2>/dev/null)
+    set -l word (commandline -ct | string replace -r -- '^--[^=]*=' '')
+    set -g __klamm_names (klamm __complete (commandline -cp | string collect) "$word" 2>/dev/null)
 end
 complete -c klamm -f -n __klamm_names -a '$__klamm_names'
+complete -c klamm -s g -s G -s t -l group -l topic -l profile -x -n __klamm_names -a '$__klamm_names'
 "#;
 
 /// Adds the completion of names to a script that completes commands and options.
@@ -48,22 +51,26 @@ pub(super) fn with_names(shell: Shell, script: &str) -> String {
     }
 }
 
-/// Prints the names that complete the last word of `line`. Bash replaces only `replaced`, the part of that word after a colon or `=`.
+/// Prints the names that complete the last word of `line`. Bash and fish replace only `replaced`, the part of that word after a colon or
+/// `=`.
 pub(super) fn run(mut root: Command, line: &str, replaced: Option<&str>) -> ExitCode {
     root.build();
     let mut words = split(line);
     let typed = words.pop().unwrap_or_default();
-    let Some((kind, connection)) =
-        wanted(&root, words.get(1..).unwrap_or_default()).filter(|_| !typed.starts_with('-'))
-    else {
-        return ExitCode::FAILURE;
-    };
     let kept = replaced.and_then(|replaced| typed.strip_suffix(replaced)).map_or(0, str::len);
-    let names = names(&connection, kind);
-    let names = names.iter().filter(|name| name.starts_with(&typed) && !name.contains(char::is_control));
+    let mut start = typed.as_str();
+    if let Some((option, value)) = typed.split_once('=').filter(|_| typed.starts_with("--")) {
+        words.push(option.to_owned());
+        start = value;
+    }
+    let (words, option) = (words.get(1..).unwrap_or_default(), &typed[..typed.len() - start.len()]);
+    let found =
+        wanted(&root, words).filter(|_| !start.starts_with('-')).map(|(kind, connection)| names(&connection, kind));
+    let Some(names) = found.or_else(|| after_shared_option(&root, words, &typed)) else { return ExitCode::FAILURE };
+    let names = names.iter().filter(|name| name.starts_with(start) && !name.contains(char::is_control));
     // Internal topics are rarely meant.
-    let names = names.filter(|name| !typed.is_empty() || !name.starts_with("__"));
-    let lines: String = names.map(|name| format!("{}\n", &name[kept..])).collect();
+    let names = names.filter(|name| !start.is_empty() || !name.starts_with("__"));
+    let lines: String = names.map(|name| format!("{option}{name}\n").split_off(kept)).collect();
     if io::stdout().write_all(lines.as_bytes()).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -107,6 +114,24 @@ fn wanted(root: &Command, words: &[String]) -> Option<(NameKind, ConnectionOptio
     };
     let options = ConnectionOptions::augment_args(Command::new("klamm")).try_get_matches_from(connection).ok()?;
     Some((kind, ConnectionOptions::from_arg_matches(&options).ok()?))
+}
+
+/// The commands or options that can follow `words`, if these start with a shared option.
+fn after_shared_option(root: &Command, words: &[String], typed: &str) -> Option<Vec<String>> {
+    shared_option(words.first().filter(|_| !typed.contains('='))?)?;
+    let (mut command, mut words) = (root, words.iter());
+    while let Some(word) = words.next() {
+        match shared_option(word) {
+            Some((_, None)) => _ = words.next()?,
+            Some((_, Some(_))) => {}
+            None => command = command.find_subcommand(word).unwrap_or(command),
+        }
+    }
+    if typed.starts_with('-') {
+        let options = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long);
+        return (command.get_name() != root.get_name()).then(|| options.map(|long| format!("--{long}")).collect());
+    }
+    command.has_subcommands().then(|| command.get_subcommands().map(|command| command.get_name().to_owned()).collect())
 }
 
 fn takes_many(arg: &Arg) -> bool {

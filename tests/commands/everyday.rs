@@ -158,9 +158,22 @@ fn shells_complete_names_and_never_run_them() {
     assert_eq!(in_bash(&format!("klamm lag -b {address} app:o"), "o"), "one\n");
     assert_eq!(in_bash("klamm consume ord", "ord"), "\n", "no broker, no names");
     assert_eq!(in_bash("klamm prod", "prod"), "produce\n");
+    assert_eq!(in_bash(&format!("klamm group reset a -b {address} --topic=pay"), "pay"), "payments\n");
+    assert_eq!(shell.output("klamm __complete 'klamm -b a consume --reg'"), "--regex\n--registry\n");
     if works("fish", &["--version"]) {
-        let line = format!("fish -c 'klamm completion fish | source; complete -C \"klamm consume -b {address} pay\"'");
-        assert_eq!(shell.output(&line), "payments\n");
+        for (line, expected) in [
+            ("consume -b @ pay", "payments\n"),
+            ("consume -b @ orders -g bi", "billing\n"),
+            ("group reset -b @ billing -t pay", "payments\n"),
+            ("group reset -b @ billing --topic=pay", "--topic=payments\n"),
+            ("-b @ top", "topic\n"),
+            ("-b @ topic tr", "trim\n"),
+        ] {
+            let line = line.replace('@', address);
+            let completed =
+                shell.output(&format!("fish -c 'klamm completion fish | source; complete -C \"klamm {line}\"'"));
+            assert_eq!(completed, expected, "{line}");
+        }
     } else {
         print_skipped("completion in fish: no fish");
     }
