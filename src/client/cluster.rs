@@ -105,6 +105,13 @@ impl Cluster {
         &self.settings
     }
 
+    /// Shortens the timeout for later requests to single brokers.
+    pub fn limit_timeout(&mut self, timeout: Duration) {
+        self.settings.timeout = self.settings.timeout.min(timeout);
+        // Each connection keeps the timeout with which it was opened.
+        self.connections.clear();
+    }
+
     /// The IDs of all brokers.
     pub fn brokers(&self) -> Vec<i32> {
         self.addresses.keys().copied().collect()

@@ -12,3 +12,4 @@ mod records;
 mod registries;
 mod schemas;
 mod shell;
+mod unreachable;

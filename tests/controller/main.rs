@@ -135,8 +135,8 @@ fn describe_without_a_leader(broker: &Broker, topic: &Topic) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
     command.args(["topic", "describe", topic.name.as_str(), "-b", broker.address()]);
     let described = run(&mut command, b"", Duration::from_secs(10));
-    let errors = described.errors.clone();
-    let output = described.expect_success("klamm topic describe");
+    let (output, errors) = (described.output, described.errors);
+    assert_eq!(described.code, Some(3), "{errors}");
     let rows: Vec<Vec<&str>> = output.lines().map(|line| line.split_whitespace().collect()).collect();
     let offsets = |leader: &str| rows.iter().find(|row| row.get(1) == Some(&leader)).map(|row| row[4..].join(" "));
     assert_eq!((offsets("1"), offsets("3")), (Some("0 1 1".into()), Some("- - -".into())), "{output}");

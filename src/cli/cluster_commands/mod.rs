@@ -63,6 +63,9 @@ use std::io::{self, BufRead, ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
 const UNREACHABLE: u8 = 3;
+const HINT_WITHOUT_CLUSTER: &str =
+    "set the address with -b HOST:PORT or KLAMM_BROKERS, or start a temporary broker with `klamm dev`";
+const HINT_WITH_CLUSTER: &str = "the bootstrap server responded, so this broker is down or advertises a wrong address: try again, or run `klamm cluster health`";
 
 /// The arguments of a command with subcommands.
 #[derive(Args, Clone, Debug)]
@@ -99,7 +102,8 @@ pub(super) fn with_cluster(
     run_to_end(async {
         let settings = connection.settings()?;
         connection.report(&settings);
-        work(&mut Cluster::connect(settings).await?).await
+        let done = work(&mut Cluster::connect(settings).await?).await;
+        Ok(done.unwrap_or_else(|failure| explain_with_hint(&failure, HINT_WITH_CLUSTER)))
     })
 }
 
@@ -118,6 +122,11 @@ fn report_retries(error: &Error) {
 }
 
 fn explain(failure: &Failure) -> ExitCode {
+    explain_with_hint(failure, HINT_WITHOUT_CLUSTER)
+}
+
+/// Reports an error, with `hint` if a broker is unreachable. Returns the exit code.
+fn explain_with_hint(failure: &Failure, hint: &str) -> ExitCode {
     let code = match failure {
         // The reader closed the pipe early, as `head` does.
         Failure::System(error) if error.kind() == ErrorKind::BrokenPipe => return ExitCode::SUCCESS,
@@ -131,9 +140,7 @@ fn explain(failure: &Failure) -> ExitCode {
     };
     eprintln!("klamm: {}", printable(failure));
     if code == UNREACHABLE {
-        eprintln!(
-            "klamm: set the address with -b HOST:PORT or KLAMM_BROKERS, or start a temporary broker with `klamm dev`"
-        );
+        eprintln!("klamm: {hint}");
     }
     ExitCode::from(code)
 }

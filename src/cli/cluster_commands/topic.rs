@@ -6,8 +6,9 @@ use super::position::{Position, offsets_at};
 use super::settings::{self, ResourceType, alter, settings_of};
 use super::subscription::pattern;
 use super::topic_list::{self, name_of};
-use super::{ClusterCommand, Confirmation, Failure, copy, printable, usage, with_cluster};
-use crate::cli::units::counted;
+use super::{ClusterCommand, Confirmation, Failure, UNREACHABLE, copy, printable, usage, with_cluster};
+use crate::cli::FAILED;
+use crate::cli::units::{counted, plural};
 use crate::client::{Cluster, Destination, IfMissing, Isolation, OffsetSpec, Partition, check, topic_name};
 use crate::wire::ErrorCode;
 use clap::Subcommand;
@@ -125,7 +126,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List(arguments) => topic_list::run(cluster, arguments, output).await?,
-            Command::Describe { topic, all } => describe(cluster, output, topic, *all).await?,
+            Command::Describe { topic, all } => return describe(cluster, output, topic, *all).await,
             Command::Create { topics, partitions, replicas, configs, if_not_exists } => {
                 // The name of a topic cannot contain `=`.
                 let (settings, names): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(|word| word.contains('='));
@@ -144,7 +145,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 for result in cluster.ask(Destination::Controller, |_| request).await?.results {
                     check(result.error_code, result.error_message.as_deref(), format!("topic {topic}"))?;
                 }
-                report_done(format_args!("topic {topic} now has {partitions} partitions"));
+                report_done(format_args!("topic {topic} now has {}", plural(partitions, "partition")));
             }
             Command::Trim { topic, before, partition, confirmation } => {
                 trim(cluster, topic, before, partition, *confirmation).await?
@@ -182,7 +183,9 @@ async fn create_all(
     Ok(())
 }
 
-async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) -> Result<(), Failure> {
+/// Prints the tables even if offsets are missing, but then the exit code is that of the failure.
+async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) -> Result<ExitCode, Failure> {
+    let mut code = ExitCode::SUCCESS;
     let topic = cluster.topic(name, IfMissing::Fail).await?;
     let leaders: BTreeSet<BrokerId> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
     let (mut starts, mut ends) = (HashMap::new(), HashMap::new());
@@ -195,6 +198,7 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
                 // A topic is often described because a broker is down.
                 Err(error) if error.is_retriable() => {
                     eprintln!("klamm: no offsets from broker {}: {}", leader.0, printable(&error));
+                    code = ExitCode::from(if error.code().is_some() { FAILED } else { UNREACHABLE });
                     break;
                 }
                 Err(error) => return Err(error.into()),
@@ -225,7 +229,8 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
         partitions.column("bytes", found.iter().map(|partition| of(partition.partition_index)));
     }
     let settings = settings::table(settings_of(cluster, ResourceType::Topic, name).await?, all);
-    output.print_all(&[("partitions", partitions), ("settings", settings)])
+    output.print_all(&[("partitions", partitions), ("settings", settings)])?;
+    Ok(code)
 }
 
 /// The number of offsets between two positions. It is an upper bound for the number of records.
@@ -249,7 +254,11 @@ async fn trim(
     let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
     let to = offsets_at(cluster, &partitions, Position::parse(before).map_err(usage)?).await?;
     let count = offsets_between(&starts, &to);
-    let preview = format!("This deletes up to {count} records of {topic} in {} partitions.", partitions.len());
+    let preview = format!(
+        "This deletes up to {} of {topic} in {}.",
+        plural(count, "record"),
+        plural(partitions.len(), "partition")
+    );
     if !confirmation.confirm(&preview, "Delete these records?")? {
         return Ok(());
     }
@@ -304,8 +313,8 @@ async fn delete(
             .collect();
         let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
         let ends = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::End)).await?;
-        let records = offsets_between(&starts, &ends);
-        preview += &format!("  {name}: {} partitions, up to {records} records\n", topic.partitions.len());
+        let records = plural(offsets_between(&starts, &ends), "record");
+        preview += &format!("  {name}: {}, up to {records}\n", plural(topic.partitions.len(), "partition"));
     }
     if !confirmation.confirm(&preview, "Delete these topics?")? {
         return Ok(());

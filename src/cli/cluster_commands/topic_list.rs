@@ -2,17 +2,23 @@
 
 use super::output::{Output, Table};
 use super::subscription::pattern;
-use super::{Failure, nodes};
+use super::{Failure, nodes, printable};
+use crate::cli::units::counted;
 use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+/// The timeout for figures that the user has not asked for.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Arguments of `klamm topic list`.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "The size is that of one replica. The number of records is an upper bound: compaction and transactions
-leave offsets without records.
+leave offsets without records. Without --sizes, a terminal omits the figures of a broker that does not
+respond within two seconds.
 
 Example:
   klamm topic list --sort size"
@@ -49,9 +55,9 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Ou
     let asks_for_sizes = arguments.sizes || arguments.sort == Order::Size;
     let sizes = match (asks_for_sizes, output.is_for_people()) {
         (true, _) => Some((records(cluster, &topics).await?, bytes(cluster).await?)),
-        // Many users may list topics but not describe the cluster.
         (false, true) => {
-            Some((records(cluster, &topics).await.unwrap_or_default(), bytes(cluster).await.unwrap_or_default()))
+            cluster.limit_timeout(SHORT_TIMEOUT);
+            Some((available_records(cluster, &topics).await, available_bytes(cluster, &topics).await))
         }
         (false, false) => None,
     };
@@ -78,6 +84,32 @@ pub(super) fn name_of(topic: &MetadataResponseTopic) -> &str {
 pub(super) async fn bytes(cluster: &mut Cluster) -> Result<HashMap<Partition, u64>, Failure> {
     let partitions = nodes::partitions(cluster).await?.partitions.into_iter();
     Ok(partitions.filter_map(|(partition, state)| Some((partition, state.sizes.into_values().max()?))).collect())
+}
+
+/// Like [`records`], but a leader that fails causes only a warning.
+async fn available_records(cluster: &mut Cluster, topics: &[MetadataResponseTopic]) -> HashMap<Partition, u64> {
+    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let mut counts = HashMap::new();
+    for leader in partitions.map(|partition| partition.leader_id.0).collect::<BTreeSet<_>>() {
+        let mut led = topics.to_vec();
+        led.iter_mut().for_each(|topic| topic.partitions.retain(|partition| partition.leader_id.0 == leader));
+        led.retain(|topic| !topic.partitions.is_empty());
+        match records(cluster, &led).await {
+            Ok(found) => counts.extend(found),
+            Err(failure) => eprintln!("klamm: no numbers of records from broker {leader}: {}", printable(failure)),
+        }
+    }
+    counts
+}
+
+/// Like [`bytes`], but a failure causes only a warning. Many users may list topics but not describe the cluster.
+async fn available_bytes(cluster: &mut Cluster, topics: &[MetadataResponseTopic]) -> HashMap<Partition, u64> {
+    let found = bytes(cluster).await.inspect_err(|failure| eprintln!("klamm: {}", printable(failure)));
+    let Ok(found) = found else { return HashMap::new() };
+    if let missing @ 1.. = topics.iter().filter(|topic| sum(topic, &found).is_none()).count() {
+        eprintln!("klamm: no size of {}: no replica of a partition reported it in time", counted(missing, "topic"));
+    }
+    found
 }
 
 /// The number of offsets in each partition that has a leader. Topics that are being created or deleted have none.
