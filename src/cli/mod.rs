@@ -19,6 +19,7 @@ mod health;
 mod log;
 mod log_filter;
 mod logging;
+mod mistakes;
 mod reference;
 mod release;
 mod serve;
@@ -130,10 +131,10 @@ pub fn run(started: Instant) -> ExitCode {
         return completion::run(root, text(2).unwrap_or_default(), text(3));
     }
     let words = word_order::reorder(&root, words);
-    let parsed = root.try_get_matches_from(words).and_then(|matches| CommandLine::from_arg_matches(&matches));
+    let parsed = root.try_get_matches_from(&words).and_then(|matches| CommandLine::from_arg_matches(&matches));
     let CommandLine { command, serve } = match parsed {
         Ok(command_line) => command_line,
-        Err(error) => return explain(&error),
+        Err(error) => return explain(&mistakes::with_tip(error, &CommandLine::command(), &words)),
     };
     match command.unwrap_or(Command::Serve(serve)) {
         Command::Serve(arguments) => serve::run(&arguments, started),

@@ -29,11 +29,14 @@ names of commands:
 ";
 
 const SHARED: &str = "
+`produce` and `debug` have no `-o`. After `consume`, `-o` is the position to start at, and `-J` prints JSON.
+
 An address can start with a security protocol: `-b SASL_SSL://kafka.example.com:9093` also sets `security.protocol`, unless it is set
 explicitly.
 
 `-X` accepts the settings of librdkafka and of the Java clients, and ignores those that do not apply here. To avoid repeating settings,
-write them to `~/.config/klamm/client.properties` (or under `$XDG_CONFIG_HOME`). Files of Java clients work there unchanged:
+write them to `~/.config/klamm/client.properties` (or under `$XDG_CONFIG_HOME`). The file has the format of the Java clients. Common
+settings of Confluent's serializers and of Kafka Streams are ignored, too; any other name is an error.
 
 ```properties
 bootstrap.servers=kafka.example.com:9093
@@ -58,6 +61,9 @@ export KLAMM_PROFILE=prod       # for this shell
 klamm profile use prod          # for all shells, until `klamm profile use default`
 ```
 
+`profile set` stores the protocol of an address as `security.protocol`, so it also applies to other addresses. Without `--profile`,
+`KLAMM_BROKERS` overrides the addresses of the profile.
+
 ## Settings with units
 
 Settings of topics, brokers, groups, quotas and clients are written as `NAME=VALUE`. The command converts a value with a unit to the
@@ -68,7 +74,9 @@ number that Kafka's protocol needs, and suggests a name if the cluster rejects a
 | the ending `ms`, `seconds`, `minutes` or `hours` | `500ms`, `30s`, `15min`, `12h`, `7d`, `1h30min` |
 | `bytes` | `500MB` (powers of 1000), `2GiB` (powers of 1024) |
 | a rate in bytes, such as `consumer_byte_rate` | `10MB/s`, `8MiB/s` |
-| `retention` | also `forever` or `unlimited` |
+| `retention`, or has no limit by default, such as `flush.ms` | also `forever` or `unlimited` |
+
+Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a rate (bits or bytes).
 
 ## Schemas: Avro, Protobuf, JSON Schema
 

@@ -5,6 +5,7 @@ mod support;
 
 mod debug;
 mod everyday;
+mod hints;
 mod lag;
 mod profiles;
 mod queues;

@@ -76,6 +76,11 @@ fn json_is_encoded_decoded_and_filtered() {
         "add --key-schema to encode it again",
     );
 
+    let undecoded = shell.run("klamm consume orders -e --where '$.total > 100'");
+    assert_eq!((undecoded.output.as_str(), undecoded.errors.matches("--registry URL").count()), ("", 1));
+    shell.write("marked.json", format!("\u{feff}{tea}\r\n"));
+    shell.output(&format!("klamm produce marked marked.json {with} -s 42"));
+
     shell.write("wrong", format!("{tea}\n{}\n{cup}\n", r#"{"totl": 1}"#));
     shell.fails(
         &format!("klamm produce partly {with} -s 42 < wrong"),

@@ -35,7 +35,7 @@ FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t to
 CONDITION is key=TEXT, value~REGEX, header.NAME=TEXT, their negations with != and !~, or a JSONPath
 into the value, with or without a comparison. Records must match all conditions.
 
-With --last, records of different partitions with the same timestamp have no defined order.
+With --last, partitions take turns among records with the same timestamp, starting from their ends.
 
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
 conditions apply to that. Topics that match a pattern later are read from their start.
@@ -114,6 +114,9 @@ pub(in crate::cli) struct Arguments {
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         let mut printer = Printer::new(arguments, cluster.settings())?;
+        if arguments.from == "json" {
+            return Err(usage("-o is the position at which consume starts: for JSON, use -J"));
+        }
         let from = Position::parse(&arguments.from).map_err(usage)?;
         let syntax = if arguments.regex { Syntax::Patterns } else { Syntax::Names };
         let source = Subscription::new(cluster, &arguments.topics, syntax, &arguments.partition).await?;
@@ -158,7 +161,7 @@ impl Printer {
             _ if arguments.raw => Schemas::Keep,
             Some(registry) => Schemas::Decode(Box::new(registry)),
             None if format.is_plain() && io::stdout().is_terminal() => Schemas::Label,
-            None => Schemas::Keep,
+            None => Schemas::NoRegistry,
         };
         let null = if arguments.null { "NULL" } else { "" };
         Ok(Printer {

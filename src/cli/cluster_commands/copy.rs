@@ -7,6 +7,7 @@
 use super::create_topic::{NewTopic, create};
 use super::settings::{ResourceType, Setting, settings_of};
 use super::{Failure, report_retries, usage};
+use crate::cli::units::plural;
 use crate::client::{Cluster, IfMissing, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::wire::ErrorCode;
 use std::collections::HashMap;
@@ -57,7 +58,7 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
                 return Err(usage(format!("topic {to} already exists: change its settings with `klamm topic alter`")));
             }
             if partitions.is_some_and(|wanted| wanted as usize != existing) {
-                return Err(usage(format!("topic {to} already exists with {existing} partitions")));
+                return Err(usage(format!("topic {to} already exists with {}", plural(existing, "partition"))));
             }
         }
         Ok(_) => {}
@@ -102,7 +103,7 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
     }
     producer.flush(cluster).await?;
     progress.clear();
-    eprintln!("klamm: copied {} records to {to}", producer.sent());
+    eprintln!("klamm: copied {} to {to}", plural(producer.sent(), "record"));
     Ok(())
 }
 

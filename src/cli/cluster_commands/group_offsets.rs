@@ -4,7 +4,7 @@ use super::group_lag::{GroupKind, check_exists, offsets_of};
 use super::output::{Output, Table, report_done};
 use super::position::{Position, offsets_at};
 use super::{Confirmation, Failure, offsets_file, share_group, usage};
-use crate::cli::units::counted;
+use crate::cli::units::{counted, plural};
 use crate::client::{
     Cluster, Committer, Destination, Error, IfMissing, Isolation, OffsetSpec, Partition, Refused, check, text,
     topic_name,
@@ -176,7 +176,7 @@ pub(super) async fn delete_offsets(
         share_group::check_whole_topics(topics)?;
     }
     let count = partitions.iter().filter(|partition| committed.contains_key(*partition)).count();
-    let preview = format!("This deletes the committed offsets of group {group} for {count} partitions.");
+    let preview = format!("This deletes the committed offsets of group {group} for {}.", plural(count, "partition"));
     if !confirmation.confirm(&preview, "Delete these offsets?")? {
         return Ok(());
     }

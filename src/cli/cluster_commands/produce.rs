@@ -9,6 +9,7 @@ use super::delivery_time::DeliveryOptions;
 use super::encoding::{Encoders, EncodingOptions};
 use super::json_input::JsonRecord;
 use super::{ConnectionOptions, Failure, position, report_retries, usage, with_cluster};
+use crate::cli::units::plural;
 use crate::client::{Cluster, Error, Message, Producer, compression};
 use clap::Args;
 use std::fs::File;
@@ -23,6 +24,8 @@ use tokio::time::timeout;
 const LINGER: Duration = Duration::from_millis(5);
 const BLOCK_BYTES: usize = 256 << 10;
 const BLOCKS_MAX: usize = 8;
+/// The byte order mark of UTF-8.
+const BOM: &[u8] = b"\xef\xbb\xbf";
 /// The length to which an error message truncates an invalid record.
 const SHOWN_CHARACTERS: usize = 80;
 
@@ -113,7 +116,7 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             producer.flush(cluster).await?;
         }
         if produced.is_err() || io::stderr().is_terminal() {
-            eprintln!("klamm: wrote {} records to {}", producer.sent(), arguments.topic);
+            eprintln!("klamm: wrote {} to {}", plural(producer.sent(), "record"), arguments.topic);
         }
         produced.map(|()| ExitCode::SUCCESS)
     })
@@ -141,7 +144,8 @@ impl Input<'_> {
             } else {
                 let mut value = Vec::new();
                 file.read_to_end(&mut value).map_err(named)?;
-                self.produce_one(cluster, producer, &value).await?;
+                let text = value.strip_prefix(BOM).filter(|_| self.encoders.expects_json());
+                self.produce_one(cluster, producer, text.unwrap_or(&value)).await?;
             }
         }
         Ok(producer.flush(cluster).await?)
@@ -271,7 +275,7 @@ fn without_bom(text: &[u8]) -> Result<&[u8], Failure> {
     if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
         return Err(usage("the input is encoded as UTF-16: save it as UTF-8, or send the file as one record"));
     }
-    Ok(text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text))
+    Ok(text.strip_prefix(BOM).unwrap_or(text))
 }
 
 /// Replaces escape sequences, because control characters are hard to type in a shell.

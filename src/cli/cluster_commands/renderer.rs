@@ -19,6 +19,8 @@ const WARNINGS_MAX: usize = 10;
 /// What to do with keys and values in Confluent's format.
 pub(super) enum Schemas {
     Keep,
+    /// Keep the bytes, although the user has not asked for them.
+    NoRegistry,
     /// Print the id instead of the bytes.
     Label,
     Decode(Box<Registry>),
@@ -43,6 +45,15 @@ impl Renderer {
             (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
         let record = RecordView { key, value, ..*original };
         if !self.filters.iter().all(|filter| filter.matches(&record)) {
+            if matches!(self.schemas, Schemas::NoRegistry | Schemas::Label)
+                && self.warned.is_empty()
+                && let Some(id) = value.and_then(schema_id)
+            {
+                self.warned.insert(id);
+                eprintln!(
+                    "klamm: conditions apply to the bytes of records with a schema; to decode them, add --registry URL"
+                );
+            }
             return Ok(false);
         }
         let [key_label, value_label] = [key, value].map(|field| self.label(field));

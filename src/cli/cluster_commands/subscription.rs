@@ -31,7 +31,13 @@ pub(super) enum Syntax {
 }
 
 pub(super) fn pattern(text: &str) -> Result<Regex, Failure> {
-    Regex::new(text).map_err(|error| usage(format!("'{text}' is not a valid regular expression: {error}")))
+    Regex::new(text).map_err(|error| {
+        // The lines before the reason repeat the expression.
+        let message = error.to_string();
+        let reason = message.lines().last().unwrap_or_default().trim_start_matches("error: ");
+        let hint = if text.starts_with('*') { "; write .* for any text" } else { "" };
+        usage(format!("'{text}' is not a valid regular expression: {reason}{hint}"))
+    })
 }
 
 impl Subscription {
