@@ -15,7 +15,7 @@ pub(super) fn check_nodes(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
         let problem = "No controller is active, so no leader can be elected, and topics cannot change.";
         findings.push(Harm::Outage.finding("no_controller", problem, "Start a majority of the controllers."));
     }
-    // A broker that has left for good stays registered, but has no replicas.
+    // A broker that was removed permanently stays registered, but has no replicas.
     let replicas = snapshot.image.topics().flat_map(|topic| &topic.partitions).flat_map(|of| of.replicas.iter());
     let is_down = |id| snapshot.image.brokers.get(id).is_none_or(|broker| broker.fenced);
     let down: BTreeSet<i32> = replicas.filter(|id| **id != snapshot.node_id && is_down(*id)).map(|id| id.0).collect();
