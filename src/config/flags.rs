@@ -110,6 +110,10 @@ fn verbatim(text: &str) -> Result<Assignment, Error> {
     };
     match names::find(name.trim()) {
         Some((scope, setting)) => Ok(Assignment { setting, scope, text: value.trim().into(), place }),
-        None => Err(Error::At { place, message: unknown_kafka_name(name.trim()) }),
+        // Without the value, which may be the password of a misspelled setting.
+        None => Err(Error::At {
+            place: Place::Flag(format!("--override {name}")),
+            message: unknown_kafka_name(name.trim()),
+        }),
     }
 }

@@ -294,7 +294,7 @@ fn invalid_flags_are_rejected() {
     assert_eq!(message(overrides("num.partitions")), "--override num.partitions: write NAME=VALUE");
     assert_eq!(
         message(overrides("num.prtitions=1")),
-        "--override num.prtitions=1: unknown setting 'num.prtitions': did you mean 'num.partitions'?"
+        "--override num.prtitions: unknown setting 'num.prtitions': did you mean 'num.partitions'?"
     );
     assert_eq!(
         message(Flags { node_id: Some("x".into()), ..Flags::default() }),
