@@ -95,7 +95,7 @@ public class ShareConsumers {
         try (Member member = queue.join()) {
             // The first delivery loads the client's classes, which takes time.
             queue.write("first");
-            member.receive().forEach(record -> member.consumer.acknowledge(record));
+            expect(List.of("first#1"), member.take(ACCEPT));
             queue.write("slow");
             expect(List.of("slow#1"), member.take(RENEW));
             expect(Optional.of(lockMs), member.consumer.acquisitionLockTimeoutMs());
