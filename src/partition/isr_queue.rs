@@ -5,6 +5,7 @@ use super::follower_state::Fetcher;
 use crate::metrics::Counter;
 use crate::types::{BrokerEpoch, BrokerId};
 use arc_swap::ArcSwap;
+use indexmap::IndexMap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use tokio::sync::Notify;
 /// The partitions whose ISR may have to change, each at most once.
 #[derive(Debug)]
 pub(super) struct IsrQueue<P> {
-    waiting: Mutex<Vec<Arc<P>>>,
+    /// By their addresses, in the order of their arrival.
+    waiting: Mutex<IndexMap<usize, Arc<P>>>,
     added: Notify,
     criteria: ArcSwap<IsrCriteria>,
     pub(super) changes: IsrChanges,
@@ -62,11 +64,7 @@ impl<P> Default for IsrQueue<P> {
 impl<P> IsrQueue<P> {
     /// Adds a partition, unless it is queued already.
     pub(super) fn push(&self, partition: &Arc<P>) {
-        let mut waiting = self.waiting.lock();
-        if !waiting.iter().any(|known| Arc::ptr_eq(known, partition)) {
-            waiting.push(partition.clone());
-        }
-        drop(waiting);
+        self.waiting.lock().entry(Arc::as_ptr(partition).addr()).or_insert_with(|| partition.clone());
         self.added.notify_one();
     }
 
@@ -75,7 +73,7 @@ impl<P> IsrQueue<P> {
         loop {
             let taken = std::mem::take(&mut *self.waiting.lock());
             if !taken.is_empty() {
-                return taken;
+                return taken.into_values().collect();
             }
             self.added.notified().await;
         }
@@ -87,5 +85,20 @@ impl<P> IsrQueue<P> {
 
     pub(super) fn criteria(&self) -> arc_swap::Guard<Arc<IsrCriteria>> {
         self.criteria.load()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With a search for each push, this takes minutes.
+    #[tokio::test]
+    async fn many_partitions_are_queued_once_each_in_linear_time() {
+        let (queue, began) = (IsrQueue::default(), std::time::Instant::now());
+        let partitions: Vec<_> = (0..100_000).map(Arc::new).collect();
+        partitions.iter().chain(&partitions).for_each(|partition| queue.push(partition));
+        assert!(queue.take().await == partitions);
+        assert!(began.elapsed() < Duration::from_secs(20));
     }
 }
