@@ -2,28 +2,40 @@
 //!
 //! Advances the log start offset of partitions; −1 stands for the high watermark. Consumers can no longer read records below it;
 //! retention deletes their segments later. Internal topics, and compacted topics without `delete` in `cleanup.policy`, return an error.
+//! The response waits until the new offsets are on the disks of all live replicas. After `timeout_ms` it has REQUEST_TIMED_OUT, and the
+//! deletion continues.
 //!
 //! Source: `KafkaApis.handleDeleteRecordsRequest`, `ReplicaManager.deleteRecordsOnLocalLog`,
 //! `Partition.deleteRecordsOnLeader` (KIP-107).
 
-use super::errors::{lookup_error, read_error};
-use super::{Call, Services};
+use super::errors::{lookup_error, read_error, unacknowledged};
+use super::{Call, Services, milliseconds};
+use crate::partition::Partition;
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use tracing::info;
+use std::sync::Arc;
+use tokio::time::Instant;
+use tracing::{error, info};
 
 const TO_HIGH_WATERMARK: i64 = -1;
+
+/// A deletion that has taken effect on the leader.
+struct Deletion {
+    partition: Arc<Partition>,
+    log_start: Offset,
+}
 
 pub(super) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
-    let mut topics = Vec::with_capacity(request.topics.len());
+    let deadline = Instant::now() + milliseconds(request.timeout_ms);
+    let mut begun = Vec::with_capacity(request.topics.len());
     for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
         let name = topic.name.as_str();
         let allowed = call.authorize(Operation::Delete, Resource::Topic(name));
@@ -33,15 +45,41 @@ pub(super) async fn handle(
                 Ok(()) => delete(services, name, wanted).await,
                 Err(code) => Err(code),
             };
-            if let Ok(log_start) = deleted {
+            if let Ok(Deletion { log_start, .. }) = &deleted {
                 let (partition, client_id, peer) = (wanted.partition_index, call.client_id, call.client.peer);
                 info!(topic = name, partition, %log_start, client_id, %peer, user = call.client.user(), "client deleted records");
             }
-            partitions.push(answer(wanted.partition_index, deleted));
+            partitions.push((wanted.partition_index, deleted));
         }
-        topics.push(DeleteRecordsTopicResult::default().with_name(topic.name.clone()).with_partitions(partitions));
+        begun.push((topic.name, partitions));
+    }
+    if begun.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok()) {
+        save_log_starts(services).await;
+    }
+    let mut topics = Vec::with_capacity(begun.len());
+    for (name, deletions) in begun {
+        let mut partitions = Vec::with_capacity(deletions.len());
+        for (index, deleted) in deletions {
+            partitions.push(answer(index, complete(deleted, deadline).await));
+        }
+        topics.push(DeleteRecordsTopicResult::default().with_name(name).with_partitions(partitions));
     }
     DeleteRecordsResponse::default().with_topics(topics)
+}
+
+/// After a failure, the partitions whose log start is not saved get KAFKA_STORAGE_ERROR.
+async fn save_log_starts(services: &Services) {
+    let partitions = services.partitions.clone();
+    let saved = tokio::task::spawn_blocking(move || partitions.save_log_starts()).await;
+    if let Err(error) = saved.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())) {
+        error!(%error, "could not save log start offsets");
+    }
+}
+
+async fn complete(deleted: Result<Deletion, ErrorCode>, deadline: Instant) -> Result<Offset, ErrorCode> {
+    let Deletion { partition, log_start } = deleted?;
+    partition.wait_until_deleted(log_start, deadline).await.map_err(unacknowledged)?;
+    Ok(log_start)
 }
 
 fn answer(index: i32, deleted: Result<Offset, ErrorCode>) -> DeleteRecordsPartitionResult {
@@ -52,8 +90,8 @@ fn answer(index: i32, deleted: Result<Offset, ErrorCode>) -> DeleteRecordsPartit
     }
 }
 
-/// Advances the log start offset on a blocking thread, because this writes a checkpoint and renames segments.
-async fn delete(services: &Services, topic: &str, wanted: &DeleteRecordsPartition) -> Result<Offset, ErrorCode> {
+/// Advances the log start offset on a blocking thread, because this writes the leader epochs.
+async fn delete(services: &Services, topic: &str, wanted: &DeleteRecordsPartition) -> Result<Deletion, ErrorCode> {
     let partition = services.partitions.find(topic, PartitionIndex(wanted.partition_index)).map_err(lookup_error)?;
     if partition.topic_partition().topic.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
@@ -65,6 +103,7 @@ async fn delete(services: &Services, topic: &str, wanted: &DeleteRecordsPartitio
         TO_HIGH_WATERMARK => None,
         offset => Some(Offset(offset)),
     };
-    let deleted = tokio::task::spawn_blocking(move || partition.delete_records(to)).await;
+    let delete = move || partition.delete_records(to).map(|log_start| Deletion { partition, log_start });
+    let deleted = tokio::task::spawn_blocking(delete).await;
     deleted.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())).map_err(|e| read_error(&e))
 }

@@ -1,7 +1,8 @@
 //! Chooses the compacted logs to clean.
 //!
 //! Invariants:
-//! * of the logs that are dirty enough or overdue, the dirtiest comes first;
+//! * of the logs that are dirty enough or overdue, the dirtiest comes first. Small logs are cleaned in groups, because choosing a log and
+//!   writing the checkpoint files take time for each partition of the broker;
 //! * only one thread cleans a log, and only below a recovery point that is on disk;
 //! * a log that cannot be cleaned is logged once and skipped until the next start. If the disk is full, it is tried again.
 //!
@@ -11,11 +12,15 @@ use super::compaction_state::{Claim, Key, key};
 use super::hosted::Partition;
 use super::maintenance::Maintenance;
 use crate::storage::{self, CompactionBacklog};
-use crate::types::TopicPartition;
+use crate::types::{Offset, TopicPartition};
+use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
 use tracing::{info, warn};
+
+/// A thread takes further logs into its group until they have this size together.
+const GROUP_BYTES: u64 = 64 << 20;
 
 impl Maintenance {
     /// Whether this broker has a compacted log.
@@ -31,25 +36,42 @@ impl Maintenance {
     /// Cleans logs until none is dirty enough. May run on several threads. Blocks on the disk.
     pub fn clean_logs(&self) {
         let mut tried = HashSet::new();
-        while let Some(claim) = self.claim_dirtiest(&tried) {
-            let partition = &claim.partition;
-            match self.clean(partition) {
-                Ok(true) => {}
-                // The next run may find disk space, or a recovery point.
-                Ok(false) => drop(tried.insert(key(partition))),
-                Err(error) if error.is_disk_full() => {
-                    let TopicPartition { topic, partition: index } = partition.topic_partition();
-                    warn!(%topic, partition = %index, %error, "not enough disk space to compact log; retrying later");
-                    tried.insert(key(partition));
-                }
-                Err(error) => self.compaction.mark_uncleanable(partition, &error),
+        loop {
+            let claims = self.claim_dirtiest(&tried);
+            if claims.is_empty() {
+                return;
             }
+            // Cleaning leaves gaps between offsets. Recovery treats gaps as lost records, unless the checkpoint files list the log as
+            // cleaned and contain its recovery point. Therefore they are written first.
+            let prepare = |partition: &Arc<Partition>| {
+                partition.move_recovery_point().map(|()| partition.log().prepare_compaction())
+            };
+            let prepared: Vec<_> = claims.iter().map(|claim| prepare(&claim.partition)).collect();
+            if !self.checkpoint() {
+                return;
+            }
+            for (claim, durable) in claims.iter().zip(prepared) {
+                let partition = &claim.partition;
+                match durable.and_then(|durable| self.clean(partition, durable)) {
+                    Ok(true) => {}
+                    // The next run may find disk space, or a recovery point.
+                    Ok(false) => drop(tried.insert(key(partition))),
+                    Err(error) if error.is_disk_full() => {
+                        let TopicPartition { topic, partition: index } = partition.topic_partition();
+                        warn!(%topic, partition = %index, %error, "not enough disk space to compact log; retrying later");
+                        tried.insert(key(partition));
+                    }
+                    Err(error) => self.compaction.mark_uncleanable(partition, &error),
+                }
+            }
+            self.checkpoint();
+            self.schedule_deletions();
         }
     }
 
-    fn claim_dirtiest(&self, tried: &HashSet<Key>) -> Option<Claim<'_>> {
+    fn claim_dirtiest(&self, tried: &HashSet<Key>) -> Vec<Claim<'_>> {
         self.compaction.claim(|excluded| {
-            let mut dirtiest = None;
+            let mut dirty = Vec::new();
             for partition in self.partitions.online() {
                 let key = key(&partition);
                 if excluded.contains(&key) || tried.contains(&key) {
@@ -57,15 +79,17 @@ impl Maintenance {
                 }
                 match self.compaction_backlog(&partition) {
                     Err(error) => excluded.mark_uncleanable(&partition, &error),
-                    Ok(Some(compaction_backlog))
-                        if dirtiest.as_ref().is_none_or(|(most, _)| compaction_backlog.millionths() > *most) =>
-                    {
-                        dirtiest = Some((compaction_backlog.millionths(), partition));
-                    }
-                    Ok(_) => {}
+                    Ok(backlog) => dirty.extend(backlog.map(|backlog| (backlog, partition))),
                 }
             }
-            dirtiest.map(|(_, partition)| partition)
+            dirty.sort_by_key(|(backlog, _)| Reverse(backlog.millionths()));
+            let mut bytes = 0;
+            let group = dirty.into_iter().take_while(|(backlog, _)| {
+                let has_room = bytes < GROUP_BYTES;
+                bytes += backlog.clean_bytes + backlog.dirty_bytes;
+                has_room
+            });
+            group.map(|(_, partition)| partition).collect()
         })
     }
 
@@ -78,17 +102,11 @@ impl Maintenance {
         }))
     }
 
-    /// Cleans a log once. Returns `false` if that is not possible now.
-    fn clean(&self, partition: &Arc<Partition>) -> Result<bool, storage::Error> {
+    /// Cleans a log once, below the recovery point `durable`. Returns `false` if that is not possible now.
+    fn clean(&self, partition: &Partition, durable: Offset) -> Result<bool, storage::Error> {
         let Some(cleaner) = self.partitions.config().storage.cleaner else { return Ok(false) };
         let log = partition.log();
-        partition.move_recovery_point()?;
-        // Cleaning leaves gaps between offsets. Recovery treats gaps as lost records, unless the checkpoint files list the log as cleaned
-        // and contain its recovery point. Therefore they are written first.
-        let durable = log.prepare_compaction();
-        if !self.checkpoint() {
-            return Ok(false);
-        }
+        log.keep_tombstones_from(partition.full_copy_end());
         let since = Instant::now();
         let Some(cleaned) = log.clean(durable, &cleaner.limits, self.partitions.clock.settled())? else {
             return Ok(false);
@@ -98,8 +116,6 @@ impl Maintenance {
             %topic, %partition, offset = %cleaned.to, bytes_before = cleaned.bytes_before, bytes_after = cleaned.bytes_after,
             milliseconds = since.elapsed().as_millis(), "compacted log"
         );
-        self.checkpoint();
-        self.schedule_deletions();
         Ok(true)
     }
 }

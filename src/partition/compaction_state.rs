@@ -34,12 +34,12 @@ impl CompactionState {
         self.0.lock().mark_uncleanable(partition, error);
     }
 
-    /// Claims the log that `choose` returns for this thread. No other thread chooses meanwhile.
-    pub(super) fn claim(&self, choose: impl FnOnce(&mut Excluded) -> Option<Arc<Partition>>) -> Option<Claim<'_>> {
+    /// Claims the logs that `choose` returns for this thread. No other thread chooses meanwhile.
+    pub(super) fn claim(&self, choose: impl FnOnce(&mut Excluded) -> Vec<Arc<Partition>>) -> Vec<Claim<'_>> {
         let mut excluded = self.0.lock();
-        let partition = choose(&mut excluded)?;
-        excluded.running.insert(key(&partition));
-        Some(Claim { state: self, partition })
+        let partitions = choose(&mut excluded);
+        excluded.running.extend(partitions.iter().map(|partition| key(partition)));
+        partitions.into_iter().map(|partition| Claim { state: self, partition }).collect()
     }
 }
 

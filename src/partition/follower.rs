@@ -1,18 +1,21 @@
 //! The follower's side of a partition: where it fetches from, and how it appends the leader's records.
 //!
-//! Invariant: a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` demands.
+//! Invariants:
+//! * a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` demands;
+//! * a fetch names the leader epoch of the last record. Later epochs without records are no divergence; the next append drops them.
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
 use super::durability::SyncNeed;
+use super::full_copy::{self, FullCopy};
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use crate::record::BatchView;
-use crate::storage::FollowError;
+use crate::storage::{self, ActiveProducer, FollowError, Log, Positions, Truncation};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tracing::{error, warn};
+use tracing::warn;
 
 /// What a follower needs for its next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +28,7 @@ pub struct FetchState {
     pub end: Offset,
     /// The leader epoch of the last record, if there is one.
     pub last_epoch: Option<LeaderEpoch>,
-    /// The log start offset.
+    /// The log start offset that survives a crash.
     pub log_start: Offset,
 }
 
@@ -38,6 +41,34 @@ pub struct FetchedRecords<'a> {
     pub high_watermark: Offset,
     /// The leader's log start offset.
     pub log_start: Offset,
+}
+
+impl FetchedRecords<'_> {
+    /// Whether offsets from `next` on are missing between or within the batches, because the leader's log was compacted.
+    pub fn has_gaps(&self, mut next: Offset) -> bool {
+        let mut records = self.records;
+        while let Ok(batch) = BatchView::parse(records) {
+            let info = batch.info();
+            if info.base_offset > next || info.record_count <= info.last_offset_delta {
+                return true;
+            }
+            (next, records) = (info.next_offset(), &records[batch.bytes().len()..]);
+        }
+        false
+    }
+}
+
+/// How the records in a response continue the log of a follower.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Continuation {
+    /// They follow its end.
+    Direct,
+    /// Compaction has removed some of them. They can be appended after [`allow_gaps`](PartitionManager::allow_gaps).
+    WithGaps,
+    /// The leader's log starts inside the first batch. They can be appended after the log has started again at this offset.
+    NewStart(Offset),
+    /// They cannot be appended. The log needs this truncation, and another fetch.
+    Refetch(Truncation),
 }
 
 impl Partition {
@@ -64,21 +95,53 @@ impl Partition {
             leader,
             epoch: leadership.epoch,
             end: positions.log_end.offset,
-            last_epoch: last.and_then(|_| self.log().latest_epoch()),
-            log_start: positions.log_start,
+            last_epoch: last.and_then(|last| self.log().epoch_at(Offset(last))),
+            log_start: self.log().saved_log_start(),
         })
     }
 
-    /// Whether offsets would be missing in the log after these batches, because the leader's log was compacted.
-    pub fn would_skip_offsets(&self, mut records: &[u8]) -> bool {
-        let mut next = self.positions().log_end.offset;
-        while let Ok(batch) = BatchView::parse(records) {
-            if batch.info().base_offset > next {
-                return true;
-            }
-            (next, records) = (batch.info().next_offset(), &records[batch.bytes().len()..]);
+    /// How a response of the leader of `epoch` continues the log on the broker `local`.
+    pub fn continuation(
+        &self,
+        local: BrokerId,
+        epoch: LeaderEpoch,
+        fetched: &FetchedRecords<'_>,
+        now: TimestampMs,
+    ) -> Continuation {
+        let positions = self.positions();
+        let (end, leader_start) = (positions.log_end.offset, fetched.log_start.max(Offset::ZERO));
+        // An empty log has no epoch to compare. After an unclean election, the leader may have written other records below its end.
+        let may_lack_start = positions.log_start == end && (Offset::ZERO..end).contains(&fetched.log_start);
+        if may_lack_start && !self.leadership().isr.contains(&local) {
+            return Continuation::Refetch(Truncation::FullyAndStartAt(leader_start));
         }
-        false
+        let Ok(first) = BatchView::parse(fetched.records).map(|batch| *batch.info()) else {
+            return Continuation::Direct;
+        };
+        // The append rejects a batch that lies below the end, or has an invalid offset.
+        if (Offset::ZERO..end).contains(&first.base_offset) && end < first.next_offset() {
+            return if end <= leader_start.max(positions.log_start) {
+                Continuation::NewStart(first.base_offset)
+            } else {
+                Continuation::Refetch(Truncation::To { end: first.base_offset, leader_start })
+            };
+        }
+        if !fetched.has_gaps(end) {
+            return Continuation::Direct;
+        }
+        let config = Arc::clone(&self.config());
+        let is_intact = self.full_copy.lock().is_some_and(|copy| copy.is_intact(&config, epoch, now));
+        if is_intact || self.was_empty(&positions) || full_copy::is_recent(&config, self.log().newest_timestamp(), now)
+        {
+            return Continuation::WithGaps;
+        }
+        // Tombstones or markers may be missing. Compaction has passed the end of this log, so this replica is not in the ISR. But it may
+        // have the only other copy.
+        Continuation::Refetch(if self.leadership().isr.len() > 1 {
+            Truncation::FullyAndStartAt(leader_start)
+        } else {
+            Truncation::SetAsideAndStartAt(leader_start)
+        })
     }
 
     /// Appends the response of a leader, unless its epoch is no longer current.
@@ -111,6 +174,7 @@ impl Partition {
             let _ = log.set_high_watermark(fetched.high_watermark);
             (before, log.positions())
         };
+        self.track_full_copy(epoch, &before, fetched.high_watermark, now);
         // Consumers may read from this follower.
         self.notify_progress(&before, &after);
         let start = fetched.log_start.min(self.positions().high_watermark.offset);
@@ -121,6 +185,27 @@ impl Partition {
             warn!(%topic, %partition, offset = %start, %error, "could not advance the log start offset to the leader's");
         }
         Ok(())
+    }
+
+    fn track_full_copy(&self, epoch: LeaderEpoch, before: &Positions, leader_end: Offset, now: TimestampMs) {
+        let began_empty = self.was_empty(before);
+        let mut full_copy = self.full_copy.lock();
+        if began_empty {
+            *full_copy = Some(FullCopy::begin(epoch, now));
+        }
+        if let Some(copy) = &mut *full_copy {
+            copy.record_response(epoch, now);
+            if self.positions().log_end.offset >= leader_end {
+                copy.complete();
+            }
+        }
+    }
+
+    /// Whether the log had neither records nor an open transaction at these positions, so that it needed no tombstone or marker.
+    fn was_empty(&self, positions: &Positions) -> bool {
+        let end = positions.log_end.offset;
+        let was_open = |producer: &ActiveProducer| producer.transaction_start.is_some_and(|start| start < end);
+        positions.log_start == end && !self.log().producers().iter().any(was_open)
     }
 
     /// How many committed records this follower lacks, according to the leader's last response; 0 on the leader.
@@ -143,16 +228,15 @@ impl Partition {
 }
 
 impl PartitionManager {
-    /// Lets recovery accept missing offsets in a log, even if its topic is no longer compacted. Returns `false` if that could not be
-    /// written. Blocks on the disk.
-    pub fn allow_gaps(&self, partition: &Partition) -> bool {
+    /// Lets recovery accept missing offsets in these logs, even if their topics are no longer compacted. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The checkpoint files could not be written.
+    pub fn allow_gaps(&self, partitions: &[Arc<Partition>]) -> Result<(), storage::Error> {
         let directory = self.directory.lock();
-        let Some(directory) = &*directory else { return false };
-        let allowed = directory.allow_gaps(partition.log(), &self.hosted().logs());
-        if let Err(error) = &allowed {
-            error!(%error, "could not write checkpoint files");
-            self.suspect_directory();
-        }
-        allowed.is_ok()
+        // The logs are closed, and accept no records.
+        let Some(directory) = &*directory else { return Ok(()) };
+        let logs: Vec<&Log> = partitions.iter().map(|partition| &**partition.log()).collect();
+        directory.allow_gaps(&logs, || self.hosted().logs()).inspect_err(|_| self.suspect_directory())
     }
 }

@@ -4,6 +4,7 @@
 
 use super::leadership::Leadership;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -28,14 +29,20 @@ pub(super) struct Follower {
     pub(super) caught_up: Option<Instant>,
     /// The time of its last fetch under this leader, and the leader's log end offset then.
     pub(super) last: Option<(Instant, Offset)>,
+    /// Its last fetch has qualified it for the ISR, and no proposal has used that yet.
+    pub(super) may_join: bool,
+    /// It began with an empty log under this leader, and has not reached the high watermark since.
+    pub(super) is_copying_all: bool,
 }
 
 /// The state of all followers of a partition, on its leader.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Followers {
     pub(super) known: Vec<Follower>,
     /// The first offset of the current leader epoch. A follower with a smaller log end offset may lack committed records.
     pub(super) epoch_start: i64,
+    /// A follower with a smaller log start offset may have records whose deletion was acknowledged.
+    pub(super) required_start: Offset,
     pub(super) proposal: Proposal,
 }
 
@@ -80,34 +87,38 @@ pub enum IsrChangeResult {
     Unknown,
 }
 
+impl Default for Followers {
+    fn default() -> Self {
+        Followers { known: Vec::new(), epoch_start: 0, required_start: Offset::ZERO, proposal: Proposal::None }
+    }
+}
+
 impl Followers {
-    /// Resets the state at the start of a leader epoch.
-    pub(super) fn start_epoch(&mut self, leadership: &Leadership, log_end: Offset, now: Instant) {
-        let is_in_sync = |id: &BrokerId| leadership.isr.contains(id);
-        let follower = |id: &BrokerId| Follower {
-            fetcher: Fetcher { id: *id, epoch: None },
-            end: None,
-            start: Offset::ZERO,
-            // A replica in the ISR has `replica.lag.time.max.ms` to show that it still belongs there.
-            caught_up: is_in_sync(id).then_some(now),
-            last: None,
-        };
-        let others = leadership.replicas.iter().filter(|id| Some(**id) != leadership.leader);
-        self.known = others.map(follower).collect();
-        (self.epoch_start, self.proposal) = (log_end.0, Proposal::None);
+    /// Resets the state at the start of a leader epoch, when the leader's log has these `offsets`.
+    pub(super) fn start_epoch(&mut self, leadership: &Leadership, offsets: Range<Offset>, now: Instant) {
+        *self = Followers { epoch_start: offsets.end.0, required_start: offsets.start, ..Followers::default() };
+        self.update(leadership, now);
     }
 
     /// Applies new metadata with the same leader epoch.
-    pub(super) fn update(&mut self, leadership: &Leadership, log_end: Offset, now: Instant) {
+    pub(super) fn update(&mut self, leadership: &Leadership, now: Instant) {
         let before = std::mem::take(&mut self.known);
-        let epoch_start = self.epoch_start;
-        self.start_epoch(leadership, log_end, now);
-        self.epoch_start = epoch_start;
-        for follower in &mut self.known {
-            if let Some(known) = before.iter().find(|known| known.fetcher.id == follower.fetcher.id) {
-                *follower = *known;
-            }
-        }
+        let follower = |id: &BrokerId| match before.iter().find(|known| known.fetcher.id == *id) {
+            Some(known) => *known,
+            None => Follower {
+                fetcher: Fetcher { id: *id, epoch: None },
+                end: None,
+                start: Offset::ZERO,
+                // A replica in the ISR has `replica.lag.time.max.ms` to show that it still belongs there.
+                caught_up: leadership.isr.contains(id).then_some(now),
+                last: None,
+                may_join: false,
+                is_copying_all: false,
+            },
+        };
+        let others = leadership.replicas.iter().filter(|id| Some(**id) != leadership.leader);
+        self.known = others.map(follower).collect();
+        self.proposal = Proposal::None;
     }
 
     pub(super) fn find(&mut self, id: BrokerId) -> Option<&mut Follower> {
@@ -141,5 +152,9 @@ impl Follower {
     /// Whether it had all records of the leader within this time (`ReplicaState.isCaughtUp`).
     pub(super) fn was_caught_up_within(&self, lag_max: Duration) -> bool {
         self.caught_up.is_some_and(|caught_up| caught_up.elapsed() <= lag_max)
+    }
+
+    pub(super) fn has_fetched_within(&self, time: Duration) -> bool {
+        self.last.is_some_and(|(at, _)| at.elapsed() <= time)
     }
 }

@@ -12,6 +12,7 @@ mod reading;
 use super::durability::{ALL_SYNCED, Durability, SyncNeed};
 use super::flushes::{FlushQueue, FlushState, Flushable};
 use super::follower_state::Followers;
+use super::full_copy::FullCopy;
 use super::isr_queue::IsrQueue;
 use super::leadership::Leadership;
 use super::usage::Usage;
@@ -75,6 +76,8 @@ pub struct Partition {
     usage: PerThread<Usage>,
     /// The high watermark in the leader's last response.
     pub(super) leader_end: AtomicI64,
+    /// Set if this follower began with an empty log.
+    pub(super) full_copy: Mutex<Option<FullCopy>>,
     pub(super) background: Background,
 }
 
@@ -120,6 +123,7 @@ impl Partition {
             flush_state: Mutex::default(),
             usage: PerThread::default(),
             leader_end: AtomicI64::default(),
+            full_copy: Mutex::default(),
             background,
         };
         // Sync before the first read: after a crash, records may exist only in the page cache.
@@ -148,11 +152,11 @@ impl Partition {
             let before = self.leadership.load_full();
             let is_new_leader = leadership.is_local && (!before.is_local || before.epoch != leadership.epoch);
             if leadership.is_local {
-                let (log_end, now) = (log.positions().log_end.offset, Instant::now());
+                let (offsets, now) = (log.positions().log_start..log.positions().log_end.offset, Instant::now());
                 let mut followers = self.followers.lock();
                 match is_new_leader {
-                    true => followers.start_epoch(&leadership, log_end, now),
-                    false => followers.update(&leadership, log_end, now),
+                    true => followers.start_epoch(&leadership, offsets, now),
+                    false => followers.update(&leadership, now),
                 }
             }
             if leadership.is_local {
@@ -360,8 +364,8 @@ impl Partition {
         }
     }
 
-    /// Moves the log start offset to `to`, or to the high watermark, and returns it. Readers no longer see the records before it. Blocks on
-    /// the disk.
+    /// Moves the log start offset to `to`, or to the high watermark, and returns it. Readers no longer see the records before it. It survives
+    /// failures only after [`wait_until_deleted`](Partition::wait_until_deleted). Blocks on the disk.
     ///
     /// # Errors
     /// [`ReadError`]: out of range if `to` is negative or above the high watermark.

@@ -6,12 +6,13 @@
 //!   ISR: a follower joins when it reaches the high watermark, which would otherwise move away from it with each append;
 //! * only new metadata changes the ISR. A replica that was proposed for the ISR stays in the maximal ISR until newer metadata arrives or
 //!   the controllers reject the proposal;
-//! * a partition has at most one pending proposal.
+//! * a partition has at most one pending proposal. Only a fetch since the last one qualifies a follower for the ISR.
 //!
 //! Source: `Partition.maybeExpandIsr`, `maybeShrinkIsr`, `maybeIncrementLeaderHW`, `Replica` (KIP-497, KIP-903).
 
 use super::ReadError;
 use super::follower_state::{Fetcher, Follower, IsrChange, IsrChangeResult, Proposal};
+use super::full_copy::FULL_COPY_PAUSE_MAX;
 use super::hosted::{Partition, Read, ReadOutcome};
 use super::leadership::Leadership;
 use crate::storage::{self, Bound, Position};
@@ -48,12 +49,13 @@ impl Partition {
     /// broker is not a replica.
     fn handle_fetch(self: &Arc<Self>, fetcher: Fetcher, has: Range<Offset>, log_end: Offset, now: Instant) -> bool {
         let from = has.end;
-        let (before, after, may_join) = {
+        let (before, after, may_join, has_deleted) = {
             let mut log = self.log().lock();
             let before = log.positions();
             let leadership = self.leadership();
             let mut followers = self.followers().lock();
-            let (epoch_start, has_proposal) = (followers.epoch_start, !matches!(followers.proposal, Proposal::None));
+            let has_proposal = !matches!(followers.proposal, Proposal::None);
+            let is_current = from.0 >= followers.epoch_start && has.start >= followers.required_start;
             let Some(follower) = followers.find(fetcher.id) else { return false };
             if from >= log_end {
                 follower.caught_up = Some(now);
@@ -63,13 +65,20 @@ impl Partition {
                 follower.caught_up = follower.caught_up.max(Some(at));
             }
             (follower.last, follower.fetcher) = (Some((now, log_end)), fetcher);
+            let has_deleted = has.start > follower.start;
             (follower.start, follower.end) = (has.start, Some(from));
+            let has_committed = from >= before.high_watermark.offset;
+            let may_join = has_committed && is_current && !has_proposal && !leadership.isr.contains(&fetcher.id);
+            follower.may_join = may_join;
+            follower.is_copying_all =
+                !has_committed && (follower.is_copying_all || from <= has.start.max(before.log_start));
             drop(followers);
             self.advance_high_watermark(&mut log);
-            let after = log.positions();
-            let is_in_isr = has_proposal || leadership.isr.contains(&fetcher.id);
-            (before, after, !is_in_isr && from >= after.high_watermark.offset && from.0 >= epoch_start)
+            (before, log.positions(), may_join, has_deleted)
         };
+        if has_deleted {
+            self.wake_producers();
+        }
         self.notify_progress(&before, &after);
         if may_join {
             self.background.isr.push(self);
@@ -90,6 +99,14 @@ impl Partition {
         let mut found: Vec<_> = followers.known.iter().filter(has_it).collect();
         found.sort_by_key(|follower| std::cmp::Reverse((follower.end, follower.caught_up, follower.fetcher.id)));
         found.into_iter().map(|follower| follower.fetcher.id).collect()
+    }
+
+    /// The smallest log end offset of the followers that copy the whole log. They need the tombstones and markers after it.
+    pub(super) fn full_copy_end(&self) -> Option<Offset> {
+        let followers = self.followers().lock();
+        let is_copying =
+            |follower: &&Follower| follower.is_copying_all && follower.has_fetched_within(FULL_COPY_PAUSE_MAX);
+        followers.known.iter().filter(is_copying).filter_map(|follower| follower.end).min()
     }
 
     /// Advances the high watermark to the smallest log end offset of the replicas that it waits for (`Partition.maybeIncrementLeaderHW`).
@@ -148,16 +165,19 @@ impl Partition {
             Proposal::Pending => return None,
             Proposal::Retry(change) => return Some(change),
         }
-        let (epoch_start, criteria) = (followers.epoch_start, self.background.isr.criteria());
+        let (required_start, criteria) = (followers.required_start, self.background.isr.criteria());
         let belongs = |follower: &&Follower| {
             if leadership.isr.contains(&follower.fetcher.id) {
                 return follower.end == Some(positions.log_end.offset)
                     || follower.was_caught_up_within(criteria.lag_max);
             }
-            let has_all = |end: Offset| end >= positions.high_watermark.offset && end.0 >= epoch_start;
-            follower.end.is_some_and(has_all) && criteria.is_eligible(follower.fetcher)
+            // The fetch may be a while ago.
+            let is_current = follower.end >= Some(positions.high_watermark.offset) && follower.start >= required_start;
+            let is_alive = follower.has_fetched_within(criteria.lag_max) && criteria.is_eligible(follower.fetcher);
+            follower.may_join && is_current && is_alive
         };
         let in_sync: Vec<_> = followers.known.iter().filter(belongs).map(|follower| follower.fetcher).collect();
+        followers.known.iter_mut().for_each(|follower| follower.may_join = false);
         let others = leadership.isr.len() - 1;
         let is_change = in_sync.len() != others || in_sync.iter().any(|fetcher| !leadership.isr.contains(&fetcher.id));
         if !is_change {
@@ -387,6 +407,86 @@ mod tests {
             assert_eq!(high_watermark(&partition), 1);
             allow(&partition, eligible, lag_max);
             assert_eq!(high_watermark(&partition), 2);
+        }
+    }
+
+    #[test]
+    fn only_a_fetch_brings_a_follower_back_into_the_isr() {
+        let (_root, _directory, partition) = led(&[1, 2]);
+        append(&partition, Acks::All).unwrap();
+        fetch(&partition, 2, 1).unwrap();
+        append(&partition, Acks::Leader).unwrap();
+        // Without `min.insync.replicas`, the high watermark stays at the follower's log end.
+        partition.apply_metadata(&metadata(&[1], 1), BrokerId(1)).unwrap();
+        assert_eq!((high_watermark(&partition), partition.isr_change()), (1, None));
+        fetch(&partition, 2, 1).unwrap();
+        let change = partition.isr_change().unwrap();
+        partition.complete_isr_change(&change, IsrChangeResult::NotApplied);
+        assert_eq!(partition.isr_change(), None, "each proposal needs its own fetch");
+    }
+
+    #[test]
+    fn a_former_leader_fetches_with_the_epoch_of_its_last_record() {
+        let (_root, _directory, partition) = led(&[1, 2]);
+        append(&partition, Acks::All).unwrap();
+        for (leader, epoch) in [(1, 5), (2, 6)] {
+            let (leader, leader_epoch) = (Some(BrokerId(leader)), LeaderEpoch(epoch));
+            let elected = metadata::PartitionRegistration { leader, leader_epoch, ..metadata(&[1, 2], epoch) };
+            partition.apply_metadata(&elected, BrokerId(1)).unwrap();
+        }
+        assert_eq!(partition.fetch_state().unwrap().last_epoch, Some(LeaderEpoch(4)), "epoch 5 has no records");
+    }
+
+    /// Lets both followers copy two records, and deletes the first one on the leader.
+    fn delete_the_first(directory: &DataDirectory, partition: &Arc<Partition>) {
+        (0..2).for_each(|_| append(partition, Acks::All).unwrap());
+        [2, 3].into_iter().for_each(|id| drop(fetch(partition, id, 2).unwrap()));
+        partition.delete_records(Some(Offset(1))).unwrap();
+        assert!(partition.commit_deletion(Offset(1)).is_err(), "the leader has not saved it");
+        directory.save_log_starts(&[(&**partition.log(), Offset(1))]).unwrap();
+    }
+
+    fn fetch_having(partition: &Arc<Partition>, id: i32, has: Range<i64>) {
+        let (fetcher, log_end) =
+            (Fetcher { id: BrokerId(id), epoch: Some(EPOCH) }, partition.positions().log_end.offset);
+        assert!(partition.handle_fetch(fetcher, Offset(has.start)..Offset(has.end), log_end, Instant::now()));
+    }
+
+    #[test]
+    fn a_deletion_waits_for_live_followers_and_others_need_it_to_join_the_isr() {
+        let (_root, directory, partition) = led(&[1, 2]);
+        delete_the_first(&directory, &partition);
+        assert_eq!(partition.commit_deletion(Offset(1)), Ok(false));
+        fetch_having(&partition, 2, 1..2);
+        assert_eq!(partition.commit_deletion(Offset(1)), Ok(false), "the third is alive");
+        allow(&partition, &[2], Duration::from_secs(30));
+        assert_eq!(partition.commit_deletion(Offset(1)), Ok(true));
+        allow(&partition, &[2, 3], Duration::from_secs(30));
+        assert_eq!(partition.isr_change(), None);
+        fetch_having(&partition, 3, 0..2);
+        assert_eq!(partition.isr_change(), None);
+        fetch_having(&partition, 3, 1..2);
+        assert_eq!(partition.isr_change().unwrap().isr.len(), 3);
+    }
+
+    #[test]
+    fn a_deletion_waits_for_dead_followers_that_can_be_elected() {
+        let (_root, directory, partition) = led(&[1, 2]);
+        delete_the_first(&directory, &partition);
+        allow(&partition, &[], Duration::from_secs(30));
+        assert_eq!(partition.commit_deletion(Offset(1)), Ok(false), "the second is in the ISR");
+        partition.apply_metadata(&metadata(&[1], 1), BrokerId(1)).unwrap();
+        assert_eq!(partition.commit_deletion(Offset(1)), Ok(false), "the second is an eligible leader");
+    }
+
+    #[test]
+    fn tombstones_are_kept_only_for_a_follower_that_copies_the_whole_log() {
+        let (_root, _directory, partition) = led(&[1, 2]);
+        (0..3).for_each(|_| append(&partition, Acks::All).unwrap());
+        fetch(&partition, 2, 3).unwrap();
+        for (from, kept) in [(1, None), (0, Some(0)), (2, Some(2)), (3, None)] {
+            fetch(&partition, 3, from).unwrap();
+            assert_eq!(partition.full_copy_end(), kept.map(Offset), "after a fetch from {from}");
         }
     }
 

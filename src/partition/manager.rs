@@ -16,6 +16,7 @@ use super::isr_queue::{IsrChanges, IsrCriteria};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
+use crate::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space};
 use crate::storage::{self, DataDirectory};
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs};
@@ -42,6 +43,8 @@ pub struct PartitionManager {
     /// Changes when a log fails or works again.
     pub(super) log_health: watch::Sender<()>,
     pub(super) background: Background,
+    /// The offsets that followers have set aside.
+    pub(super) set_aside: Counter,
 }
 
 impl PartitionManager {
@@ -63,6 +66,7 @@ impl PartitionManager {
             hosted: ArcSwap::default(),
             applied: watch::Sender::new(Offset::ZERO),
             background,
+            set_aside: Counter::default(),
         }
     }
 

@@ -11,12 +11,14 @@
 
 mod compaction;
 mod compaction_state;
+mod deletion;
 mod durability;
 mod error;
 mod fetch_wait;
 mod flushes;
 mod follower;
 mod follower_state;
+mod full_copy;
 mod hosted;
 mod hosted_topics;
 mod isr_queue;
@@ -33,12 +35,12 @@ mod waits;
 
 pub use crate::storage::{
     ActiveProducer, Bound, FollowError, LeaderBatch, Minimum, Outcome, ProducerRefusal, Slice, TransactionRole,
-    Verification,
+    Truncation, Verification,
 };
 pub use error::{AppendError, Error, LookupError, ReadError};
 pub use fetch_wait::FetchWait;
 pub use flushes::DueFlushes;
-pub use follower::{FetchState, FetchedRecords};
+pub use follower::{Continuation, FetchState, FetchedRecords};
 pub use follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
@@ -47,5 +49,5 @@ pub use leadership::Leadership;
 pub use maintenance::Maintenance;
 pub use manager::PartitionManager;
 pub use transactions::MarkerError;
-pub use truncation::Truncation;
+pub use truncation::FollowerTruncation;
 pub use usage::Usage;

@@ -1,4 +1,6 @@
-//! Truncates the log of a follower so that it matches its leader's.
+//! Truncates the logs of followers so that they match their leaders'.
+//!
+//! Invariant: a truncation applies only in the leader epoch whose leader has asked for it.
 //!
 //! Source: `LogManager.truncateTo`, `LogManager.truncateFullyAndStartAt`.
 
@@ -6,72 +8,116 @@ use super::hosted::Partition;
 use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use super::manager::PartitionManager;
 use super::opening::offline;
-use crate::types::{Offset, TopicPartition};
+use crate::metadata::PartitionRegistration;
+use crate::storage::{self, Log, Truncated, Truncation};
+use crate::types::{LeaderEpoch, TopicId, TopicPartition};
+use std::collections::HashMap;
 use std::sync::Arc;
 use tracing::{info, warn};
 
-/// How to truncate the log of a follower.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Truncation {
-    /// Remove the records from this offset on, because the leader's log diverges there.
-    To(Offset),
-    /// Remove all records and start at this offset, because the leader has deleted everything up to there.
-    FullyAndStartAt(Offset),
+/// A truncation that the response of a leader calls for.
+#[derive(Clone, Debug)]
+pub struct FollowerTruncation {
+    /// The follower.
+    pub partition: Arc<Partition>,
+    /// The leader epoch of its fetch.
+    pub epoch: LeaderEpoch,
+    /// What to remove.
+    pub truncation: Truncation,
 }
 
 impl PartitionManager {
-    /// Truncates the log of a follower, and replaces `partition` by one with the new log. Does nothing if it was replaced before, or if
-    /// this broker leads it. Blocks on the disk.
-    pub fn truncate_follower(&self, partition: &Partition, truncation: Truncation) {
+    /// Truncates the logs of followers, and replaces their partitions by ones with the new logs. Skips those that were replaced before, or
+    /// have another leader epoch. Returns the partitions whose logs could not be changed and are still online. Blocks on the disk.
+    pub fn truncate_followers(&self, truncations: &[FollowerTruncation]) -> Vec<(Arc<Partition>, storage::Error)> {
         let directory = self.directory.lock();
-        let Some(directory) = &*directory else { return };
+        let Some(directory) = &*directory else { return Vec::new() };
         let before = self.hosted.load_full();
-        let topic_partition = partition.topic_partition();
-        let TopicPartition { topic: name, partition: index } = topic_partition;
-        let Some(topic) = before.topic_by_id(partition.topic_id()) else { return };
-        let is_this = |hosted: &Arc<Partition>| std::ptr::eq(&**hosted, partition);
-        if !topic.partition(*index).is_ok_and(is_this) || partition.leadership().is_local {
-            return;
+        let current: Vec<_> = truncations.iter().filter(|one| one.is_current()).collect();
+        current.iter().for_each(|one| one.announce());
+        let logs: Vec<(&Log, Truncation)> =
+            current.iter().map(|one| (&**one.partition.log(), one.truncation)).collect();
+        let mut changed: HashMap<TopicId, Vec<HostedPartition>> = HashMap::new();
+        let (mut unchanged, mut has_failed) = (Vec::new(), false);
+        for (one, result) in current.iter().zip(directory.truncate_logs(&logs, &self.clock)) {
+            let partition = &one.partition;
+            let result = match result {
+                Err(error) if !partition.log().is_offline() => {
+                    unchanged.push((partition.clone(), error));
+                    continue;
+                }
+                other => other,
+            };
+            // Consumers that wait here fetch again, from the new partition.
+            partition.deactivate();
+            let name = partition.topic_partition();
+            let topic = before.topic_by_id(partition.topic_id()).expect("the log of a deleted topic is offline");
+            let position = usize::try_from(name.partition.0).expect("a hosted partition has a valid index");
+            let replaced =
+                result.and_then(|truncated| self.replace(partition, &topic.metadata.partitions[position], truncated));
+            let hosted = replaced.map(HostedPartition::Online).unwrap_or_else(|error| {
+                directory.note_failed(name);
+                has_failed = true;
+                offline(name, &error)
+            });
+            changed.entry(topic.id).or_insert_with(|| topic.partitions.clone())[position] = hosted;
         }
-        // Consumers that wait here fetch again, from the new partition.
-        partition.deactivate();
-        let log = partition.log();
-        let truncated = match truncation {
-            Truncation::To(end) => {
-                let log_end = partition.positions().log_end.offset;
-                info!(topic = %name, partition = %index, offset = %end, %log_end, "truncating records that the leader does not have");
-                directory.truncate_log(log, end, &self.clock)
+        let topics = before.topics().map(|topic| match changed.remove(&topic.id) {
+            Some(partitions) => {
+                let (name, metadata) = (topic.name.clone(), topic.metadata.clone());
+                Arc::new(HostedTopic { name, id: topic.id, metadata, partitions })
             }
-            Truncation::FullyAndStartAt(start) => {
-                warn!(
-                    topic = %name, partition = %index, offset = %start,
-                    "the leader has deleted all records of this replica; continuing from the leader's log start"
-                );
-                directory.restart_log(log, start, &self.clock)
-            }
-        };
-        let position = usize::try_from(index.0).expect("the partition was found by this index");
-        let metadata = &topic.metadata.partitions[position];
-        let replaced = truncated.and_then(|log| {
-            let (id, background) = (partition.topic_id(), self.background.clone());
-            Partition::new(topic_partition.clone(), id, log, background, metadata, self.local)
+            None => topic.clone(),
         });
-        let hosted = match replaced.map(Arc::new) {
-            Ok(replaced) => {
-                replaced.mark_synced(&replaced.log().lock());
-                HostedPartition::Online(replaced)
-            }
-            Err(source) => offline(topic_partition, &source),
-        };
-        let is_offline = !matches!(hosted, HostedPartition::Online(_));
-        let mut partitions = topic.partitions.clone();
-        partitions[position] = hosted;
-        let changed =
-            HostedTopic { name: topic.name.clone(), id: topic.id, metadata: topic.metadata.clone(), partitions };
-        let others = before.topics().filter(|other| other.id != topic.id).cloned();
-        self.hosted.store(Arc::new(HostedTopics::new(others.chain([Arc::new(changed)]).collect())));
-        if is_offline {
+        self.hosted.store(Arc::new(HostedTopics::new(topics.collect())));
+        self.background.deletions.notify_one();
+        if has_failed || !unchanged.is_empty() {
             self.log_health.send_replace(());
+        }
+        unchanged
+    }
+
+    /// The number of offsets that followers have set aside since the start.
+    pub fn set_aside_count(&self) -> u64 {
+        self.set_aside.get()
+    }
+
+    /// Creates the partition for a truncated log.
+    fn replace(
+        &self,
+        old: &Partition,
+        metadata: &PartitionRegistration,
+        Truncated { log, set_aside }: Truncated,
+    ) -> Result<Arc<Partition>, storage::Error> {
+        self.set_aside.add(set_aside);
+        let (name, background) = (old.topic_partition().clone(), self.background.clone());
+        let partition = Arc::new(Partition::new(name, old.topic_id(), log, background, metadata, self.local)?);
+        partition.mark_synced(&partition.log().lock());
+        Ok(partition)
+    }
+}
+
+impl FollowerTruncation {
+    /// Whether the partition still follows the same leader. Replacing or removing a partition takes its log offline.
+    fn is_current(&self) -> bool {
+        let leadership = self.partition.leadership();
+        !leadership.is_local && leadership.epoch == self.epoch && !self.partition.log().is_offline()
+    }
+
+    fn announce(&self) {
+        let TopicPartition { topic, partition } = self.partition.topic_partition();
+        let (log_start, log_end) = (self.partition.log_start(), self.partition.positions().log_end.offset);
+        match self.truncation {
+            Truncation::To { end, .. } => {
+                info!(%topic, %partition, offset = %end, %log_end, "truncating records that the leader does not have");
+            }
+            Truncation::FullyAndStartAt(start) | Truncation::SetAsideAndStartAt(start) if log_start == log_end => {
+                info!(%topic, %partition, offset = %start, "starting an empty replica at the leader's log start");
+            }
+            Truncation::FullyAndStartAt(start) | Truncation::SetAsideAndStartAt(start) => warn!(
+                %topic, %partition, offset = %start, %log_end,
+                "the leader has deleted or compacted records that this replica has not copied; starting again at the leader's log start"
+            ),
         }
     }
 }

@@ -8,27 +8,26 @@
 //!
 //! Source: `AbstractFetcherThread`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`.
 
+mod response;
+
 use super::session::{FetchSession, Key};
-use super::{FetcherId, Replication, key};
-use crate::client::{Connection, Error, check, topic_name};
+use super::stalls::Stalls;
+use super::{FetcherId, Replication};
+use crate::client::{Connection, Error, check};
 use crate::kraft::RepeatedErrors;
-use crate::partition::{FetchState, FetchedRecords, Partition, Truncation};
-use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
-use crate::wire::{ErrorCode, name_of};
+use crate::partition::{FetchState, Partition};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex};
+use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, ReplicaState};
-use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{self, FetchRequest, FetchResponse, ListOffsetsRequest};
+use kafka_protocol::messages::{self, FetchRequest, FetchResponse};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{debug, info, warn};
+use tracing::{debug, warn};
 
-/// `EARLIEST_LOCAL_TIMESTAMP`: asks for the start of the leader's local log.
-const EARLIEST: i64 = -4;
 /// How long a leader may take for a response, beyond the wait that the fetch allows, before the fetcher reconnects.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause before a partition is retried that its leader could not serve.
@@ -53,6 +52,11 @@ pub(super) struct Fetcher {
     found_at: Instant,
     /// Whether the last fetch was interrupted. The next one is not, so that frequent moves cannot prevent all progress.
     was_interrupted: bool,
+    /// The partitions whose new log start offset is being saved. The leader may be waiting for it.
+    unsaved_starts: HashSet<Key>,
+    /// When the last of them was added.
+    start_moved_at: Instant,
+    stalls: Stalls,
     repeated_errors: RepeatedErrors,
 }
 
@@ -68,6 +72,9 @@ impl Fetcher {
             is_stale: true,
             found_at: Instant::now(),
             was_interrupted: false,
+            unsaved_starts: HashSet::new(),
+            start_moved_at: Instant::now(),
+            stalls: Stalls::default(),
             repeated_errors: RepeatedErrors::default(),
         }
     }
@@ -113,6 +120,7 @@ impl Fetcher {
     fn find_partitions(&mut self) {
         self.partitions = self.replication.partitions_of(self.id);
         self.session.retain(|key| self.partitions.contains_key(key));
+        self.stalls.retain(|key| self.partitions.contains_key(key));
         self.changed = self.partitions.keys().copied().collect();
         (self.is_stale, self.found_at, self.delayed) = (false, Instant::now(), HashMap::new());
     }
@@ -126,6 +134,7 @@ impl Fetcher {
             partition.wait_until_durable().await;
         }
         self.throttle();
+        self.check_log_starts();
         self.update_session();
         if self.session.is_empty() {
             let next = self.delayed.values().min().copied().unwrap_or_else(|| Instant::now() + RETRY_PAUSE);
@@ -179,18 +188,8 @@ impl Fetcher {
             Some(_) => return check(response.error_code, None, format!("fetch from broker {}", self.id.0)),
         }
         self.session.complete(response.session_id);
-        for topic in response.responses {
-            for found in topic.partitions {
-                let key = (TopicId(topic.topic_id), PartitionIndex(found.partition_index));
-                if let Some(partition) = self.partitions.get(&key).cloned() {
-                    self.changed.insert(key);
-                    self.handle_partition(connection, &partition, &found).await?;
-                }
-            }
-        }
-        if self.delayed.is_empty() {
-            self.repeated_errors.end();
-        }
+        self.handle_response(connection, &response).await?;
+        self.repeated_errors.end();
         Ok(())
     }
 
@@ -208,6 +207,15 @@ impl Fetcher {
                 self.delayed.insert(*key, until);
                 self.changed.insert(*key);
             }
+        }
+    }
+
+    /// Lets the next fetch report the log start offsets that were saved, and asks for the others to be saved.
+    fn check_log_starts(&mut self) {
+        self.changed.extend(&self.unsaved_starts);
+        self.unsaved_starts.retain(|key| self.partitions.get(key).is_some_and(|one| one.has_unsaved_log_start()));
+        if !self.unsaved_starts.is_empty() {
+            self.replication.log_start_moved.notify_one();
         }
     }
 
@@ -241,121 +249,18 @@ impl Fetcher {
 
     fn request(&self) -> FetchRequest {
         let config = &self.replication.cluster.replicas;
-        // The leader must not hold the fetch beyond the retry of a partition, or while it cannot be interrupted.
-        let retries = self.delayed.values().map(|until| until.duration_since(Instant::now()));
+        // The leader must not hold the fetch beyond the retry of a partition, while a log start is saved, or while it cannot be
+        // interrupted.
+        let saving = (!self.unsaved_starts.is_empty()).then(|| self.start_moved_at.elapsed().max(FIRST_RETRY_PAUSE));
+        let retries = self.delayed.values().map(|until| until.duration_since(Instant::now())).chain(saving);
         let wait = if self.was_interrupted { Duration::ZERO } else { retries.fold(config.fetch_wait, Duration::min) };
         FetchRequest::default()
             .with_max_wait_ms(i32::try_from(wait.as_micros().div_ceil(1000)).unwrap_or(i32::MAX))
             .with_min_bytes(config.fetch_bytes_min)
             .with_max_bytes(config.fetch_bytes_max)
     }
-
-    /// Handles the leader's response for one partition.
-    async fn handle_partition(
-        &mut self,
-        connection: &mut Connection,
-        partition: &Arc<Partition>,
-        found: &PartitionData,
-    ) -> Result<(), Error> {
-        // The response is outdated if another leader was elected since the request.
-        let Some(requested) = self.session.epoch_of(&key(partition)) else { return Ok(()) };
-        let is_current = |from: &FetchState| from.leader == self.id.0 && from.epoch == requested;
-        let Some(from) = partition.fetch_state().filter(is_current) else { return Ok(()) };
-        match found.error_code.err() {
-            None if found.diverging_epoch.end_offset >= 0 => {
-                let (epoch, end) = (found.diverging_epoch.epoch, found.diverging_epoch.end_offset);
-                let end = partition.truncation_offset(LeaderEpoch(epoch), Offset(end));
-                self.truncate(partition, Truncation::To(end)).await;
-            }
-            None => {
-                let fetched = FetchedRecords {
-                    records: found.records.as_deref().unwrap_or_default(),
-                    high_watermark: Offset(found.high_watermark),
-                    log_start: Offset(found.log_start_offset),
-                };
-                if partition.would_skip_offsets(fetched.records) && !self.allow_gaps(partition).await {
-                    self.delay(partition, self.replication.cluster.replicas.backoff);
-                    return Ok(());
-                }
-                let (now, traffic) = (self.replication.partitions.now(), &self.replication.traffic.copied);
-                traffic.count(fetched.records.len() as u64);
-                if is_throttled(partition) {
-                    traffic.record(fetched.records.len() as u64, now);
-                }
-                if let Err(error) = partition.append_as_follower(from.epoch, fetched, now) {
-                    let TopicPartition { topic, partition: index } = partition.topic_partition();
-                    warn!(%topic, partition = %index, %error, "could not append records from the leader; retrying");
-                    self.delay(partition, self.replication.cluster.replicas.backoff);
-                }
-            }
-            Some(ErrorCode::OffsetOutOfRange) => match earliest(connection, partition).await {
-                Ok(start) if start > from.end => self.truncate(partition, Truncation::FullyAndStartAt(start)).await,
-                Ok(_) => self.delay(partition, RETRY_PAUSE),
-                Err(Error::Refused(error)) => {
-                    if self.repeated_errors.is_new(&error) {
-                        warn!(broker = %self.id.0, %error, "could not get the log start offset from a leader; retrying");
-                    }
-                    self.delay(partition, self.replication.cluster.replicas.backoff);
-                }
-                Err(error) => return Err(error),
-            },
-            Some(ErrorCode::TopicAuthorizationFailed) => {
-                let (leader, error) = (self.id.0, name_of(found.error_code));
-                if self.repeated_errors.is_new(&error) {
-                    warn!(
-                        broker = %leader,
-                        error,
-                        "a leader rejected this broker's fetch: its user needs ClusterAction on the cluster, or must be in super.users"
-                    );
-                }
-                self.delay(partition, self.replication.cluster.replicas.backoff);
-            }
-            Some(code) => {
-                let TopicPartition { topic, partition: index } = partition.topic_partition();
-                let (leader, error) = (self.id.0, name_of(code.code()));
-                debug!(%topic, partition = %index, broker = %leader, error, "could not fetch a partition; retrying");
-                self.delay(
-                    partition,
-                    if self.found_at.elapsed() < RETRY_PAUSE { FIRST_RETRY_PAUSE } else { RETRY_PAUSE },
-                );
-            }
-        }
-        Ok(())
-    }
-
-    /// Skips a partition for a while. New metadata ends the delay.
-    fn delay(&mut self, partition: &Partition, by: Duration) {
-        self.delayed.insert(key(partition), Instant::now() + by);
-    }
-
-    async fn allow_gaps(&self, partition: &Arc<Partition>) -> bool {
-        let (partitions, partition) = (self.replication.partitions.clone(), partition.clone());
-        let allowed = tokio::task::spawn_blocking(move || partitions.allow_gaps(&partition)).await;
-        allowed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
-    }
-
-    async fn truncate(&mut self, partition: &Arc<Partition>, truncation: Truncation) {
-        let (partitions, partition) = (self.replication.partitions.clone(), partition.clone());
-        let changed = tokio::task::spawn_blocking(move || partitions.truncate_follower(&partition, truncation)).await;
-        changed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
-        self.is_stale = true;
-    }
 }
 
 fn is_throttled(partition: &Partition) -> bool {
     partition.config().throttled_as_follower.contains(partition.topic_partition().partition)
-}
-
-/// Asks the leader for its log start offset.
-async fn earliest(connection: &mut Connection, partition: &Partition) -> Result<Offset, Error> {
-    let name = partition.topic_partition();
-    let partition = ListOffsetsPartition::default().with_partition_index(name.partition.0).with_timestamp(EARLIEST);
-    let topic = ListOffsetsTopic::default().with_name(topic_name(name.topic.as_str())).with_partitions(vec![partition]);
-    let request = ListOffsetsRequest::default().with_replica_id(messages::BrokerId(-1)).with_topics(vec![topic]);
-    let response = connection.ask(|_| request).await?;
-    let found = response.topics.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
-    let found = found.ok_or_else(|| Error::Usage(format!("the leader's response does not contain {name}")))?;
-    check(found.error_code, None, name.to_string())?;
-    info!(topic = %name.topic, partition = %name.partition, offset = found.offset, "the leader has deleted the next records to copy");
-    Ok(Offset(found.offset))
 }

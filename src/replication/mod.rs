@@ -13,10 +13,12 @@
 mod directories;
 mod fetcher;
 pub(crate) mod isr;
+mod leader_offsets;
 mod session;
+mod stalls;
 
 use crate::config::ClusterConfig;
-use crate::kraft::ClusterMembership;
+use crate::kraft::{ClusterMembership, RepeatedErrors};
 use crate::partition::{Partition, PartitionManager};
 use crate::quota::ReplicationTraffic;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
@@ -24,8 +26,9 @@ use fetcher::Fetcher;
 use session::Key;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
+use tracing::warn;
 
 /// The replication tasks of this broker.
 #[derive(Debug)]
@@ -34,6 +37,8 @@ pub struct Replication {
     partitions: Arc<PartitionManager>,
     cluster: ClusterConfig,
     traffic: Arc<ReplicationTraffic>,
+    /// A follower has a log start offset to save.
+    log_start_moved: Notify,
 }
 
 /// One fetcher: the leader that it copies from, and its number among the fetchers for this leader (`num.replica.fetchers`).
@@ -47,11 +52,36 @@ impl Replication {
         cluster: ClusterConfig,
         traffic: Arc<ReplicationTraffic>,
     ) -> Arc<Replication> {
-        Arc::new(Replication { member, partitions, cluster, traffic })
+        Arc::new(Replication { member, partitions, cluster, traffic, log_start_moved: Notify::new() })
     }
 
     /// Runs the fetchers, `num.replica.fetchers` for each leader.
     pub async fn follow_leaders(self: Arc<Self>) {
+        tokio::select! {
+            () = self.run_fetchers() => {}
+            () = self.save_log_starts() => {}
+        }
+    }
+
+    /// Saves the log start offsets of followers, while their fetchers continue. Never returns.
+    async fn save_log_starts(&self) {
+        let mut repeated_errors = RepeatedErrors::default();
+        loop {
+            self.log_start_moved.notified().await;
+            let partitions = self.partitions.clone();
+            let saved = tokio::task::spawn_blocking(move || partitions.save_log_starts()).await;
+            let Err(error) = saved.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())) else {
+                repeated_errors.end();
+                continue;
+            };
+            if repeated_errors.is_new(&error) {
+                warn!(%error, "could not save log start offsets; retrying");
+            }
+            tokio::time::sleep(self.cluster.replicas.backoff).await;
+        }
+    }
+
+    async fn run_fetchers(self: &Arc<Self>) {
         let mut applied = self.partitions.subscribe_applied();
         let mut fetchers = Fetchers::default();
         loop {

@@ -7,7 +7,7 @@ use crate::runtime::Disk;
 use crate::storage::recovery::LogCheckpoints;
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use tracing::warn;
 
@@ -15,6 +15,7 @@ pub(super) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(super) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(super) const CLEANED: &str = "cleaner-offset-checkpoint";
+const UNCONFIRMED: &str = "klamm.unconfirmed";
 
 type Offsets = HashMap<TopicPartition, Offset>;
 
@@ -27,6 +28,10 @@ pub(super) struct CheckpointFiles {
     pub(super) high_watermarks: Offsets,
     /// Only compacted logs have a line.
     pub(super) cleaned: Offsets,
+    /// For logs whose high watermark is still that from before a crash: the end of the records that may be committed.
+    pub(super) unconfirmed: Offsets,
+    /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
+    pub(super) removed: HashSet<TopicPartition>,
 }
 
 impl CheckpointFiles {
@@ -38,6 +43,8 @@ impl CheckpointFiles {
             log_starts: read(&folder.join(LOG_STARTS))?.unwrap_or_default(),
             high_watermarks: read(&folder.join(HIGH_WATERMARKS))?.unwrap_or_default(),
             cleaned: read(&folder.join(CLEANED))?.unwrap_or_default(),
+            unconfirmed: read(&folder.join(UNCONFIRMED))?.unwrap_or_default(),
+            removed: HashSet::new(),
         })
     }
 
@@ -53,6 +60,7 @@ impl CheckpointFiles {
             (HIGH_WATERMARKS, &mut self.high_watermarks, now.high_watermarks),
             (LOG_STARTS, &mut self.log_starts, now.log_starts),
             (CLEANED, &mut self.cleaned, now.cleaned),
+            (UNCONFIRMED, &mut self.unconfirmed, now.unconfirmed),
         ];
         for (name, known, now) in files {
             if *known != now {
@@ -60,6 +68,7 @@ impl CheckpointFiles {
                 *known = now;
             }
         }
+        self.removed.clear();
         Ok(())
     }
 
@@ -84,33 +93,64 @@ impl CheckpointFiles {
         copy(&mut self.log_starts, &before.log_starts);
         copy(&mut self.high_watermarks, &before.high_watermarks);
         copy(&mut self.cleaned, &before.cleaned);
+        copy(&mut self.unconfirmed, &before.unconfirmed);
     }
 
-    /// Lowers the offsets of a partition to at most `end`, durably, before its log is truncated there.
+    /// Lowers the offsets of each partition to at most its end, durably, before its log is truncated there.
     pub(super) fn lower(
         &mut self,
         disk: &Disk,
-        topic_partition: &TopicPartition,
-        end: Offset,
+        ends: &[(&TopicPartition, Offset)],
         folder: &Path,
     ) -> Result<(), Error> {
-        let mut now = self.clone();
-        let points = now.recovery_points.as_mut().and_then(|points| points.get_mut(topic_partition));
-        let others = [now.high_watermarks.get_mut(topic_partition), now.cleaned.get_mut(topic_partition)];
-        others.into_iter().chain([points]).flatten().for_each(|offset| *offset = end.min(*offset));
-        self.replace(disk, now, folder)
+        let is_above = |(topic_partition, end): &(&TopicPartition, Offset)| {
+            self.all().any(|offsets| offsets.get(*topic_partition).is_some_and(|offset| offset > end))
+        };
+        if !ends.iter().any(is_above) {
+            return Ok(());
+        }
+        self.change(disk, folder, |now| {
+            let others = [&mut now.log_starts, &mut now.high_watermarks, &mut now.cleaned, &mut now.unconfirmed];
+            for offsets in others.into_iter().chain(&mut now.recovery_points) {
+                for (topic_partition, end) in ends {
+                    if let Some(offset) = offsets.get_mut(*topic_partition) {
+                        *offset = (*offset).min(*end);
+                    }
+                }
+            }
+        })
     }
 
-    /// Removes the lines of a partition durably.
+    /// Removes the lines of a partition durably, before its log is created.
     pub(super) fn remove_durably(
         &mut self,
         disk: &Disk,
         topic_partition: &TopicPartition,
         folder: &Path,
     ) -> Result<(), Error> {
+        self.removed.remove(topic_partition);
+        if !self.all().any(|offsets| offsets.contains_key(topic_partition)) {
+            return Ok(());
+        }
+        self.change(disk, folder, |now| now.remove(topic_partition))
+    }
+
+    /// Changes some lines durably.
+    pub(super) fn change(
+        &mut self,
+        disk: &Disk,
+        folder: &Path,
+        change: impl FnOnce(&mut CheckpointFiles),
+    ) -> Result<(), Error> {
         let mut now = self.clone();
-        now.remove(topic_partition);
+        self.removed.iter().for_each(|topic_partition| now.remove(topic_partition));
+        change(&mut now);
         self.replace(disk, now, folder)
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Offsets> {
+        let others = [&self.log_starts, &self.high_watermarks, &self.cleaned, &self.unconfirmed];
+        others.into_iter().chain(&self.recovery_points)
     }
 
     /// Removes the lines of a partition in memory.
@@ -119,6 +159,7 @@ impl CheckpointFiles {
         self.log_starts.remove(topic_partition);
         self.high_watermarks.remove(topic_partition);
         self.cleaned.remove(topic_partition);
+        self.unconfirmed.remove(topic_partition);
     }
 }
 

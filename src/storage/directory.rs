@@ -14,6 +14,9 @@
 
 mod opening;
 mod removals;
+mod truncation;
+
+pub use truncation::{Truncated, Truncation};
 
 use crate::runtime::{Disk, Parallel, in_parallel};
 use crate::storage::boot::{self, BootRecord, Origin};
@@ -336,14 +339,34 @@ impl DataDirectory {
         self.startup_reserve.lock().restore(&self.shared.disk_reserve);
     }
 
-    /// Lists `log` as compacted in the [checkpoint](Self::checkpoint) of `logs`, so that recovery accepts the gaps that a follower copies.
+    /// Lists the logs `with_gaps` as compacted in the [checkpoint](Self::checkpoint) of all `logs`, so that recovery accepts the gaps that
+    /// a follower copies.
     ///
     /// # Errors
     /// A file cannot be replaced.
-    pub fn allow_gaps(&self, log: &Log, logs: &[Arc<Log>]) -> Result<(), Error> {
-        log.prepare_compaction();
-        let is_listed = self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
-        if is_listed { Ok(()) } else { self.checkpoint(logs) }
+    pub fn allow_gaps(&self, with_gaps: &[&Log], logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        let mut are_listed = true;
+        for log in with_gaps {
+            log.prepare_compaction();
+            are_listed &= self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
+        }
+        if are_listed { Ok(()) } else { self.checkpoint(&logs()) }
+    }
+
+    /// Writes the log starts of `logs` durably, in one file. The records below them must be synced.
+    ///
+    /// # Errors
+    /// The file cannot be replaced, and keeps its old contents.
+    pub fn save_log_starts(&self, logs: &[(&Log, Offset)]) -> Result<(), Error> {
+        let lines = || logs.iter().map(|(log, start)| (log.topic_partition().clone(), *start));
+        let save = || self.checkpoints.lock().change(self.disk(), &self.path, |now| now.log_starts.extend(lines()));
+        match save() {
+            // Deleting records is the way out of a full disk.
+            Err(error) if error.is_disk_full() => self.release_startup_reserve().and_then(|()| save())?,
+            other => other?,
+        }
+        logs.iter().for_each(|(log, start)| log.set_saved_log_start(*start));
+        Ok(())
     }
 
     /// Writes the recovery points, log starts and high watermarks of `logs`. These must be all logs except those that could not be opened.
@@ -352,19 +375,26 @@ impl DataDirectory {
     /// A file cannot be replaced, and keeps its old contents.
     pub fn checkpoint(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
         let all = |offset: fn(&Log) -> Offset| logs.iter().map(|l| (l.topic_partition().clone(), offset(l))).collect();
+        let failed = self.failed.lock();
+        let mut checkpoints = self.checkpoints.lock();
         let mut now = CheckpointFiles {
             recovery_points: Some(all(Log::recovery_point)),
             high_watermarks: all(|log| log.positions().high_watermark.offset),
             cleaned: (logs.iter()).filter_map(|log| Some((log.topic_partition().clone(), log.cleaned()?))).collect(),
-            // As in Kafka, a log start needs no line if it is the base offset of the first segment.
+            // As in Kafka, a log start needs no line if it is the base offset of the first segment. But an existing line stays: a power
+            // failure may bring deleted segments back.
             log_starts: (logs.iter())
                 .map(|log| (log, log.positions().log_start))
-                .filter(|(log, start)| *start > log.first_base_offset())
+                .filter(|(log, start)| {
+                    *start > log.first_base_offset() || checkpoints.log_starts.contains_key(log.topic_partition())
+                })
                 .map(|(log, start)| (log.topic_partition().clone(), start))
                 .collect(),
+            unconfirmed: (logs.iter())
+                .filter_map(|log| Some((log.topic_partition().clone(), log.unconfirmed_end()?)))
+                .collect(),
+            ..CheckpointFiles::default()
         };
-        let failed = self.failed.lock();
-        let mut checkpoints = self.checkpoints.lock();
         failed.of_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
         let written = now.recovery_points.clone().unwrap_or_default();
         checkpoints.replace(&self.shared.disk, now, &self.path)?;

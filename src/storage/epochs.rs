@@ -75,6 +75,27 @@ impl LeaderEpochs {
         }
     }
 
+    /// Whether a follower can append a batch of `epoch` at `log_end` without a change here or in the file.
+    pub(super) fn covers(&self, epoch: LeaderEpoch, log_end: Offset) -> bool {
+        let latest = self.entries.last();
+        latest == self.saved.last() && latest.is_some_and(|last| last.start < log_end && last.epoch >= epoch)
+    }
+
+    /// Prepares for a follower's batch that begins at `first`. Drops the epochs without records, which this replica began as the leader.
+    pub(super) fn follow(&mut self, first: EpochStart, log_end: Offset) -> Result<(), Error> {
+        self.truncate_from_end(log_end);
+        if self.latest().is_none_or(|last| last.epoch < first.epoch) {
+            self.note(first.epoch, first.start);
+        }
+        if self.entries == self.saved {
+            return Ok(());
+        }
+        let drops_later_epoch = self.saved.last().is_some_and(|last| last.epoch > first.epoch);
+        self.save()?;
+        // Recovery adds missing epochs from the batches, but would not notice one that is too high.
+        if drops_later_epoch { self.sync() } else { Ok(()) }
+    }
+
     /// As [`assign`](Self::assign), but without saving the file. Returns whether anything changed.
     pub(super) fn note(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         let differs = self.latest().is_none_or(|last| epoch != last.epoch || start < last.start);
@@ -126,8 +147,8 @@ impl LeaderEpochs {
         self.save()
     }
 
-    /// Removes the epochs that begin at or above `log_end`. The file is only updated with the next epoch, which comes before any append.
-    /// Until then, each opening of the log removes them again.
+    /// Removes the epochs that begin at or above `log_end`. The file is only updated before the next append. Until then, each opening of
+    /// the log removes them again.
     pub(super) fn truncate_from_end(&mut self, log_end: Offset) {
         let kept = self.entries.partition_point(|e| e.start < log_end);
         self.entries.truncate(kept);

@@ -1,25 +1,16 @@
-//! Appends to and truncates the log of a follower, so that it matches the log of its leader.
+//! Appends the batches of a leader to the log of a follower.
 //!
-//! Invariants:
-//! * offsets and epochs come from the leader, and batches are stored byte for byte. They are only checked to be whole and to continue the
-//!   log. Offsets may be missing where the leader's log was compacted;
-//! * a truncated log is opened again. As after a kill, recovery rebuilds its indexes, producers and epochs;
-//! * a file is never shortened while it may be read through a memory map: zeros replace the truncated bytes.
+//! Invariant: offsets and epochs come from the leader, and batches are stored byte for byte. They are only checked to be whole and to
+//! continue the log. Offsets may be missing where the leader's log was compacted.
 //!
-//! Source: `UnifiedLog.appendAsFollower`, `UnifiedLog.truncateTo`, `UnifiedLog.truncateFullyAndStartAt`.
+//! Source: `UnifiedLog.appendAsFollower`.
 
 use crate::record::{BatchView, EndMarker, HEADER_BYTES, Malformed, TransactionEnd};
-use crate::runtime::Disk;
 use crate::storage::appender::Appender;
-use crate::storage::headers::Headers;
+use crate::storage::epochs::EpochStart;
 use crate::storage::leader_batch::{LeaderBatch, Outcome, TransactionRole};
-use crate::storage::log::Log;
-use crate::storage::segment::{self, Segment};
-use crate::storage::segment_list::index_of;
-use crate::storage::{AppendError, Error, checkpoint};
+use crate::storage::{AppendError, Error};
 use crate::types::{Offset, TimestampMs};
-use std::fs::File;
-use std::io;
 
 /// Why records from the leader were not appended.
 #[derive(Debug, thiserror::Error)]
@@ -102,8 +93,9 @@ impl Appender<'_> {
         }
         let first = &batches[0].info;
         let (epoch, base_offset) = (first.leader_epoch, first.base_offset);
-        if self.log().epochs.read().latest().is_none_or(|last| last.epoch < epoch) {
-            let assigned = self.log().epochs.write().assign(epoch, base_offset);
+        let log_end = self.positions().log_end.offset;
+        if !self.log().epochs.read().covers(epoch, log_end) {
+            let assigned = self.log().epochs.write().follow(EpochStart { epoch, start: base_offset }, log_end);
             assigned.inspect_err(|error| self.log().take_offline(error)).map_err(FollowError::Epochs)?;
             self.state().positions.leader_epoch = epoch;
         }
@@ -132,58 +124,4 @@ impl Appender<'_> {
         self.state().headers = headers;
         Ok(done)
     }
-}
-
-/// Where a log is truncated.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Cut {
-    /// The new log end.
-    pub(super) end: Offset,
-    /// The segment with the new log end, and the position in its file.
-    segment: Offset,
-    position: u64,
-    length: u64,
-}
-
-impl Cut {
-    /// Finds the start of the batch that holds `to` or follows it.
-    pub(super) fn find(log: &Log, to: Offset) -> Result<Cut, Error> {
-        let segments = log.segments.load();
-        let segment: &Segment = &segments[index_of(&segments, to)];
-        let path = segment.path(&log.folder(), segment::LOG);
-        let file = File::open(&path).map_err(Error::io("open", &path))?;
-        let length = file.metadata().map_err(Error::io("inspect", &path))?.len();
-        let mut headers = Headers::new(&file, None, 0, segment.end());
-        let (mut end, mut position) = (segment.base_offset, 0);
-        while let Some((_, batch)) = headers.next().map_err(|fault| fault.at(&path))? {
-            if batch.next_offset() > to {
-                break;
-            }
-            (end, position) = (batch.next_offset(), position + u64::from(batch.size_bytes));
-        }
-        Ok(Cut { end, segment: segment.base_offset, position, length })
-    }
-
-    /// Removes everything after the new log end. The log must be offline.
-    pub(super) fn apply(&self, disk: &Disk, log: &Log) -> Result<(), Error> {
-        let folder = log.folder();
-        for segment in log.segments.load().iter().rev().filter(|segment| segment.base_offset > self.segment) {
-            checkpoint::remove(disk, &segment.path(&folder, segment::LOG))?;
-        }
-        let path = segment::file_path(&folder, self.segment, segment::LOG);
-        let file = File::options().write(true).open(&path).map_err(Error::io("open", &path))?;
-        write_zeros(disk, &file, self.position, self.length).map_err(Error::io("write", &path))?;
-        disk.sync_data(&file).map_err(Error::io("sync", &path))
-    }
-}
-
-fn write_zeros(disk: &Disk, file: &File, from: u64, to: u64) -> io::Result<()> {
-    static ZEROS: [u8; 256 << 10] = [0; 256 << 10];
-    let mut position = from;
-    while position < to {
-        let bytes = (to - position).min(ZEROS.len() as u64);
-        disk.write_at(file, &ZEROS[..bytes as usize], position)?;
-        position += bytes;
-    }
-    Ok(())
 }

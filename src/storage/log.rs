@@ -65,6 +65,11 @@ pub struct Log {
     cleaned: AtomicI64,
     /// The base offset of the last segment that was reported for a timestamp in the future, which stops retention by time.
     pub(super) future_segment: AtomicI64,
+    saved_log_start: AtomicI64,
+    /// Records below this offset may be committed although the high watermark is lower, because it is from before a crash.
+    unconfirmed_end: AtomicI64,
+    /// The cleaner keeps tombstones and markers from this offset on.
+    pub(super) tombstones_kept_from: AtomicI64,
 }
 
 /// An idempotent producer that wrote to the log recently (DescribeProducers).
@@ -152,6 +157,9 @@ impl Log {
             failed: AtomicBool::new(false),
             cleaned: AtomicI64::new(NEVER_CLEANED),
             future_segment: AtomicI64::new(-1),
+            saved_log_start: AtomicI64::new(positions.log_start.0),
+            unconfirmed_end: AtomicI64::new(0),
+            tombstones_kept_from: AtomicI64::new(i64::MAX),
         }
     }
 
@@ -173,6 +181,34 @@ impl Log {
     /// The log start offset, cheaper than all [`positions`](Log::positions).
     pub fn log_start(&self) -> Offset {
         self.published.log_start()
+    }
+
+    /// The log start offset that survives a crash ([`save_log_starts`](super::DataDirectory::save_log_starts)).
+    pub fn saved_log_start(&self) -> Offset {
+        Offset(self.saved_log_start.load(Ordering::Acquire))
+    }
+
+    pub(super) fn set_saved_log_start(&self, start: Offset) {
+        self.saved_log_start.store(start.0, Ordering::Release);
+    }
+
+    /// The end of the records that are committed, or may have been committed before a crash.
+    pub(super) fn possibly_committed_end(&self) -> Offset {
+        self.high_watermark().max(Offset(self.unconfirmed_end.load(Ordering::Relaxed)))
+    }
+
+    pub(super) fn set_unconfirmed_end(&self, end: Offset) {
+        self.unconfirmed_end.store(end.min(self.positions().log_end.offset).0, Ordering::Relaxed);
+    }
+
+    /// The end of the records above the high watermark that may have been committed before a crash, if there are any.
+    pub(super) fn unconfirmed_end(&self) -> Option<Offset> {
+        Some(Offset(self.unconfirmed_end.load(Ordering::Relaxed))).filter(|end| *end > self.high_watermark())
+    }
+
+    /// The largest timestamp in the active segment; [`TimestampMs::NONE`] if it is empty.
+    pub fn newest_timestamp(&self) -> TimestampMs {
+        self.state.lock().progress.largest.0
     }
 
     /// The high watermark, cheaper than all [`positions`](Log::positions).

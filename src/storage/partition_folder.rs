@@ -20,6 +20,8 @@ pub(super) const CLUSTER_METADATA: &str = "__cluster_metadata-0";
 pub(super) const DELETE: &str = "-delete";
 /// Ends the names of folders whose topic is not in the metadata.
 pub(super) const STRAY: &str = "-stray";
+/// Ends the names of folders with records that a follower has set aside. Kafka starts only if it knows the ending of each folder.
+pub(super) const TRUNCATED: &str = "-truncated-stray";
 
 /// A folder of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -64,7 +64,7 @@ mod aborted;
 mod finish;
 mod folder;
 pub(super) mod scan;
-mod set_aside;
+pub(super) mod set_aside;
 mod state;
 mod synced_part;
 pub(super) mod tail;

@@ -99,6 +99,8 @@ pub(super) struct FetchedPartition {
     /// The bytes that the client could read, within the partition's limit.
     pub(super) available: usize,
     pub(super) diverging: Option<(i32, i64)>,
+    /// The log start offset has moved beyond that of the follower since the last response. DeleteRecords may be waiting for it.
+    has_new_start: bool,
     /// The follower from which the consumer should read.
     pub(super) preferred_replica: Option<BrokerId>,
     pub(super) partition: Option<Arc<Partition>>,
@@ -117,6 +119,7 @@ impl FetchedPartition {
             aborted: Vec::new(),
             available: 0,
             diverging: None,
+            has_new_start: false,
             preferred_replica: None,
             partition,
         }
@@ -149,7 +152,7 @@ impl FetchedPartition {
 
     /// Whether the response must not wait for more records.
     pub(super) fn is_urgent(&self) -> bool {
-        self.code != 0 || self.diverging.is_some() || self.preferred_replica.is_some()
+        self.code != 0 || self.diverging.is_some() || self.has_new_start || self.preferred_replica.is_some()
     }
 }
 
@@ -316,6 +319,9 @@ impl<'a> Reader<'a> {
                     slice: read.slice,
                     available: available.min(usize::try_from(wanted.max_bytes).unwrap_or(0)).max(bytes),
                     diverging: None,
+                    has_new_start: self.limits.is_follower
+                        && known.log_start >= 0
+                        && read.positions.log_start.0 > known.log_start.max(wanted.log_start_offset),
                     preferred_replica,
                     partition: Some(partition),
                 }
@@ -330,6 +336,7 @@ impl<'a> Reader<'a> {
                 aborted: Vec::new(),
                 available: 0,
                 diverging: Some((end.epoch.0, end.end.0)),
+                has_new_start: false,
                 preferred_replica: None,
                 partition: Some(partition),
             },

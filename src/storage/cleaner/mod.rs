@@ -37,6 +37,7 @@ use batch_reader::BatchReader;
 use keys::{Added, Keys};
 use std::fs::File;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use throttle::Throttle;
 
 /// How much of a compacted log is not cleaned yet.
@@ -115,6 +116,11 @@ impl Log {
         self.recovery_point()
     }
 
+    /// Lets the next rounds keep tombstones and markers from this offset on, even after their delete horizon; `None` ends that.
+    pub fn keep_tombstones_from(&self, offset: Option<Offset>) {
+        self.tombstones_kept_from.store(offset.map_or(i64::MAX, |offset| offset.0), Ordering::Relaxed);
+    }
+
     /// Runs one cleaning round, as far as the memory for keys allows. `durable` is a recovery point of this log that is on disk: above
     /// it, recovery would take missing offsets for lost records. Returns `None` if there was nothing to clean.
     ///
@@ -157,6 +163,7 @@ impl Log {
             end: range.end,
             now,
             delete_horizon,
+            tombstones_kept_from: Offset(self.tombstones_kept_from.load(Ordering::Relaxed)),
         };
         let mut scratch = rewrite::Scratch::default();
         let mut done = CompactionResult { to, bytes_before: 0, bytes_after: 0 };

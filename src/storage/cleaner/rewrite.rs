@@ -36,6 +36,8 @@ pub(super) struct CleaningRules {
     pub(super) now: TimestampMs,
     /// The delete horizon of tombstones that are cleaned for the first time.
     pub(super) delete_horizon: TimestampMs,
+    /// A replica still has to copy the tombstones and markers from this offset on.
+    pub(super) tombstones_kept_from: Offset,
 }
 
 impl CleaningRules {
@@ -45,7 +47,8 @@ impl CleaningRules {
         if info.base_offset >= self.keys.end() {
             return Ok(Compacted::Whole);
         }
-        let loses_tombstones = info.attributes.has_delete_horizon() && info.base_timestamp <= self.now;
+        let is_expired = info.attributes.has_delete_horizon() && info.base_timestamp <= self.now;
+        let loses_tombstones = is_expired && info.next_offset() <= self.tombstones_kept_from;
         if info.attributes.is_control() {
             // A transaction with remaining records keeps its marker, for `read_committed` consumers.
             return match scratch.in_transaction.remove(&info.producer_id) {

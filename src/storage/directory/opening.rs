@@ -1,9 +1,8 @@
-//! Opens, truncates and restarts the logs of a data directory.
+//! Opens the logs of a data directory.
 
 use super::DataDirectory;
 use crate::config::LogConfig;
 use crate::runtime::Clock;
-use crate::storage::follower::Cut;
 use crate::storage::last_stop::LastStop;
 use crate::storage::log::{Log, LogIdentity};
 use crate::storage::partition_folder;
@@ -28,44 +27,17 @@ impl DataDirectory {
         let last_stop = self.last_stop_of(topic_partition);
         let opened = self.recover_log(topic_partition, topic_id, config.into(), clock, last_stop, None);
         match &opened {
-            Ok(_) => self.failed.lock().note_opened(topic_partition),
+            Ok(log) => {
+                self.failed.lock().note_opened(topic_partition);
+                let unconfirmed_end = match last_stop {
+                    LastStop::Clean => self.checkpoints.lock().unconfirmed.get(topic_partition).copied(),
+                    LastStop::Killed | LastStop::Lost => Some(log.positions().log_end.offset),
+                };
+                log.set_unconfirmed_end(unconfirmed_end.unwrap_or(Offset::ZERO));
+            }
             Err(_) => self.note_failed(topic_partition),
         }
         opened
-    }
-
-    /// Truncates a log before the batch that holds `to`, and opens it again. The old `Log` goes offline in any case.
-    ///
-    /// # Errors
-    /// The log cannot be truncated or opened. The partition is then offline.
-    pub fn truncate_log(&self, log: &Log, to: Offset, clock: &Clock) -> Result<Log, Error> {
-        let (_removals, _syncs) = (log.segments.lock_removals(), log.durability.lock());
-        let appender = log.lock();
-        let high_watermark = appender.positions().high_watermark.offset;
-        let cut = Cut::find(log, to)?;
-        log.retire();
-        let (disk, topic_partition) = (&self.shared.disk, log.topic_partition());
-        // Before any record is removed: recovery expects all records that a checkpoint covers.
-        self.checkpoints.lock().lower(disk, topic_partition, cut.end, &self.path)?;
-        cut.apply(disk, log)?;
-        drop(appender);
-        let config = Arc::clone(&log.config());
-        let truncated = self.recover_log(topic_partition, log.topic_id(), config, clock, LastStop::Killed, None);
-        let truncated = truncated.inspect_err(|_| self.note_failed(topic_partition))?;
-        // Committed records stay committed. If this fails, the leader sends the high watermark again.
-        let _ = truncated.lock().set_high_watermark(high_watermark);
-        Ok(truncated)
-    }
-
-    /// Removes all records of a log, and starts a new one at `start`. The old `Log` goes offline.
-    ///
-    /// # Errors
-    /// As [`truncate_log`](DataDirectory::truncate_log).
-    pub fn restart_log(&self, log: &Log, start: Offset, clock: &Clock) -> Result<Log, Error> {
-        self.remove_log(log)?;
-        let (topic_partition, config) = (log.topic_partition(), Arc::clone(&log.config()));
-        let created = self.recover_log(topic_partition, log.topic_id(), config, clock, LastStop::Killed, Some(start));
-        created.inspect_err(|_| self.note_failed(topic_partition))
     }
 
     /// Marks a partition whose log cannot be used: its files and checkpoints stay as they are.
@@ -78,7 +50,8 @@ impl DataDirectory {
         self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.last_stop)
     }
 
-    fn recover_log(
+    /// Opens a log, or creates it. A new log begins at `start`, if that is given.
+    pub(super) fn recover_log(
         &self,
         topic_partition: &TopicPartition,
         topic_id: TopicId,

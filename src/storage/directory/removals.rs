@@ -18,14 +18,21 @@ impl DataDirectory {
     /// # Errors
     /// The folder cannot be renamed.
     pub fn remove_log(&self, log: &Log) -> Result<(), Error> {
+        let renamed = self.rename_log(log, DELETE)?;
+        self.removals.push(log.deletion_time(), renamed);
+        Ok(())
+    }
+
+    /// Takes a log offline, and gives its folder a name with this suffix. Returns the new path.
+    pub(super) fn rename_log(&self, log: &Log, suffix: &str) -> Result<PathBuf, Error> {
         let _removals = log.segments.lock_removals();
         let appender = log.lock();
         log.retire();
-        let renamed = self.rename(&log.folder(), log.topic_partition(), DELETE)?;
+        let renamed = self.rename(&log.folder(), log.topic_partition(), suffix)?;
         log.set_folder(&renamed);
         drop(appender);
-        self.removals.push(log.deletion_time(), renamed);
-        Ok(())
+        self.checkpoints.lock().removed.insert(log.topic_partition().clone());
+        Ok(renamed)
     }
 
     /// As [`remove_log`](DataDirectory::remove_log), for a partition whose log could not be opened. There is no delay, because it has no
@@ -97,14 +104,19 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Renames a folder to `topic-partition.UNIQUE` with the given suffix. The topic is cut if the name would be too long
-    /// (`LocalLog.logDirNameWithSuffixCap`). Not synced, because that would take 3 ms for each partition of a topic.
+    /// Renames a folder to a [unique name](Self::unique_path). Not synced, because that would take 3 ms for each partition of a topic.
     fn rename(&self, folder: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
+        let renamed = self.unique_path(topic_partition, suffix);
+        self.shared.disk.rename(folder, &renamed).map_err(Error::io("rename", folder))?;
+        Ok(renamed)
+    }
+
+    /// `topic-partition.UNIQUE` with the given suffix. The topic is cut if the name would be too long
+    /// (`LocalLog.logDirNameWithSuffixCap`).
+    pub(super) fn unique_path(&self, topic_partition: &TopicPartition, suffix: &str) -> PathBuf {
         let tail = format!("-{}.{}{suffix}", topic_partition.partition, Uuid::new_v4().simple());
         let topic = topic_partition.topic.as_str();
         let topic = &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len())];
-        let renamed = self.path.join(format!("{topic}{tail}"));
-        self.shared.disk.rename(folder, &renamed).map_err(Error::io("rename", folder))?;
-        Ok(renamed)
+        self.path.join(format!("{topic}{tail}"))
     }
 }

@@ -7,10 +7,12 @@
 //! set aside first, and the damaged one is cut last. If the whole log is set aside, the first segments go first.
 
 use super::folder::Folder;
+use crate::runtime::Disk;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
 use std::fs::File;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,7 +39,8 @@ pub(super) fn set_end_aside(
     lost.bytes += after.iter().map(|segment| segment.end()).sum::<u64>();
     set_segments_aside(folder, after.iter().rev())?;
     if end > start {
-        copy(folder, &segment.path(folder.path, segment::LOG), (start, end), offset)?;
+        let to = free_name(&segment::file_path(folder.path, offset, segment::LOG));
+        copy_part(folder.disk, &segment.path(folder.path, segment::LOG), start..end, &to)?;
     }
     Ok(lost)
 }
@@ -62,19 +65,18 @@ pub(super) fn set_segments_aside<'a>(
 }
 
 /// Copies a part of a file to a new file durably, before it is cut off.
-fn copy(folder: &Folder<'_>, from: &Path, (start, end): (u64, u64), offset: Offset) -> Result<(), Error> {
+pub(in crate::storage) fn copy_part(disk: &Disk, from: &Path, part: Range<u64>, to: &Path) -> Result<(), Error> {
     let source = File::open(from).map_err(Error::io("open", from))?;
-    let path = free_name(&segment::file_path(folder.path, offset, segment::LOG));
-    let copy = folder.disk.create(&path).map_err(Error::io("create", &path))?;
-    let mut position = start;
+    let copy = disk.create(to).map_err(Error::io("create", to))?;
+    let mut position = part.start;
     let mut block = Vec::new();
-    while position < end {
-        block.resize(BLOCK_BYTES.min(end - position) as usize, 0);
+    while position < part.end {
+        block.resize(BLOCK_BYTES.min(part.end - position) as usize, 0);
         source.read_exact_at(&mut block, position).map_err(Error::io("read", from))?;
-        folder.disk.write_at(&copy, &block, position - start).map_err(Error::io("write", &path))?;
+        disk.write_at(&copy, &block, position - part.start).map_err(Error::io("write", to))?;
         position += block.len() as u64;
     }
-    folder.disk.sync_data(&copy).map_err(Error::io("sync", &path))
+    disk.sync_data(&copy).map_err(Error::io("sync", to))
 }
 
 /// `NAME.lost`, or `NAME.1.lost` and so on if that exists.

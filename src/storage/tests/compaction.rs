@@ -381,3 +381,24 @@ fn a_reader_continues_in_replaced_segments() {
         readers.into_iter().for_each(|reader| assert!(reader.join().unwrap() > 0));
     });
 }
+
+#[test]
+fn an_expired_tombstone_stays_while_a_replica_still_has_to_copy_it() {
+    let disk = compacted(1 << 20);
+    let (directory, log) = disk.open();
+    // Each round needs a closed segment with a new record.
+    let round = |key: &[u8], value: Option<&[u8]>, later_ms: i64| {
+        append(&log, &[BatchBuilder::new(Offset(0)).append(NOW, Some(key), value, &[]).build()]);
+        log.lock().roll(NOW).unwrap();
+        log.flush_and_move_recovery_point().unwrap();
+        let durable = log.prepare_compaction();
+        directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+        log.clean(durable, &LIMITS, TimestampMs(NOW.0 + later_ms)).unwrap().unwrap();
+        records_from(&log, Offset(0)).iter().any(|(_, _, _, value)| value.is_none())
+    };
+    assert!(round(b"deleted", None, 0));
+    log.keep_tombstones_from(Some(Offset(0)));
+    assert!(round(b"other", Some(b"x"), 2 * RETENTION_MS));
+    log.keep_tombstones_from(Some(Offset(1)));
+    assert!(!round(b"other", Some(b"x"), 2 * RETENTION_MS));
+}

@@ -55,7 +55,7 @@ fn a_log_is_truncated_where_it_differs_from_the_leaders_and_continues_there() {
             (disk, opened)
         };
         let before = sent(&log);
-        let cut = directory.truncate_log(&log, Offset(2), &disk.clock).unwrap();
+        let cut = disk.truncate(&directory, &log, to(2)).log;
         assert!(log.is_offline(), "the old log accepts no more records");
         assert_eq!((cut.positions().log_end.offset, cut.positions().high_watermark.offset), (Offset(2), Offset(2)));
         assert_eq!((contents(&cut), cut.latest_epoch()), (vec![(0, 0), (1, 1)], Some(epoch(3))));
@@ -76,7 +76,7 @@ fn a_truncation_survives_a_kill_right_after_it() {
     let (directory, log) = leader(&disk);
     log.flush_and_move_recovery_point().unwrap();
     directory.checkpoint(std::slice::from_ref(&log)).unwrap();
-    drop(directory.truncate_log(&log, Offset(1), &disk.clock).unwrap());
+    drop(disk.truncate(&directory, &log, to(1)));
     drop((directory, log));
     let (_directory, log) = disk.open();
     assert_eq!(contents(&log), [(0, 0)]);
@@ -86,7 +86,7 @@ fn a_truncation_survives_a_kill_right_after_it() {
 fn a_log_that_has_nothing_in_common_with_its_leaders_starts_again() {
     let disk = Disk::new(1 << 20);
     let (directory, log) = leader(&disk);
-    let restarted = directory.restart_log(&log, Offset(90), &disk.clock).unwrap();
+    let restarted = disk.truncate(&directory, &log, Truncation::FullyAndStartAt(Offset(90))).log;
     assert_eq!((restarted.positions().log_start, restarted.positions().log_end.offset), (Offset(90), Offset(90)));
     append(&restarted, &[batch(1, 5)]);
     assert_eq!(contents(&restarted), [(90, 90)]);
@@ -100,11 +100,33 @@ fn a_follower_that_has_copied_a_compacted_log_recovers_from_a_kill() {
     let (directory, log) = disk.open();
     directory.checkpoint(std::slice::from_ref(&log)).unwrap();
     for offset in [101, 105, 120, 121] {
-        let (built, mut records) = (batch(1, 50), Vec::new());
-        stamp(&mut records, &built, Offset(offset), epoch(3), None);
-        records.extend_from_slice(&built[records.len()..]);
-        follow(&log, &records).unwrap();
+        follow(&log, &stamped(offset, 3)).unwrap();
     }
     drop((directory, log));
     assert_eq!(disk.open().1.positions().log_end.offset, Offset(122));
+}
+
+fn stamped(offset: i64, leader_epoch: i32) -> Vec<u8> {
+    let (built, mut records) = (batch(1, 50), Vec::new());
+    stamp(&mut records, &built, Offset(offset), epoch(leader_epoch), None);
+    records.extend_from_slice(&built[records.len()..]);
+    records
+}
+
+#[test]
+fn an_append_drops_later_epochs_without_records_also_from_the_file() {
+    for is_truncated in [false, true] {
+        let disk = Disk::new(1 << 20);
+        let (directory, mut log) = disk.open();
+        follow(&log, &stamped(0, 3)).unwrap();
+        log.lock().assign_epoch(epoch(5)).unwrap();
+        if is_truncated {
+            follow(&log, &stamped(1, 5)).unwrap();
+            log = Arc::new(disk.truncate(&directory, &log, to(1)).log);
+        }
+        follow(&log, &stamped(1, 3)).unwrap();
+        assert_eq!(log.epoch_at(Offset(1)), Some(epoch(3)));
+        drop((directory, log));
+        assert_eq!(disk.open().1.epoch_at(Offset(1)), Some(epoch(3)));
+    }
 }

@@ -18,12 +18,14 @@ mod replicas;
 mod syncs;
 mod times;
 mod transactions;
+mod truncations;
 
 use crate::config::LogConfig;
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::Clock;
 use crate::storage::{
-    Allocation, AppendError, Appender, Bound, DataDirectory, Error, LeaderBatch, Log, Minimum, Outcome, Slice, Tuning,
+    Allocation, AppendError, Appender, Bound, DataDirectory, Error, LeaderBatch, Log, Minimum, Outcome, Slice,
+    Truncated, Truncation, Tuning,
 };
 use crate::types::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId,
@@ -89,6 +91,10 @@ impl Disk {
 
     pub(super) fn open_log(&self, directory: &DataDirectory) -> Result<Log, Error> {
         directory.open_log(&partition(), self.id, self.config.clone(), &self.clock)
+    }
+
+    pub(super) fn truncate(&self, directory: &DataDirectory, log: &Log, truncation: Truncation) -> Truncated {
+        directory.truncate_logs(&[(log, truncation)], &self.clock).remove(0).unwrap()
     }
 
     pub(super) fn folder(&self) -> PathBuf {
@@ -205,6 +211,11 @@ pub(super) fn logical_bytes(path: &Path) -> u64 {
 
 pub(super) fn appended(base_offset: i64) -> Outcome {
     Outcome::Appended { base_offset: Offset(base_offset), append_time: TimestampMs::NONE }
+}
+
+/// A truncation for a leader whose log starts at 0.
+pub(super) fn to(end: i64) -> Truncation {
+    Truncation::To { end: Offset(end), leader_start: Offset(0) }
 }
 
 pub(super) fn epoch(number: i32) -> LeaderEpoch {

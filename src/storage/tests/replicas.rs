@@ -77,7 +77,7 @@ impl Replica {
         let shared = own.iter().zip(&theirs).take_while(|(own, theirs)| identity(own) == identity(theirs)).count();
         if shared < own.len() {
             let (directory, log) = self.opened.take().expect("it is open");
-            let cut = directory.truncate_log(&log, own[shared].base_offset, &self.disk.clock).unwrap();
+            let cut = self.disk.truncate(&directory, &log, to(own[shared].base_offset.0)).log;
             self.opened = Some((directory, Arc::new(cut)));
         }
         let from = self.log().positions().log_end.offset;

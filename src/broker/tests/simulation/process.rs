@@ -3,7 +3,9 @@
 use super::world::{Process, TIMEOUT, TOPIC, World};
 use crate::client::text;
 use crate::metadata::CLUSTER_FEATURES;
-use crate::partition::{Bound, FetchState, FetchedRecords, Fetcher, Maintenance, Read, ReadOutcome, Truncation};
+use crate::partition::{
+    Bound, FetchState, FetchedRecords, Fetcher, FollowerTruncation, Maintenance, Read, ReadOutcome, Truncation,
+};
 use crate::replication::isr;
 use crate::types::{BrokerEpoch, Offset};
 use futures_util::future::{join3, join5};
@@ -140,10 +142,12 @@ impl Tasks {
         let from = partition.fetch_state()?;
         let outcome = self.world.call((fetcher.id, from.leader), move |leader| serve_fetch(leader, fetcher, from));
         match outcome.await?.filter(|_| partition.fetch_state() == Some(from))? {
-            ReadOutcome::Diverging(shared, _) => {
+            ReadOutcome::Diverging(shared, positions) => {
                 let end = partition.truncation_offset(shared.epoch, shared.end);
                 self.world.record(format_args!("node {} truncates to {end}", fetcher.id));
-                self.process.partitions.truncate_follower(&partition, Truncation::To(end));
+                let truncation = Truncation::To { end, leader_start: positions.log_start };
+                let truncation = FollowerTruncation { partition, epoch: from.epoch, truncation };
+                self.process.partitions.truncate_followers(&[truncation]).is_empty().then_some(())?;
             }
             ReadOutcome::Records(read) => {
                 let mut records = Vec::new();

@@ -1,0 +1,219 @@
+//! Applies the response of a leader to the local logs.
+//!
+//! Invariants:
+//! * records that continue a log are appended first, so that they never wait for a truncation of another log;
+//! * requests and checkpoint writes for the other partitions are made once for all of them;
+//! * each partition makes progress, or is recorded as stalled.
+
+use super::{FIRST_RETRY_PAUSE, Fetcher, RETRY_PAUSE, is_throttled};
+use crate::client::{Connection, Error};
+use crate::partition::{Continuation, FetchState, FetchedRecords, FollowerTruncation, Partition, Truncation};
+use crate::replication::session::Key;
+use crate::replication::stalls::Cause;
+use crate::replication::{key, leader_offsets};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::wire::ErrorCode;
+use kafka_protocol::error::ParseResponseErrorCode;
+use kafka_protocol::messages::FetchResponse;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The part of a response for one partition.
+struct Fetched<'a> {
+    partition: Arc<Partition>,
+    from: FetchState,
+    found: &'a PartitionData,
+}
+
+impl Fetched<'_> {
+    fn records(&self) -> FetchedRecords<'_> {
+        FetchedRecords {
+            records: self.found.records.as_deref().unwrap_or_default(),
+            high_watermark: Offset(self.found.high_watermark),
+            log_start: Offset(self.found.log_start_offset),
+        }
+    }
+
+    fn truncation(&self, truncation: Truncation) -> FollowerTruncation {
+        FollowerTruncation { partition: self.partition.clone(), epoch: self.from.epoch, truncation }
+    }
+}
+
+/// The partitions of a response, by what they need.
+#[derive(Default)]
+struct Work<'a> {
+    appends: Vec<Fetched<'a>>,
+    out_of_range: Vec<Fetched<'a>>,
+    truncations: Vec<FollowerTruncation>,
+    /// Records for logs that start again first.
+    after_truncation: Vec<Fetched<'a>>,
+    with_gaps: Vec<Fetched<'a>>,
+}
+
+impl Fetcher {
+    pub(super) async fn handle_response(
+        &mut self,
+        connection: &mut Connection,
+        response: &FetchResponse,
+    ) -> Result<(), Error> {
+        let mut work = Work::default();
+        for topic in &response.responses {
+            for found in &topic.partitions {
+                let key = (TopicId(topic.topic_id), PartitionIndex(found.partition_index));
+                if let Some(fetched) = self.find_current(key, found) {
+                    self.sort(fetched, &mut work);
+                }
+            }
+        }
+        self.append(&work.appends);
+        work.truncations.extend(self.find_range(connection, &work.out_of_range).await?);
+        self.truncate(work.truncations).await;
+        let restarted = work.after_truncation.into_iter().filter_map(|fetched| self.find_restarted(fetched));
+        for fetched in restarted.collect::<Vec<_>>() {
+            if fetched.records().has_gaps(fetched.partition.positions().log_end.offset) {
+                work.with_gaps.push(fetched);
+            } else {
+                self.append(&[fetched]);
+            }
+        }
+        if self.allow_gaps(&work.with_gaps).await {
+            self.append(&work.with_gaps);
+        }
+        self.stalls.report(self.id.0);
+        Ok(())
+    }
+
+    /// `None` if the response is outdated, because another leader was elected since the request.
+    fn find_current<'a>(&mut self, key: Key, found: &'a PartitionData) -> Option<Fetched<'a>> {
+        let partition = self.partitions.get(&key)?.clone();
+        self.changed.insert(key);
+        let requested = self.session.epoch_of(&key)?;
+        let from = partition.fetch_state().filter(|from| from.leader == self.id.0 && from.epoch == requested)?;
+        Some(Fetched { partition, from, found })
+    }
+
+    fn sort<'a>(&mut self, fetched: Fetched<'a>, work: &mut Work<'a>) {
+        let (partition, found) = (&fetched.partition, fetched.found);
+        match found.error_code.err() {
+            Some(ErrorCode::OffsetOutOfRange) => work.out_of_range.push(fetched),
+            Some(code) => self.stall(partition, Cause::Refused(code)),
+            None if found.diverging_epoch.end_offset >= 0 => {
+                let (epoch, end) = (found.diverging_epoch.epoch, found.diverging_epoch.end_offset);
+                let end = partition.truncation_offset(LeaderEpoch(epoch), Offset(end));
+                if end < fetched.from.end {
+                    let leader_start = Offset(found.log_start_offset.max(0));
+                    work.truncations.push(fetched.truncation(Truncation::To { end, leader_start }));
+                } else {
+                    self.stall(partition, Cause::NothingToTruncate);
+                }
+            }
+            None => {
+                let (local, now) = (self.replication.member.membership().node_id, self.replication.partitions.now());
+                match partition.continuation(local, fetched.from.epoch, &fetched.records(), now) {
+                    Continuation::Direct => work.appends.push(fetched),
+                    Continuation::WithGaps => work.with_gaps.push(fetched),
+                    Continuation::NewStart(start) => {
+                        work.truncations.push(fetched.truncation(Truncation::FullyAndStartAt(start)));
+                        work.after_truncation.push(fetched);
+                    }
+                    Continuation::Refetch(truncation) => work.truncations.push(fetched.truncation(truncation)),
+                }
+            }
+        }
+    }
+
+    fn append(&mut self, all: &[Fetched<'_>]) {
+        for fetched in all {
+            let (partition, records) = (&fetched.partition, fetched.records());
+            let (now, traffic) = (self.replication.partitions.now(), &self.replication.traffic.copied);
+            traffic.count(records.records.len() as u64);
+            if is_throttled(partition) {
+                traffic.record(records.records.len() as u64, now);
+            }
+            let end = partition.positions().log_end.offset;
+            match partition.append_as_follower(fetched.from.epoch, records, now) {
+                Err(error) => self.stall(partition, Cause::Append(error)),
+                // Without a delay: a later response begins with this partition, and then has the whole batch.
+                Ok(()) if !records.records.is_empty() && partition.positions().log_end.offset == end => {
+                    self.stalls.record(key(partition), partition.topic_partition(), end, Cause::IncompleteBatch);
+                }
+                Ok(()) => self.stalls.end(&key(partition)),
+            }
+            if partition.has_unsaved_log_start() && self.unsaved_starts.insert(key(partition)) {
+                self.start_moved_at = Instant::now();
+            }
+        }
+    }
+
+    /// The truncations that bring these logs back into the range of the leader's.
+    async fn find_range(
+        &mut self,
+        connection: &mut Connection,
+        all: &[Fetched<'_>],
+    ) -> Result<Vec<FollowerTruncation>, Error> {
+        let mut truncations = Vec::new();
+        if all.is_empty() {
+            return Ok(truncations);
+        }
+        let names: Vec<_> = all.iter().map(|one| (one.partition.topic_partition(), one.from.epoch)).collect();
+        let offsets = leader_offsets::ask(connection, self.replication.member.membership().node_id, &names).await?;
+        for (fetched, offsets) in all.iter().zip(offsets) {
+            let offsets = offsets.map_err(Cause::Refused);
+            match offsets.and_then(|offsets| leader_offsets::truncation(&fetched.from, offsets)) {
+                Ok(truncation) => truncations.push(fetched.truncation(truncation)),
+                Err(cause) => self.stall(&fetched.partition, cause),
+            }
+        }
+        Ok(truncations)
+    }
+
+    async fn truncate(&mut self, truncations: Vec<FollowerTruncation>) {
+        if truncations.is_empty() {
+            return;
+        }
+        let partitions = self.replication.partitions.clone();
+        let failed = tokio::task::spawn_blocking(move || partitions.truncate_followers(&truncations)).await;
+        let failed = failed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+        // The other partitions keep their delays.
+        let delayed = std::mem::take(&mut self.delayed);
+        self.find_partitions();
+        self.delayed = delayed;
+        for (partition, error) in failed {
+            self.stall(&partition, Cause::Storage(error.into()));
+        }
+    }
+
+    /// The same records for the partition that has replaced the one of `fetched`.
+    fn find_restarted<'a>(&self, fetched: Fetched<'a>) -> Option<Fetched<'a>> {
+        let partition = self.partitions.get(&key(&fetched.partition))?.clone();
+        (!Arc::ptr_eq(&partition, &fetched.partition)).then_some(Fetched { partition, ..fetched })
+    }
+
+    /// Returns whether records with gaps can be appended to these logs now.
+    async fn allow_gaps(&mut self, all: &[Fetched<'_>]) -> bool {
+        if all.is_empty() {
+            return true;
+        }
+        let manager = self.replication.partitions.clone();
+        let partitions: Vec<_> = all.iter().map(|fetched| fetched.partition.clone()).collect();
+        let allowed = tokio::task::spawn_blocking(move || manager.allow_gaps(&partitions)).await;
+        let Err(error) = allowed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())) else { return true };
+        let error = Arc::new(error);
+        all.iter().for_each(|fetched| self.stall(&fetched.partition, Cause::Storage(error.clone().into())));
+        false
+    }
+
+    /// Skips a partition for a while. New metadata ends the delay.
+    fn stall(&mut self, partition: &Partition, cause: Cause) {
+        let pause = if !cause.is_transient() {
+            self.replication.cluster.replicas.backoff
+        } else if self.found_at.elapsed() < RETRY_PAUSE {
+            FIRST_RETRY_PAUSE
+        } else {
+            RETRY_PAUSE
+        };
+        self.delayed.insert(key(partition), Instant::now() + pause);
+        self.stalls.record(key(partition), partition.topic_partition(), partition.positions().log_end.offset, cause);
+    }
+}

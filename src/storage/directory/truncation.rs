@@ -1,0 +1,208 @@
+//! Truncates the logs of followers, and starts them again at another offset.
+//!
+//! Invariants:
+//! * truncated records that are committed, or may have been committed before a crash, move to a folder that ends in `-truncated-stray`.
+//!   Klamm never removes it. If there is no space for them, the log stays as it is;
+//! * a truncated log is opened again. As after a kill, recovery rebuilds its indexes, producers and epochs;
+//! * the checkpoint files are written a fixed number of times, however many logs are truncated.
+//!
+//! Source: `UnifiedLog.truncateTo`, `UnifiedLog.truncateFullyAndStartAt`. Kafka deletes what it truncates.
+
+use super::{DataDirectory, PROGRESS_INTERVAL};
+use crate::runtime::{Clock, Parallel, in_parallel};
+use crate::storage::cut::Cut;
+use crate::storage::last_stop::LastStop;
+use crate::storage::log::Log;
+use crate::storage::partition_folder::{self, TRUNCATED};
+use crate::storage::segment::LOST;
+use crate::storage::{Error, checkpoint};
+use crate::types::{Offset, TopicPartition};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tracing::{info, warn};
+
+/// Each truncation waits for syncs, which the disk can combine.
+const TRUNCATIONS_AT_ONCE: usize = 16;
+
+/// How to truncate the log of a follower.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Truncation {
+    /// Remove the end of the log, because the leader's log diverges there.
+    To {
+        /// The batch that holds this offset is the first one to remove.
+        end: Offset,
+        /// The leader's log start offset. The log starts again there if it cannot keep any record.
+        leader_start: Offset,
+    },
+    /// Delete all records and start at this offset.
+    FullyAndStartAt(Offset),
+    /// Set all records aside and start at this offset.
+    SetAsideAndStartAt(Offset),
+}
+
+/// The result of a truncation.
+#[derive(Debug)]
+pub struct Truncated {
+    /// The log that replaces the old one.
+    pub log: Log,
+    /// The number of offsets that were set aside.
+    pub set_aside: u64,
+}
+
+/// What is left to do for a log after its lines in the checkpoint files were changed.
+enum Step {
+    Cut(Offset),
+    /// The folder of the log was renamed.
+    Create {
+        start: Offset,
+        set_aside: u64,
+    },
+}
+
+impl DataDirectory {
+    /// Truncates logs, and returns the result for each. Nothing may be appended to them meanwhile.
+    ///
+    /// After an error, a log that is still online is unchanged. One that is offline cannot be used any more.
+    pub fn truncate_logs(&self, logs: &[(&Log, Truncation)], clock: &Clock) -> Vec<Result<Truncated, Error>> {
+        let steps: Vec<_> = logs.iter().map(|(log, truncation)| self.begin_truncation(log, *truncation)).collect();
+        let ends = logs.iter().zip(&steps).filter_map(|((log, _), step)| match step {
+            Ok(Step::Cut(end)) => Some((log.topic_partition(), *end)),
+            Ok(Step::Create { .. }) | Err(_) => None,
+        });
+        // If this fails, each log tries again and returns the error.
+        let _ = self.checkpoints.lock().lower(self.disk(), &ends.collect::<Vec<_>>(), &self.path);
+        let finish = |at: usize| match steps[at] {
+            Ok(Step::Cut(end)) => Some(self.cut_log(logs[at].0, end, clock)),
+            Ok(Step::Create { start, set_aside }) => {
+                Some(self.create_again(logs[at].0, start, clock).map(|log| Truncated { log, set_aside }))
+            }
+            Err(_) => None,
+        };
+        let finished = if logs.len() == 1 {
+            vec![finish(0)]
+        } else {
+            let parallel = Parallel { threads: TRUNCATIONS_AT_ONCE, report_interval: PROGRESS_INTERVAL };
+            in_parallel(parallel, logs.len(), finish, |done| info!(done, total = logs.len(), "truncating partitions"))
+        };
+        let results = steps.into_iter().zip(finished);
+        results.map(|(step, finished)| step.and_then(|_| finished.expect("each step has a result"))).collect()
+    }
+
+    fn begin_truncation(&self, log: &Log, truncation: Truncation) -> Result<Step, Error> {
+        log.check_online()?;
+        let (end, leader_start) = match truncation {
+            Truncation::To { end, leader_start } => (end, leader_start),
+            Truncation::FullyAndStartAt(start) => return self.delete_whole_log(log, start),
+            Truncation::SetAsideAndStartAt(start) => return self.set_whole_log_aside(log, start),
+        };
+        let end = {
+            let _removals = log.segments.lock_removals();
+            Cut::find(log, end)?.end
+        };
+        // Compaction may have removed older records in favour of those that are truncated now. The leader still has them.
+        let lacks_records = log.cleaned().is_some_and(|cleaned| end < cleaned.max(log.high_watermark()));
+        let log_start = log.log_start();
+        if end > log_start && !lacks_records {
+            Ok(Step::Cut(end))
+        } else if lacks_records || log_start < log.possibly_committed_end() {
+            self.set_whole_log_aside(log, leader_start)
+        } else {
+            self.delete_whole_log(log, leader_start)
+        }
+    }
+
+    fn delete_whole_log(&self, log: &Log, start: Offset) -> Result<Step, Error> {
+        self.remove_log(log).map(|()| Step::Create { start, set_aside: 0 })
+    }
+
+    fn set_whole_log_aside(&self, log: &Log, start: Offset) -> Result<Step, Error> {
+        complete_files(log)?;
+        let aside = self.rename_log(log, TRUNCATED)?;
+        Ok(Step::Create { start, set_aside: report_set_aside(log, log.log_start(), &aside) })
+    }
+
+    /// Creates the log that replaces `old`, whose folder was renamed.
+    fn create_again(&self, old: &Log, start: Offset, clock: &Clock) -> Result<Log, Error> {
+        let (disk, old_folder) = (self.disk(), old.folder());
+        let log = self.reopen(old, Some(start), clock)?;
+        // Only the operator deletes what recovery has set aside.
+        let names = partition_folder::names(&old_folder)?.unwrap_or_default();
+        for name in names.iter().filter(|name| name.ends_with(LOST)) {
+            let path = old_folder.join(name);
+            disk.rename(&path, &log.folder().join(name)).map_err(Error::io("rename", &path))?;
+        }
+        // The name of the empty segment is the only record of the log start, and the next checkpoint has it as the recovery point.
+        checkpoint::sync_folder(disk, &log.folder())?;
+        checkpoint::sync_folder(disk, &self.path)?;
+        Ok(log)
+    }
+
+    fn cut_log(&self, log: &Log, end: Offset, clock: &Clock) -> Result<Truncated, Error> {
+        let (high_watermark, committed_end) = (log.high_watermark(), log.possibly_committed_end());
+        if end < committed_end {
+            complete_files(log)?;
+        }
+        let (_removals, _syncs) = (log.segments.lock_removals(), log.durability.lock());
+        let cut = Cut::find(log, end)?;
+        // Before any record is removed: recovery expects all records that a checkpoint covers.
+        self.checkpoints.lock().lower(self.disk(), &[(log.topic_partition(), cut.end)], &self.path)?;
+        let aside = (end < committed_end).then(|| self.copy_aside(log, &cut)).transpose()?;
+        {
+            let _appender = log.lock();
+            log.retire();
+        }
+        let set_aside = aside.as_ref().map_or(0, |aside| report_set_aside(log, cut.end, aside));
+        cut.apply(self.disk(), log, aside.as_deref())?;
+        let truncated = self.reopen(log, None, clock)?;
+        // Committed records stay committed, and deleted ones deleted. If this fails, the leader sends both offsets again.
+        let _ = truncated.lock().set_high_watermark(high_watermark);
+        let _ = truncated.advance_log_start(log.log_start());
+        truncated.set_unconfirmed_end(committed_end);
+        Ok(Truncated { log: truncated, set_aside })
+    }
+
+    /// Creates the folder for the records after a cut, with those of the segment that stays in the log.
+    fn copy_aside(&self, log: &Log, cut: &Cut) -> Result<PathBuf, Error> {
+        let (disk, aside) = (self.disk(), self.unique_path(log.topic_partition(), TRUNCATED));
+        disk.create_folder(&aside).map_err(Error::io("create", &aside))?;
+        let copied = partition_folder::write_topic_id(disk, &aside, log.topic_id())
+            .and_then(|()| cut.copy_to(disk, log, &aside))
+            .and_then(|()| checkpoint::sync_folder(disk, &self.path));
+        if copied.is_err() {
+            // The log still has all records, and the next attempt needs the space.
+            let _ = disk.remove_folder(&aside);
+        }
+        copied.map(|()| aside)
+    }
+
+    fn reopen(&self, old: &Log, start: Option<Offset>, clock: &Clock) -> Result<Log, Error> {
+        let config = Arc::clone(&old.config());
+        self.recover_log(old.topic_partition(), old.topic_id(), config, clock, LastStop::Killed, start)
+    }
+}
+
+/// Syncs the segments, without the preallocated zeros that Kafka's tools report as damage.
+fn complete_files(log: &Log) -> Result<(), Error> {
+    log.lock().close_active()?;
+    log.flush().map(drop)
+}
+
+/// Logs that the records from `offset` on are in the folder `aside` now, and returns their number.
+fn report_set_aside(log: &Log, offset: Offset, aside: &Path) -> u64 {
+    let TopicPartition { topic, partition } = log.topic_partition();
+    let (high_watermark, log_end) = (log.high_watermark(), log.positions().log_end.offset);
+    let path = aside.display();
+    if offset < high_watermark {
+        warn!(
+            %topic, %partition, %offset, %high_watermark, %log_end, %path,
+            "set aside committed records that the leader does not have. Read them with `klamm log cat`, then remove the folder"
+        );
+    } else {
+        warn!(
+            %topic, %partition, %offset, %high_watermark, %log_end, %path,
+            "set aside records that the leader does not have; they may have been committed before this broker crashed. Read them with \
+             `klamm log cat`, then remove the folder"
+        );
+    }
+    u64::try_from(log_end.0 - offset.0).unwrap_or(0)
+}

@@ -1,0 +1,170 @@
+//! What a truncation sets aside, and how often it writes the checkpoint files.
+
+use super::*;
+use crate::runtime::{self, Change, DiskWatcher};
+use crate::storage::Leftovers;
+use std::fs;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+/// Appends ten batches of one record, three in each segment of 400 bytes, and commits those below `committed`.
+fn fill(log: &Log, committed: i64) {
+    let bytes = batch(1, 50);
+    let mut appender = log.lock();
+    appender.assign_epoch(epoch(1)).unwrap();
+    for _ in 0..10 {
+        appender.append(&mut [LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap())], NOW).unwrap();
+    }
+    appender.set_high_watermark(Offset(committed)).unwrap();
+}
+
+/// The offsets in all folders that were set aside. Their segments must consist of whole batches.
+fn set_aside(disk: &Disk) -> Vec<i64> {
+    let entries = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    let mut folders = entries(disk.root.path());
+    folders.retain(|folder| folder.to_str().unwrap().ends_with("-truncated-stray"));
+    let mut segments: Vec<_> = folders.iter().flat_map(|folder| entries(folder)).collect();
+    segments.retain(|path| path.extension().is_some_and(|ending| ending == "log"));
+    segments.sort();
+    let batches = segments.iter().flat_map(|path| whole_batches(&fs::read(path).unwrap()));
+    batches.map(|batch| batch.base_offset.0).collect()
+}
+
+#[test]
+fn records_are_set_aside_if_the_cut_is_below_the_high_watermark() {
+    for end in 0..10 {
+        let disk = Disk::new(400);
+        let (directory, log) = disk.open();
+        fill(&log, 7);
+        let expected: Vec<i64> = (end..10).filter(|_| end < 7).collect();
+        let truncated = disk.truncate(&directory, &log, to(end));
+        assert_eq!((truncated.set_aside, contents(&truncated.log).len()), (expected.len() as u64, end as usize));
+        drop((truncated, directory));
+        assert_eq!(contents(&disk.open().1).len(), end as usize);
+        assert_eq!(set_aside(&disk), expected, "after a cut at {end} and a restart");
+        assert_eq!(Leftovers::of(disk.root.path()).unwrap().truncated, u64::from(end < 7));
+    }
+}
+
+#[test]
+fn records_are_set_aside_if_the_high_watermark_is_from_before_a_crash() {
+    let disk = Disk::new(400);
+    let (directory, log) = disk.open();
+    directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+    fill(&log, 10);
+    drop((directory, log));
+    // A clean stop in between does not make the high watermark any newer.
+    let (directory, log) = disk.open();
+    directory.close(&[log]).unwrap();
+    let (directory, log) = disk.open();
+    assert_eq!(log.high_watermark(), Offset(0));
+    let log = disk.truncate(&directory, &log, to(8)).log;
+    let log = disk.truncate(&directory, &log, to(5)).log;
+    assert_eq!(set_aside(&disk).len(), 5);
+    fill(&log, 5);
+    assert_eq!(disk.truncate(&directory, &log, to(5)).set_aside, 0, "these records were never committed");
+}
+
+#[test]
+fn uncommitted_records_are_not_set_aside_after_a_clean_stop() {
+    let disk = Disk::new(400);
+    let (directory, log) = disk.open();
+    fill(&log, 7);
+    directory.close(&[log]).unwrap();
+    let (directory, log) = disk.open();
+    disk.truncate(&directory, &log, to(7));
+    assert_eq!(set_aside(&disk), [0; 0]);
+}
+
+#[test]
+fn a_log_starts_at_the_leaders_start_if_it_is_cut_below_its_own_or_was_compacted_beyond_the_cut() {
+    for is_compacted in [false, true] {
+        let disk = Disk::new(400);
+        let (directory, log) = disk.open();
+        fill(&log, 10);
+        if is_compacted {
+            log.set_cleaned(Offset(9));
+        } else {
+            log.advance_log_start(Offset(5)).unwrap();
+        }
+        directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+        fs::write(disk.folder().join("00000000000000000002.log.lost"), "x").unwrap();
+        disk.truncate(&directory, &log, Truncation::To { end: Offset(4), leader_start: Offset(1) });
+        drop((directory, log));
+        let positions = disk.open().1.positions();
+        assert_eq!((positions.log_start, positions.log_end.offset), (Offset(1), Offset(1)));
+        assert_eq!((set_aside(&disk).len(), disk.files(".lost").len()), (10, 1));
+    }
+}
+
+#[test]
+fn a_saved_log_start_survives_a_kill_and_the_return_of_deleted_segments() {
+    let disk = Disk::new(400);
+    let (directory, log) = disk.open();
+    fill(&log, 10);
+    log.advance_log_start(Offset(3)).unwrap();
+    directory.save_log_starts(&[(&*log, Offset(3))]).unwrap();
+    assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+    directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+    drop((directory, log));
+    disk.files(".deleted").iter().for_each(|path| fs::rename(path, path.with_extension("")).unwrap());
+    assert_eq!(disk.open().1.log_start(), Offset(3));
+}
+
+#[derive(Debug, Default)]
+struct Watcher {
+    is_full: AtomicBool,
+    checkpoint_writes: AtomicUsize,
+}
+
+impl DiskWatcher for Watcher {
+    fn before(&self, change: &Change<'_>) -> std::io::Result<()> {
+        let Change::CreateFile(path) = change else { return Ok(()) };
+        let path = path.to_str().unwrap();
+        self.checkpoint_writes.fetch_add(usize::from(path.contains("offset-checkpoint")), Ordering::Relaxed);
+        if self.is_full.load(Ordering::Relaxed) && path.contains("-stray") && path.ends_with(".log") {
+            return Err(std::io::ErrorKind::StorageFull.into());
+        }
+        Ok(())
+    }
+}
+
+fn open_watched(disk: &Disk) -> (Arc<Watcher>, DataDirectory) {
+    let watcher = Arc::new(Watcher::default());
+    let watched = runtime::Disk::watched(watcher.clone());
+    (watcher, DataDirectory::open_on(watched, disk.root.path(), BrokerId(1), disk.tuning).unwrap())
+}
+
+#[test]
+fn a_log_keeps_its_records_if_there_is_no_space_to_set_them_aside() {
+    let disk = Disk::new(400);
+    let (watcher, directory) = open_watched(&disk);
+    let log = disk.open_log(&directory).unwrap();
+    fill(&log, 10);
+    watcher.is_full.store(true, Ordering::Relaxed);
+    assert!(directory.truncate_logs(&[(&log, to(4))], &disk.clock).remove(0).unwrap_err().is_disk_full());
+    assert_eq!((contents(&log).len(), Leftovers::of(disk.root.path()).unwrap().truncated), (10, 0));
+    watcher.is_full.store(false, Ordering::Relaxed);
+    assert_eq!(disk.truncate(&directory, &log, to(4)).set_aside, 6);
+}
+
+#[test]
+fn many_logs_are_truncated_with_a_few_writes_of_the_checkpoint_files() {
+    let disk = Disk::new(1 << 20);
+    let (watcher, directory) = open_watched(&disk);
+    let open = |index| {
+        let name = TopicPartition { partition: PartitionIndex(index), ..partition() };
+        let log = directory.open_log(&name, TopicId::random(), disk.config.clone(), &disk.clock).unwrap();
+        fill(&log, 2);
+        log.flush_and_move_recovery_point().unwrap();
+        Arc::new(log)
+    };
+    let logs: Vec<_> = (0..12).map(open).collect();
+    directory.checkpoint(&logs).unwrap();
+    watcher.checkpoint_writes.store(0, Ordering::Relaxed);
+    let kinds = [to(5), Truncation::FullyAndStartAt(Offset(50))].into_iter().cycle();
+    let truncations: Vec<_> = logs.iter().map(|log| &**log).zip(kinds).collect();
+    let results = directory.truncate_logs(&truncations, &disk.clock);
+    let ends: Vec<_> = results.into_iter().map(|result| result.unwrap().log.positions().log_end.offset.0).collect();
+    assert_eq!(ends, [5, 50].repeat(6));
+    assert_eq!(watcher.checkpoint_writes.load(Ordering::Relaxed), 2, "recovery points and high watermarks");
+}
