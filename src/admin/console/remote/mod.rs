@@ -21,7 +21,7 @@ use std::time::Duration;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A change waits for its replicas.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Lists of groups and transactions omit, without an error, what the brokers' user may not describe. A request for this name, which no ACL
 /// is likely to have, shows whether that user may describe all.
 const ANY_NAME: &str = "__klamm_console";

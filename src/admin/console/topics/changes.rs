@@ -19,6 +19,7 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
 use std::collections::BTreeMap;
+use tokio::time::Instant;
 use tracing::info;
 
 /// `ConfigResource.Type.TOPIC`.
@@ -169,5 +170,14 @@ fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
             return Err(forbidden());
         }
     }
-    led.iter().try_for_each(|partition| partition.delete_records(None).map(drop)).map_err(Problem::refused)
+    let starts: Result<Vec<_>, _> = led.iter().map(|partition| partition.delete_records(None)).collect();
+    let starts = starts.map_err(Problem::refused)?;
+    visit.services().partitions.save_log_starts().map_err(Problem::refused)?;
+    let deadline = Instant::now() + remote::CHANGE_TIMEOUT;
+    let mut waits = led.iter().zip(starts).map(|(partition, start)| partition.wait_until_deleted(start, deadline));
+    waits.try_for_each(|wait| visit.wait(wait)).map_err(|_| {
+        Problem::refused(
+            "Not all replicas have confirmed the deletion, so a failure may bring the records back. Try again.",
+        )
+    })
 }
