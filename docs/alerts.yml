@@ -54,6 +54,13 @@ groups:
           description: >-
             A broker is down or cannot keep up (kafka_server_replicafetchermanager_maxlag). Partitions with fewer than min.insync.replicas
             in-sync replicas reject writes with acks=all.
+      - alert: KlammRecordsSetAside
+        expr: klamm_set_aside_folders > 0
+        annotations:
+          summary: "{{ $labels.instance }} has set aside records that its leaders do not have"
+          description: >-
+            Acknowledged records may be lost for consumers. The broker's log names the folders, which end in -truncated-stray. Read them
+            with `klamm log cat`, then remove them. See "Records that were set aside" in docs/durability.md.
       - alert: KlammDiskGone
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         annotations:

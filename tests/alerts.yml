@@ -100,6 +100,16 @@ tests:
           - {labels: '{alertname="KlammDeadLettersHeld", group="stuck"}', value: 1}
           - {labels: '{alertname="KlammQueueLosesRecords", group="slow"}', value: 1}
 
+  - name: records that were set aside before the first scrape, or were removed
+    interval: 1m
+    input_series:
+      - {series: 'klamm_set_aside_folders{instance="restarted"}', values: "1x20"}
+      - {series: 'klamm_set_aside_folders{instance="inspected"}', values: "0 2 2 0x17"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count by (instance) (ALERTS{alertname="KlammRecordsSetAside", alertstate="firing"})
+        exp_samples: [{labels: '{instance="restarted"}', value: 1}]
+
   - name: logins that fail
     interval: 1m
     input_series:

@@ -85,6 +85,8 @@ pub(super) struct History {
     sample_count: usize,
     last: Counters,
     leftovers: Leftovers,
+    /// How many offsets followers had set aside when `leftovers` were counted.
+    set_aside: u64,
 }
 
 impl History {
@@ -105,6 +107,7 @@ impl History {
             sample_count: 0,
             last,
             leftovers: Leftovers::default(),
+            set_aside: 0,
         }
     }
 
@@ -133,7 +136,11 @@ impl History {
             self.times.push_back(now.requests.clone());
             self.times.drain(..self.times.len().saturating_sub(RECENT / TIMES_EVERY));
         }
-        if self.sample_count.is_multiple_of(SAMPLES_MAX) {
+        let set_aside = parts.services.partitions.set_aside_count();
+        let has_set_aside = std::mem::replace(&mut self.set_aside, set_aside) != set_aside;
+        // An alert lasts until the operator has removed the folders.
+        let is_alerting = self.leftovers.truncated > 0 && self.sample_count.is_multiple_of(TIMES_EVERY);
+        if self.sample_count.is_multiple_of(SAMPLES_MAX) || has_set_aside || is_alerting {
             // Once an hour is enough, because leftovers usually appear at startup. Health checks report an unreadable directory.
             self.leftovers = Leftovers::of(&parts.services.config.data_dir).unwrap_or_default();
         }

@@ -95,7 +95,16 @@ fn check_disk(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
         let settings = format!("topics/{}/settings", state.name().topic);
         findings.push(Harm::Risk.finding("retention_blocked", problem, next_step).at(settings));
     }
-    let Leftovers { lost_files, strays, .. } = visit.running.history.lock().leftovers();
+    let Leftovers { lost_files, strays, truncated } = visit.running.history.lock().leftovers();
+    if truncated > 0 {
+        let problem = format!(
+            "Directories ending in -truncated-stray, with records that a follower has set aside: {}.",
+            count(truncated)
+        );
+        let next_step =
+            "The records may be lost for consumers. Read them with klamm log cat, then delete the directories.";
+        findings.push(Harm::Risk.finding("records_set_aside", problem, next_step));
+    }
     if lost_files > 0 {
         let problem = format!("Files ending in .lost, with data cut from damaged logs: {}.", count(lost_files));
         findings.push(Harm::Notice.finding("lost_files", problem, "Inspect them, then delete them."));

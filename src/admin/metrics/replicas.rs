@@ -7,6 +7,7 @@ use std::fmt;
 
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
     replica_states(page, snapshot)?;
+    set_aside(page, running)?;
     traffic(page, running, snapshot)
 }
 
@@ -36,6 +37,14 @@ fn replica_states(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
         "Partitions led by this broker with exactly min.insync.replicas in-sync replicas",
         count(|state| state.leadership.is_local && state.in_sync().is_eq()),
     )
+}
+
+fn set_aside(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
+    let help =
+        "Records that followers on this broker have set aside, because they may be committed and the leader lacks them";
+    page.counter("klamm_set_aside_records", help, running.parts.services.partitions.set_aside_count())?;
+    let folders = running.history.lock().leftovers().truncated;
+    page.gauge("klamm_set_aside_folders", "Directories with records that followers have set aside", folders)
 }
 
 /// Replication between brokers. All values are 0 on a single broker.
