@@ -133,7 +133,10 @@ fn each_batch(
     for path in paths {
         for segment in segments(path)? {
             let folder = segment.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
-            let of = folder.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
+            // A folder that was set aside is called `TOPIC-PARTITION.UNIQUE…-stray`.
+            let name =
+                folder.strip_suffix("-stray").and_then(|name| name.rsplit_once('.')).map_or(&*folder, |parts| parts.0);
+            let of = name.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
             let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", segment.display()));
             read(&segment, |batch| show(of.unwrap_or((&folder, -1)), batch)).map_err(named)?;
         }
