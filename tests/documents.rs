@@ -38,6 +38,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.format.version",
     "klamm.metadata",
     "klamm.share.selection.version",
+    "klamm.unconfirmed",
     "kraft.version",
     "log.converted",
     "max.poll.interval.ms",
