@@ -27,6 +27,7 @@ pub mod offset_commit;
 mod primitive;
 pub mod produce;
 pub mod produce_one;
+pub mod replica_logs;
 mod shape;
 pub mod share_status;
 

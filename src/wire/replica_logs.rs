@@ -1,0 +1,169 @@
+//! Klamm's tagged fields with which controllers find the best replica of a partition that has no leader.
+//!
+//! Apache Kafka and earlier versions of Klamm ignore these fields. A reader ignores a field that is malformed. Numbers are big-endian.
+//!
+//! | request | contents of the field |
+//! |---|---|
+//! | BrokerRegistration | [`RetainedRecords`] |
+//! | AlterPartition without topics | a [`ReplicaLog`] for each replica that the sender has examined |
+//! | ElectLeaders | a [`ReplicaLog`] for each replica that the operator accepts as the leader |
+//!
+//! The responses to the last two have an empty field if the controller has read that of the request.
+
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use bytes::{Buf, BufMut, Bytes};
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// The tag of all these fields.
+pub const TAG: i32 = 10_001;
+
+/// The end of a log. The better of two logs is the greater: it has the higher epoch, or the same one and more records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    /// The latest leader epoch in the log; `NONE` if it is empty.
+    pub epoch: LeaderEpoch,
+    /// The log end offset.
+    pub offset: Offset,
+}
+
+impl LogEnd {
+    /// The end of a log without records.
+    pub const EMPTY: LogEnd = LogEnd { epoch: LeaderEpoch::NONE, offset: Offset::ZERO };
+}
+
+/// The log of one replica. It cannot change while the partition has no leader and the broker keeps running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplicaLog {
+    /// The topic.
+    pub topic: TopicId,
+    /// The partition.
+    pub index: PartitionIndex,
+    /// The leader epoch in which the partition has no leader.
+    pub leader_epoch: LeaderEpoch,
+    /// The broker that has the replica.
+    pub broker: BrokerId,
+    /// The registration of its process; −1 in ElectLeaders.
+    pub broker_epoch: BrokerEpoch,
+    /// The end of the log.
+    pub end: LogEnd,
+    /// The last high watermark that the replica has stored.
+    pub high_watermark: Offset,
+}
+
+impl ReplicaLog {
+    const BYTES: usize = 56;
+
+    /// The field with these logs.
+    pub fn encode(logs: &[ReplicaLog]) -> Bytes {
+        let mut field = Vec::with_capacity(logs.len() * ReplicaLog::BYTES);
+        for log in logs {
+            field.put_u128(log.topic.0.as_u128());
+            field.put_i32(log.index.0);
+            field.put_i32(log.leader_epoch.0);
+            field.put_i32(log.broker.0);
+            field.put_i64(log.broker_epoch.0);
+            field.put_i32(log.end.epoch.0);
+            field.put_i64(log.end.offset.0);
+            field.put_i64(log.high_watermark.0);
+        }
+        field.into()
+    }
+
+    /// The logs in a field; `None` if it is malformed.
+    pub fn decode(field: &[u8]) -> Option<Vec<ReplicaLog>> {
+        let read = |mut entry: &[u8]| ReplicaLog {
+            topic: TopicId(Uuid::from_u128(entry.get_u128())),
+            index: PartitionIndex(entry.get_i32()),
+            leader_epoch: LeaderEpoch(entry.get_i32()),
+            broker: BrokerId(entry.get_i32()),
+            broker_epoch: BrokerEpoch(entry.get_i64()),
+            end: LogEnd { epoch: LeaderEpoch(entry.get_i32()), offset: Offset(entry.get_i64()) },
+            high_watermark: Offset(entry.get_i64()),
+        };
+        let (entries, rest) = field.as_chunks::<{ ReplicaLog::BYTES }>();
+        rest.is_empty().then(|| entries.iter().map(|entry| read(entry)).collect())
+    }
+}
+
+/// The acknowledged records of a broker's previous process that its data directory certainly still has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RetainedRecords {
+    /// The incarnation id of that process.
+    pub incarnation: Uuid,
+    /// The topics that have lost nothing.
+    pub topics: RetainedTopics,
+}
+
+/// The topics that have lost no acknowledged record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RetainedTopics {
+    /// All of them: the process has ended, but the machine kept running.
+    All,
+    /// Those whose records were synced before they were acknowledged.
+    Synced(BTreeSet<TopicId>),
+}
+
+impl RetainedRecords {
+    /// Whether the topic has lost nothing.
+    pub fn includes(&self, topic: TopicId) -> bool {
+        match &self.topics {
+            RetainedTopics::All => true,
+            RetainedTopics::Synced(topics) => topics.contains(&topic),
+        }
+    }
+
+    /// The field: the incarnation id, then 0 for all topics, or 1 and the topic ids.
+    pub fn encode(&self) -> Bytes {
+        let mut field = self.incarnation.as_bytes().to_vec();
+        match &self.topics {
+            RetainedTopics::All => field.push(0),
+            RetainedTopics::Synced(topics) => {
+                field.push(1);
+                field.extend(topics.iter().flat_map(|topic| topic.0.into_bytes()));
+            }
+        }
+        field.into()
+    }
+
+    /// Reads the field; `None` if it is malformed.
+    pub fn decode(field: &[u8]) -> Option<RetainedRecords> {
+        let (incarnation, rest) = field.split_first_chunk::<16>()?;
+        let (kind, ids) = rest.split_first()?;
+        let topics = match (kind, ids.as_chunks::<16>()) {
+            (0, ([], [])) => RetainedTopics::All,
+            (1, (ids, [])) => RetainedTopics::Synced(ids.iter().map(|id| TopicId(Uuid::from_bytes(*id))).collect()),
+            _ => return None,
+        };
+        Some(RetainedRecords { incarnation: Uuid::from_bytes(*incarnation), topics })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_are_read_back_and_cut_ones_are_ignored() {
+        let log = ReplicaLog {
+            topic: TopicId::random(),
+            index: PartitionIndex(1),
+            leader_epoch: LeaderEpoch(2),
+            broker: BrokerId(3),
+            broker_epoch: BrokerEpoch(4),
+            end: LogEnd { epoch: LeaderEpoch::NONE, offset: Offset(6) },
+            high_watermark: Offset(5),
+        };
+        let field = ReplicaLog::encode(&[log, log]);
+        assert_eq!(ReplicaLog::decode(&field), Some(vec![log, log]));
+        assert_eq!(ReplicaLog::decode(&field[1..]), None);
+        for topics in
+            [RetainedTopics::All, RetainedTopics::Synced([].into()), RetainedTopics::Synced([log.topic].into())]
+        {
+            let retained = RetainedRecords { incarnation: Uuid::new_v4(), topics };
+            let field = retained.encode();
+            assert_eq!(RetainedRecords::decode(&field), Some(retained));
+            assert_eq!(RetainedRecords::decode(&field[..field.len() - 1]), None);
+        }
+    }
+}
