@@ -37,6 +37,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.boot",
     "klamm.format.version",
     "klamm.metadata",
+    "klamm.registration",
     "klamm.share.selection.version",
     "klamm.unconfirmed",
     "kraft.version",

@@ -18,7 +18,7 @@ use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
 use crate::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space};
-use crate::storage::{self, DataDirectory};
+use crate::storage::{self, DataDirectory, RegistrationFile};
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
@@ -34,9 +34,11 @@ pub struct PartitionManager {
     /// The configuration, with the dynamic broker settings.
     config: watch::Sender<Arc<BrokerConfig>>,
     pub(super) clock: Clock,
-    disk: Disk,
+    pub(super) disk: Disk,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
+    /// `None` on a single broker.
+    pub(super) registration: Mutex<Option<RegistrationFile>>,
     pub(super) hosted: ArcSwap<HostedTopics>,
     /// The position of the applied image.
     pub(super) applied: watch::Sender<Offset>,
@@ -63,6 +65,7 @@ impl PartitionManager {
             disk: directory.disk().clone(),
             log_health: directory.log_failures(),
             directory: Mutex::new(Some(directory)),
+            registration: Mutex::new(None),
             hosted: ArcSwap::default(),
             applied: watch::Sender::new(Offset::ZERO),
             background,
@@ -201,6 +204,7 @@ impl PartitionManager {
         if let Err(e) = directory.save_boot_record(|| hosted.logs()) {
             warn!(error = %e, "could not record that the logs are in use; recovery after a crash may tolerate too much damage");
         }
+        self.save_registration(&hosted);
         self.hosted.store(Arc::new(hosted));
     }
 
@@ -226,13 +230,18 @@ impl PartitionManager {
     /// Applies a new configuration to all open partitions, and to those that are opened later.
     pub fn reconfigure(&self, config: BrokerConfig) {
         // The lock excludes a concurrent `apply`.
-        let _directory = self.directory.lock();
+        let directory = self.directory.lock();
         self.config.send_replace(Arc::new(config));
-        self.hosted.load().topics().for_each(|topic| self.configure(topic));
+        let hosted = self.hosted.load();
+        hosted.topics().for_each(|topic| self.configure(topic));
+        if directory.is_some() {
+            self.save_registration(&hosted);
+        }
     }
 
     fn configure(&self, topic: &HostedTopic) {
         let config = self.config_of(&topic.metadata);
+        self.unlist_unless_synced(topic.id, &config);
         for partition in topic.online_partitions() {
             partition.set_config(config.clone());
         }
@@ -305,7 +314,7 @@ impl PartitionManager {
         match directory.take() {
             Some(mut directory) => {
                 broker_epoch.into_iter().for_each(|epoch| directory.set_broker_epoch(epoch));
-                directory.close(&hosted.logs())
+                directory.close(&hosted.logs()).inspect_err(|_| self.remove_registration())
             }
             None => Ok(()),
         }

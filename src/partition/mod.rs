@@ -27,6 +27,7 @@ mod leadership;
 mod maintenance;
 mod manager;
 mod opening;
+mod registration;
 mod sync;
 mod transactions;
 mod truncation;

@@ -28,6 +28,7 @@ impl PartitionManager {
         before: &HostedTopics,
     ) -> Vec<Arc<HostedTopic>> {
         let configs: Vec<Arc<LogConfig>> = topics.iter().map(|topic| self.config_of(topic)).collect();
+        topics.iter().zip(&configs).for_each(|(topic, config)| self.unlist_unless_synced(topic.id, config));
         let jobs: Vec<(usize, usize)> =
             topics.iter().enumerate().flat_map(|(i, topic)| (0..topic.partitions.len()).map(move |p| (i, p))).collect();
         let open = |job: usize| {

@@ -30,6 +30,7 @@ use crate::storage::last_stop::LastStop;
 use crate::storage::log::Log;
 use crate::storage::partition_folder::{self, FoundPartition};
 use crate::storage::properties::{self, FormattedBy, MetaProperties};
+use crate::storage::registration::Registration;
 use crate::storage::shared::Shared;
 use crate::storage::startup_reserve::StartupReserve;
 use crate::storage::{Error, Tuning, checkpoint, clean_shutdown, lock, metadata_position};
@@ -283,6 +284,18 @@ impl DataDirectory {
     /// To be called before [`begin`](DataDirectory::begin).
     pub fn previous_broker_epoch(&self) -> Option<BrokerEpoch> {
         clean_shutdown::broker_epoch(&self.path)
+    }
+
+    /// The previous process, if it was a broker of a cluster and has used this very directory.
+    pub fn previous_registration(&self) -> Option<Registration> {
+        Registration::read(&self.path)
+    }
+
+    /// Whether a partition that had records at the last checkpoint has no folder, for example because somebody has deleted it.
+    pub fn lacks_folders(&self) -> bool {
+        let checkpoints = self.checkpoints.lock();
+        let mut had_records = checkpoints.high_watermarks.iter().filter(|(_, offset)| **offset > Offset::ZERO);
+        had_records.any(|(partition, _)| !self.path.join(partition.to_string()).exists())
     }
 
     /// The position up to which a process that did not store the controllers' metadata log has applied it. If none was saved, it is derived

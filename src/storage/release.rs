@@ -14,7 +14,7 @@ use crate::storage::foreign::KEPT_METADATA_FOLDER;
 use crate::storage::new_controller::BOOTSTRAP;
 use crate::storage::partition_folder::{self, CLUSTER_METADATA, FoundPartition};
 use crate::storage::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::{Error, boot, checkpoint, clean_shutdown, lock, metadata_position, startup_reserve};
+use crate::storage::{Error, boot, checkpoint, clean_shutdown, lock, metadata_position, registration, startup_reserve};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -102,7 +102,8 @@ impl StoppedDirectory {
     pub fn release_as_it_is(&self) -> Result<(), Error> {
         self.put_away(KEPT_METADATA_FOLDER)?;
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
-        for ours in [boot::FILE_NAME, startup_reserve::FILE_NAME, metadata_position::FILE_NAME] {
+        for ours in [boot::FILE_NAME, registration::FILE_NAME, startup_reserve::FILE_NAME, metadata_position::FILE_NAME]
+        {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;
         }
         let (directory_id, formatted_by) = (Some(self.directory_id), FormattedBy::Kafka);

@@ -187,6 +187,11 @@ impl Partition {
         Ok(TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch: Some(self.leadership.load().epoch) })
     }
 
+    /// The latest leader epoch in the local log, on any replica.
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
+        self.log.latest_epoch()
+    }
+
     /// The end of a leader epoch (KIP-101), by which a reader detects that its last records were truncated here.
     ///
     /// # Errors

@@ -1,0 +1,66 @@
+//! Keeps `klamm.registration` true: it lists the topics whose replicas here would lose nothing in a power failure.
+//!
+//! Invariants:
+//! * a topic is listed after `flush.messages=1` applies to all its logs, and these were synced;
+//! * it is removed from the list before another value applies to any of them.
+
+use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
+use super::manager::PartitionManager;
+use crate::config::LogConfig;
+use crate::storage::RegistrationFile;
+use crate::types::TopicId;
+use tracing::{debug, error};
+use uuid::Uuid;
+
+impl PartitionManager {
+    /// Makes the data directory name this process of a cluster's broker. Must be called before the first
+    /// [`apply`](PartitionManager::apply).
+    pub fn set_incarnation(&self, incarnation: Uuid) {
+        let file = RegistrationFile::new(self.disk.clone(), self.config().data_dir.clone(), incarnation);
+        *self.registration.lock() = Some(file);
+    }
+
+    /// Must be called before these settings apply to a topic. Blocks on the disk.
+    pub(super) fn unlist_unless_synced(&self, topic: TopicId, config: &LogConfig) {
+        if let Some(file) = &mut *self.registration.lock()
+            && config.flush_records > 1
+            && file.lists(topic)
+        {
+            // A change of the default affects many topics. The others are listed again in one write.
+            remove(file);
+        }
+    }
+
+    /// Lists the topics that sync each record. Blocks on the disk.
+    pub(super) fn save_registration(&self, hosted: &HostedTopics) {
+        let Some(file) = &mut *self.registration.lock() else { return };
+        let synced = hosted.topics().filter(|topic| file.lists(topic.id) || sync_if_required(topic));
+        if let Err(error) = file.save(synced.map(|topic| topic.id).collect()) {
+            debug!(%error, "could not write klamm.registration; after a crash, the replicas will count as incomplete");
+            remove(file);
+        }
+    }
+
+    /// After a failed write or sync, the page cache may lack acknowledged records. Blocks on the disk.
+    pub(super) fn remove_registration(&self) {
+        if let Some(mut file) = self.registration.lock().take() {
+            remove(&mut file);
+        }
+    }
+}
+
+/// Syncs the logs of a topic with `flush.messages=1`. Returns whether it is such a topic, and all its records here are on disk.
+fn sync_if_required(topic: &HostedTopic) -> bool {
+    let is_synced = |hosted: &HostedPartition| match hosted {
+        HostedPartition::Online(partition) => partition.config().flush_records <= 1 && partition.sync().is_ok(),
+        HostedPartition::NotHosted => true,
+        HostedPartition::Offline | HostedPartition::DiskFull => false,
+    };
+    topic.online_partitions().next().is_some() && topic.partitions.iter().all(is_synced)
+}
+
+fn remove(file: &mut RegistrationFile) {
+    if let Err(error) = file.remove() {
+        error!(%error, "could not remove klamm.registration; delete it from the data directory before the next start");
+    }
+}
