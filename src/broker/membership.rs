@@ -18,6 +18,7 @@ use crate::runtime::Disk;
 use crate::storage::{self, DataDirectory, MetadataOwner};
 use crate::types::ClusterId;
 use crate::wire::ErrorCode;
+use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -114,6 +115,7 @@ pub(super) fn identity(
             "meta.properties in {path} has no directory.id; it was written by Apache Kafka 3.6 or older"
         ))
     })?;
+    let has_all_folders = !directory.lacks_folders();
     Ok(MembershipConfig {
         node_id: config.node_id,
         cluster_id: cluster_id.clone(),
@@ -121,7 +123,8 @@ pub(super) fn identity(
         incarnation: registration.incarnation,
         applied: directory.metadata_position()?,
         may_lack_records: directory.may_lack_records(),
-        previous_epoch: directory.previous_broker_epoch(),
+        previous_epoch: directory.previous_broker_epoch().filter(|_| has_all_folders),
+        retained: retained_records(directory).filter(|_| has_all_folders),
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),
         rack: registration.rack,
@@ -130,6 +133,14 @@ pub(super) fn identity(
         to_brokers: connection_settings(config, &cluster.to_brokers),
         heartbeat_interval: cluster.heartbeat_interval,
     })
+}
+
+/// The acknowledged records of the previous process that the directory certainly still has.
+pub(super) fn retained_records(directory: &DataDirectory) -> Option<RetainedRecords> {
+    let previous = directory.previous_registration()?;
+    let topics =
+        if directory.may_lack_records() { RetainedTopics::Synced(previous.synced_topics) } else { RetainedTopics::All };
+    Some(RetainedRecords { incarnation: previous.incarnation, topics })
 }
 
 /// Asks the controllers for the cluster ID, for a new data directory. Retries until one responds.

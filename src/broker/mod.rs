@@ -144,6 +144,9 @@ impl Broker {
         };
         let Roles { cluster_id, partitions, controller, own_controller } = node.start().await?;
         let authority = controller.authority().clone();
+        if let Some(member) = authority.member() {
+            partitions.set_incarnation(member.membership().incarnation);
+        }
         open_partitions(&partitions, authority.image()).await?;
 
         let role = match (&config.cluster, &config.controller) {
@@ -267,6 +270,7 @@ impl Broker {
             }
         }
         self.supervisor.run(replication.clone().follow_logs());
+        self.supervisor.run(replication.clone().report_leaderless_logs());
         self.supervisor.run(replication.watch_directory());
     }
 

@@ -49,12 +49,12 @@ pub use topic::{
 
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings};
 use crate::kraft::{ClusterMembership, Requester};
-use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, RemoveTopicRecord};
+use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};
 use crate::metadata::{Acl, CLUSTER_FEATURES, ClusterImage, SUPPORTED_FEATURES};
 use crate::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
-use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
 use arc_swap::ArcSwap;
 use cluster::ClusterState;
 use std::collections::{BTreeMap, HashSet};
@@ -62,6 +62,7 @@ use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tracing::warn;
 use uuid::Uuid;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
@@ -476,10 +477,11 @@ impl Controller {
                 quorum.confirm(&image).await?;
                 return Ok(Decided { reply, end: decided_on });
             }
-            let unclean = records.iter().filter(|record| is_unclean_election(record)).count() as u64;
+            let unclean: Vec<_> = records.iter().filter_map(unclean_election).collect();
             match quorum.propose(Change { decided_on, time: now, records }).await {
                 Ok(end) => {
-                    self.unclean_elections.fetch_add(unclean, Ordering::Relaxed);
+                    self.unclean_elections.fetch_add(unclean.len() as u64, Ordering::Relaxed);
+                    unclean.into_iter().for_each(|election| warn_of_unclean_election(&image, election));
                     return Ok(Decided { reply, end });
                 }
                 // Another change was committed meanwhile, for example one whose caller has stopped waiting.
@@ -490,8 +492,17 @@ impl Controller {
     }
 }
 
-fn is_unclean_election(record: &MetadataRecord) -> bool {
-    matches!(record, MetadataRecord::PartitionChange(change) if change.leader_recovery_state == Some(LeaderRecoveryState::Recovering))
+/// The partition and its new leader, if the record is an election that may lose records.
+fn unclean_election(record: &MetadataRecord) -> Option<(TopicId, PartitionIndex, BrokerId)> {
+    let MetadataRecord::PartitionChange(change) = record else { return None };
+    let NewLeader::Elected(Some(leader)) = change.leader else { return None };
+    let is_unclean = change.leader_recovery_state == Some(LeaderRecoveryState::Recovering);
+    is_unclean.then_some((change.topic_id, change.partition, leader))
+}
+
+fn warn_of_unclean_election(image: &ClusterImage, (topic, partition, broker): (TopicId, PartitionIndex, BrokerId)) {
+    let topic = image.topic_by_id(topic).map_or("", |topic| topic.name.as_str());
+    warn!(%topic, %partition, %broker, "unclean election: the new leader may lack acknowledged records");
 }
 
 fn in_mode<T>(mode: Mode, (records, reply): Decision<T>) -> Decision<T> {

@@ -31,8 +31,11 @@ pub(super) fn partitions_from<'a>(
     first: usize,
 ) -> impl Iterator<Item = PartitionView> + 'a {
     let (here, local) = (hosted.topic_by_id(topic.id), services.config.node_id);
-    let is_away = |id: &crate::types::BrokerId| image.brokers.get(id).is_none_or(|broker| broker.fenced);
     (0..).zip(&topic.partitions).skip(first).map(move |(index, partition)| {
+        let is_away = |id: &crate::types::BrokerId| {
+            let replica = image.brokers.get(id).zip(partition.directory(*id));
+            replica.is_none_or(|(broker, directory)| broker.fenced || !broker.has_online_directory(directory))
+        };
         let offline = here.and_then(|t| t.partition(PartitionIndex(index)).err()) == Some(LookupError::Offline);
         let leader = partition
             .leader

@@ -11,9 +11,9 @@ use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::{MembershipConfig, RepeatedErrors, refusal};
 use crate::client::text;
 use crate::metadata::{Broker, Published};
-use crate::metadata::{CLUSTER_FEATURES, RECORD_SELECTION};
+use crate::metadata::{CLUSTER_FEATURES, LOG_REPORTS, RECORD_SELECTION};
 use crate::types::{BrokerEpoch, Offset};
-use crate::wire::{ErrorCode, name_of};
+use crate::wire::{ErrorCode, name_of, replica_logs};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{self, BrokerHeartbeatRequest, BrokerRegistrationRequest};
 use std::sync::Arc;
@@ -203,13 +203,15 @@ impl Lifecycle {
                 .with_port(endpoint.port)
                 .with_security_protocol(endpoint.protocol.code())
         });
-        let features = CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION]).map(|feature| {
+        let features = CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS]).map(|feature| {
             Feature::default()
                 .with_name(text(feature.name))
                 .with_min_supported_version(*feature.levels.start())
                 .with_max_supported_version(*feature.levels.end())
         });
+        let retained = self.membership.retained.iter().map(|retained| (replica_logs::TAG, retained.encode()));
         BrokerRegistrationRequest::default()
+            .with_unknown_tagged_fields(retained.collect())
             .with_broker_id(messages::BrokerId(node_id.0))
             .with_cluster_id(text(&cluster_id.0))
             .with_incarnation_id(*incarnation)

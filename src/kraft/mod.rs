@@ -39,6 +39,7 @@ pub use stored_log::StoredLog;
 use crate::client::Settings;
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
+use crate::wire::replica_logs::RetainedRecords;
 use arc_swap::ArcSwap;
 use controllers::ControllerChannel;
 use lifecycle::{DesiredState, Lifecycle};
@@ -75,6 +76,8 @@ pub struct MembershipConfig {
     pub may_lack_records: bool,
     /// The broker epoch of the previous process after a clean shutdown, which means that no acknowledged record is missing (KIP-966).
     pub previous_epoch: Option<BrokerEpoch>,
+    /// The records that are certainly left if the previous process has crashed.
+    pub retained: Option<RetainedRecords>,
     /// The addresses for clients and other brokers.
     pub endpoints: Vec<Endpoint>,
     /// The name of the listener for connections between brokers.

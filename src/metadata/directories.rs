@@ -4,6 +4,7 @@
 
 use super::{Broker, PartitionRegistration};
 use crate::types::BrokerId;
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Ids that are no directories but say what is known about one (`DirectoryId`).
@@ -60,5 +61,17 @@ impl PartitionRegistration {
     pub fn directory(&self, broker: BrokerId) -> Option<Uuid> {
         let place = self.replicas.iter().position(|replica| *replica == broker)?;
         Some(self.placement.directories.get(place).copied().unwrap_or(directory_id::MIGRATING))
+    }
+
+    /// Whether the directory of a broker's replica is not among those with which it has registered, as after the loss of a disk.
+    pub fn has_replaced_directory(&self, broker: &Broker) -> bool {
+        self.directory(broker.id).is_some_and(|id| id != directory_id::LOST && !broker.has_online_directory(id))
+    }
+
+    /// Whether an empty replica on this broker must not get a directory yet, with which it could be elected: the partition has no leader,
+    /// and another registered broker may still have its records.
+    pub fn must_hold_back(&self, empty: BrokerId, brokers: &BTreeMap<BrokerId, Broker>) -> bool {
+        let mut others = self.replicas.iter().filter(|id| **id != empty).filter_map(|id| brokers.get(id));
+        self.leader.is_none() && others.any(|broker| !self.has_replaced_directory(broker))
     }
 }

@@ -66,6 +66,9 @@ pub const SHARE_VERSION_DEAD_LETTERS: i16 = 2;
 /// A feature that Klamm's brokers name when they register, and that is never finalized: their share groups support delays and order per
 /// key.
 pub const RECORD_SELECTION: Feature = Feature { name: "klamm.share.selection.version", levels: 0..=1, initial: 0 };
+/// A feature that Klamm's brokers name when they register in a cluster, and that is never finalized: they report the logs of partitions
+/// without a leader.
+pub const LOG_REPORTS: Feature = Feature { name: "klamm.log.reports.version", levels: 0..=1, initial: 0 };
 
 /// The features that a single broker supports.
 pub const SUPPORTED_FEATURES: &[Feature] = &[

@@ -3,7 +3,7 @@
 //! Invariants: `isr` is a subset of `replicas`. `leader` is in `isr`, or there is none. The number of a partition is its index in
 //! [`Topic::partitions`].
 
-use super::feature::SupportedFeature;
+use super::feature::{LOG_REPORTS, SupportedFeature};
 use crate::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName,
 };
@@ -31,6 +31,11 @@ impl Broker {
     /// Whether the broker supports this level of a feature.
     pub fn supports(&self, feature: &str, level: i16) -> bool {
         self.features.iter().any(|known| known.name == feature && (known.min_level..=known.max_level).contains(&level))
+    }
+
+    /// Whether the broker reports the logs of partitions without a leader to the active controller.
+    pub fn reports_logs(&self) -> bool {
+        self.supports(LOG_REPORTS.name, 1)
     }
 }
 

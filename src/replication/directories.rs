@@ -2,6 +2,8 @@
 //!
 //! * If a log fails, its replica is assigned to the lost directory: the controllers elect another leader for this partition alone and
 //!   remove this broker from its ISR. When the log works again, the replica is assigned to the data directory.
+//! * An empty replica in a new directory is not assigned while its partition has no leader. Apache Kafka's controllers would elect it, and
+//!   the other replicas would truncate their logs.
 //! * If the whole data directory fails, the next heartbeat reports it, all partitions get other leaders, and the broker stops.
 //!
 //! Source: `AssignmentsManager`, `ReplicaManager.handleLogDirFailure`, `DirectoryId`.
@@ -9,8 +11,8 @@
 use super::Replication;
 use crate::client::Error;
 use crate::kraft::RepeatedErrors;
-use crate::metadata::PartitionRegistration;
-use crate::partition::LogHealth;
+use crate::metadata::{ClusterImage, PartitionRegistration, directory_id};
+use crate::partition::{HostedTopic, LogHealth};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +81,7 @@ impl Replication {
                 if let (Some(known), Some(health)) = (known, here.log_health(index))
                     && directory_of(must_be_replaced(health, partition, local)) == wanted
                     && *known != wanted
+                    && (wanted == LOST || !is_held_back(&image, here, index, local))
                 {
                     misplaced.push((topic.id, index));
                 }
@@ -103,6 +106,14 @@ impl Replication {
             }
         }
     }
+}
+
+/// Whether the local replica, which the metadata has in another directory, is empty and must wait for a leader.
+fn is_held_back(image: &ClusterImage, topic: &HostedTopic, index: PartitionIndex, local: BrokerId) -> bool {
+    let Some(partition) = image.topic_by_id(topic.id).and_then(|topic| topic.partition(index)) else { return false };
+    let is_first = matches!(partition.directory(local), Some(directory_id::UNASSIGNED | directory_id::MIGRATING));
+    let is_empty = topic.partition(index).is_ok_and(|replica| replica.size_bytes() == 0);
+    !is_first && is_empty && partition.must_hold_back(local, &image.brokers)
 }
 
 /// Whether another replica must replace this one. The only replica stays, because no other broker has its records.

@@ -14,6 +14,7 @@ mod directories;
 mod fetcher;
 pub(crate) mod isr;
 mod leader_offsets;
+pub(crate) mod leaderless;
 mod session;
 mod stalls;
 

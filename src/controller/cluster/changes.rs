@@ -8,7 +8,7 @@ use super::ClusterSettings;
 use super::partition_change::{Conditions, Election, PartitionChange};
 use crate::controller::{Decision, MIN_INSYNC_REPLICAS};
 use crate::metadata::records::MetadataRecord;
-use crate::metadata::{ClusterImage, ELR_VERSION, PartitionRegistration, Topic, directory_id};
+use crate::metadata::{Broker, ClusterImage, ELR_VERSION, PartitionRegistration, Topic, directory_id};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::collections::HashMap;
 
@@ -86,6 +86,15 @@ impl<'a> Changes<'a> {
         event: BrokerEvent,
         is_affected: impl Fn(&PartitionRegistration) -> bool,
     ) {
+        self.update_in_topics(event, |_, partition| is_affected(partition));
+    }
+
+    /// The same, where the selection depends on the topic.
+    pub(super) fn update_in_topics(
+        &mut self,
+        event: BrokerEvent,
+        is_affected: impl Fn(&Topic, &PartitionRegistration) -> bool,
+    ) {
         let (leaves, crashed) = match event {
             BrokerEvent::None | BrokerEvent::Joins(_) => (None, None),
             BrokerEvent::Leaves(broker) => (Some(broker), None),
@@ -93,7 +102,8 @@ impl<'a> Changes<'a> {
         };
         for topic in self.image.topics() {
             for index in (0..).map(PartitionIndex).take(topic.partitions.len()) {
-                let Some(partition) = self.partition(topic, index).filter(|partition| is_affected(partition)) else {
+                let Some(partition) = self.partition(topic, index).filter(|partition| is_affected(topic, partition))
+                else {
                     continue;
                 };
                 let isr = partition.isr.iter().copied().filter(|replica| leaves != Some(*replica)).collect();
@@ -116,6 +126,7 @@ impl<'a> Changes<'a> {
             min_insync_replicas: self.min_insync_replicas(topic),
             has_elr: self.has_elr(),
             may_lead: &|broker| self.may_lead(event, partition, broker),
+            reports_logs: &|broker| self.image.brokers.get(&broker).is_some_and(Broker::reports_logs),
             default_directory: &|broker| {
                 let registered = self.image.brokers.get(&broker);
                 registered.map_or(directory_id::UNASSIGNED, |broker| broker.default_directory())
@@ -130,6 +141,11 @@ impl<'a> Changes<'a> {
         self.changed.insert((topic.id, index), changed);
         self.push(record);
         true
+    }
+
+    /// Whether a replica is available, whichever records it has.
+    pub(super) fn can_lead(&self, partition: &PartitionRegistration, id: BrokerId) -> bool {
+        self.may_lead(BrokerEvent::None, partition, id)
     }
 
     fn may_lead(&self, event: BrokerEvent, partition: &PartitionRegistration, id: BrokerId) -> bool {

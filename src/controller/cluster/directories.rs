@@ -59,6 +59,11 @@ fn assign<'a>(
     if !partition.replicas.contains(&broker.id) {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
+    // A broker that reports its logs waits by itself, unless it has brought the records along. The others repeat the request.
+    let may_be_empty = !broker.reports_logs() && partition.has_replaced_directory(broker);
+    if may_be_empty && partition.must_hold_back(broker.id, &changes.image().brokers) {
+        return Err(ErrorCode::LeaderNotAvailable);
+    }
     let directory = Some((broker.id, directory));
     changes.change(topic, index, &PartitionChange { directory, ..PartitionChange::default() });
     Ok(())

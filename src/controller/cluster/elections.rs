@@ -3,35 +3,50 @@
 //! Source: `ReplicationControlManager.electLeaders`, `maybeBalancePartitionLeaders`, `maybeElectUncleanLeaders` (KIP-460, KIP-966).
 
 use super::ClusterSettings;
+use super::best_replica::best_electable;
 use super::changes::Changes;
 use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
 use crate::client::topic_name;
 use crate::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
-use crate::types::PartitionIndex;
+use crate::types::{PartitionIndex, TopicId};
+use crate::wire::replica_logs::ReplicaLog;
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use std::collections::HashMap;
 
 /// How many leaders the controller elects at a time (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
 pub(super) const ELECTIONS_MAX: usize = 1000;
 
+/// A requested election, and the logs among which an unclean one chooses.
+struct Requested {
+    election: Election,
+    logs: HashMap<(TopicId, PartitionIndex), Vec<ReplicaLog>>,
+}
+
+/// Decides ElectLeaders. An unclean election takes the best of a partition's `logs`; without any, its first running replica.
 pub(super) fn decide(
     image: &ClusterImage,
     settings: &ClusterSettings,
     request: &ElectLeadersRequest,
+    logs: &[ReplicaLog],
 ) -> Result<Decision<Vec<ReplicaElectionResult>>, Refusal> {
     let election = match request.election_type {
         0 => Election::Preferred,
-        1 => Election::Unclean,
+        1 => Election::Forced,
         other => return Err(Refusal::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"))),
     };
+    let mut requested = Requested { election, logs: HashMap::new() };
+    for log in logs.iter().filter(|_| election == Election::Forced) {
+        requested.logs.entry((log.topic, log.index)).or_default().push(*log);
+    }
     let mut changes = Changes::new(image, settings);
     let results = match &request.topic_partitions {
-        Some(topics) => topics.iter().map(|wanted| elect_in(&mut changes, wanted, election)).collect(),
-        None => image.topics().map(|topic| elect_needed(&mut changes, topic, election)).collect(),
+        Some(topics) => topics.iter().map(|wanted| elect_in(&mut changes, wanted, &requested)).collect(),
+        None => image.topics().map(|topic| elect_needed(&mut changes, topic, &requested)).collect(),
     };
     Ok(changes.with_reply(results))
 }
@@ -49,17 +64,17 @@ pub(super) fn refuse_all(request: &ElectLeadersRequest, refusal: &Refusal) -> Ve
 }
 
 /// Elects leaders for all partitions of a topic. The result contains only those that need an election.
-fn elect_needed(changes: &mut Changes<'_>, topic: &Topic, election: Election) -> ReplicaElectionResult {
+fn elect_needed(changes: &mut Changes<'_>, topic: &Topic, requested: &Requested) -> ReplicaElectionResult {
     let partitions = (0..).zip(&topic.partitions).map(|(index, _)| index).collect();
     let wanted = TopicPartitions::default().with_topic(topic_name(topic.name.as_str())).with_partitions(partitions);
-    let mut result = elect_in(changes, &wanted, election);
+    let mut result = elect_in(changes, &wanted, requested);
     result.partition_result.retain(|result| result.error_code != ErrorCode::ElectionNotNeeded.code());
     result
 }
 
-fn elect_in(changes: &mut Changes<'_>, wanted: &TopicPartitions, election: Election) -> ReplicaElectionResult {
+fn elect_in(changes: &mut Changes<'_>, wanted: &TopicPartitions, requested: &Requested) -> ReplicaElectionResult {
     let partitions = wanted.partitions.iter().map(|index| {
-        let elected = elect(changes, wanted.topic.as_str(), *index, election);
+        let elected = elect(changes, wanted.topic.as_str(), *index, requested);
         let (code, text) = elected.map_or_else(|refusal| (refusal.code.code(), refusal.text()), |()| (NONE, None));
         PartitionResult::default().with_partition_id(*index).with_error_code(code).with_error_message(text)
     });
@@ -67,26 +82,31 @@ fn elect_in(changes: &mut Changes<'_>, wanted: &TopicPartitions, election: Elect
     ReplicaElectionResult::default().with_topic(wanted.topic.clone()).with_partition_result(partitions)
 }
 
-fn elect(changes: &mut Changes<'_>, name: &str, index: i32, election: Election) -> Result<(), Refusal> {
+fn elect(changes: &mut Changes<'_>, name: &str, index: i32, requested: &Requested) -> Result<(), Refusal> {
     let unknown = |text: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, text);
     let topic = changes.image().topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
     let index = PartitionIndex(index);
     let partition = changes.partition(topic, index);
     let partition = partition.ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
-    let (is_needed, code, text) = match election {
-        Election::Preferred => {
-            let code = ErrorCode::PreferredLeaderNotAvailable;
-            (!is_led_by_preferred_replica(partition), code, "The preferred leader was not available.")
-        }
-        Election::Online | Election::Unclean => {
-            let code = ErrorCode::EligibleLeadersNotAvailable;
-            (partition.leader.is_none(), code, "Eligible topic partition leaders are not available.")
-        }
+    let (is_needed, code, text) = if requested.election == Election::Preferred {
+        let code = ErrorCode::PreferredLeaderNotAvailable;
+        (!is_led_by_preferred_replica(partition), code, "The preferred leader was not available.")
+    } else {
+        let code = ErrorCode::EligibleLeadersNotAvailable;
+        (partition.leader.is_none(), code, "Eligible topic partition leaders are not available.")
     };
     if !is_needed {
         let text = "Leader election not needed for topic partition.";
         return Err(Refusal::new(ErrorCode::ElectionNotNeeded, text));
     }
+    let election = match requested.logs.get(&(topic.id, index)) {
+        None => requested.election,
+        Some(logs) => {
+            let current = logs.iter().filter(|log| log.leader_epoch == partition.leader_epoch);
+            let best = best_electable(changes, partition, current).ok_or_else(|| Refusal::new(code, text))?.broker;
+            if partition.placement.eligible.contains(&best) { Election::Complete(best) } else { Election::Best(best) }
+        }
+    };
     match changes.change(topic, index, &PartitionChange { election, ..PartitionChange::default() }) {
         true => Ok(()),
         false => Err(Refusal::new(code, text)),

@@ -3,12 +3,13 @@
 //! Invariants:
 //! * each decision is a pure function of the image, the request and the [`Sessions`], and returns Kafka's records;
 //! * every change of a partition goes through [`partition_change`];
-//! * only heartbeat sessions and offsets are not in the metadata log. They begin again with each active controller.
+//! * only heartbeat sessions, offsets and reported logs are not in the metadata log. They begin again with each active controller.
 //!
 //! The methods take Kafka's requests, and return its responses with error codes. They check no permissions. The listener for brokers and
 //! other controllers calls them. Source: Kafka's `QuorumController`.
 
 mod activation;
+mod best_replica;
 mod changes;
 mod directories;
 mod duties;
@@ -29,6 +30,9 @@ use crate::metadata::ClusterImage;
 use crate::metadata::records::MetadataRecord;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
+use crate::wire::replica_logs::{self, ReplicaLog};
+use best_replica::ReportedLogs;
+use bytes::Bytes;
 use changes::{BrokerEvent, Changes};
 use heartbeat::{BrokerState, HeartbeatReply, Progress};
 use kafka_protocol::messages::{
@@ -77,12 +81,13 @@ impl Default for ClusterSettings {
 pub(super) struct ClusterState {
     settings: ClusterSettings,
     sessions: Mutex<Sessions>,
+    reported_logs: Mutex<ReportedLogs>,
 }
 
 impl ClusterState {
     pub(super) fn new(settings: ClusterSettings, local: BrokerId) -> ClusterState {
         let sessions = Mutex::new(Sessions::new(settings.session_timeout, local));
-        ClusterState { settings, sessions }
+        ClusterState { settings, sessions, reported_logs: Mutex::default() }
     }
 
     /// `min.insync.replicas`, unless the metadata has another value.
@@ -183,8 +188,14 @@ impl Controller {
         }
     }
 
-    /// AlterPartition: changes the ISRs of partitions that the sender leads.
+    /// AlterPartition: changes the ISRs of partitions that the sender leads, or reports the logs of partitions without a leader.
     pub async fn alter_partition(&self, request: AlterPartitionRequest) -> AlterPartitionResponse {
+        if let Some(logs) = request.unknown_tagged_fields.get(&replica_logs::TAG) {
+            return match self.compare_logs(&request, logs).await {
+                Ok(()) => AlterPartitionResponse::default().with_unknown_tagged_field(replica_logs::TAG, Bytes::new()),
+                Err(refusal) => AlterPartitionResponse::default().with_error_code(refusal.code.code()),
+            };
+        }
         match self.answer(|image| isr::decide(image, &self.cluster.settings, &request)).await {
             Ok(decided) => AlterPartitionResponse::default().with_topics(decided.reply),
             Err(refusal) => AlterPartitionResponse::default().with_error_code(refusal.code.code()),
@@ -226,8 +237,16 @@ impl Controller {
 
     /// ElectLeaders: elects preferred leaders, or any leaders for partitions without one.
     pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> ElectLeadersResponse {
-        match self.answer(|image| elections::decide(image, &self.cluster.settings, &request)).await {
-            Ok(decided) => ElectLeadersResponse::default().with_replica_election_results(decided.reply),
+        let accepted =
+            request.unknown_tagged_fields.get(&replica_logs::TAG).and_then(|field| ReplicaLog::decode(field));
+        let decided = self.answer(|image| {
+            let logs = accepted.clone().unwrap_or_else(|| self.cluster.reported_logs.lock().current(image));
+            elections::decide(image, &self.cluster.settings, &request, &logs)
+        });
+        match decided.await {
+            Ok(decided) => ElectLeadersResponse::default()
+                .with_unknown_tagged_fields(accepted.iter().map(|_| (replica_logs::TAG, Bytes::new())).collect())
+                .with_replica_election_results(decided.reply),
             Err(refusal) => ElectLeadersResponse::default()
                 .with_error_code(refusal.code.code())
                 .with_replica_election_results(elections::refuse_all(&request, &refusal)),

@@ -3,7 +3,9 @@
 //! Invariants:
 //! * a leader is in the ISR, and the ISR within the replicas;
 //! * only an election changes the leader epoch. A reassignment that removes a replica is one, even if the leader stays;
-//! * without eligible leader replicas, the last member of the ISR stays listed, so that it can lead again.
+//! * without eligible leader replicas, the last member of the ISR stays listed, so that it can lead again, unless it may have lost
+//!   records;
+//! * where brokers report their logs, no replica outside the ISR is elected here without a comparison of the logs.
 //!
 //! Source: `PartitionChangeBuilder`, `PartitionReassignmentReplicas.maybeCompleteReassignment`.
 
@@ -23,6 +25,12 @@ pub(super) enum Election {
     Preferred,
     /// Any replica if no other can lead. Records may be lost.
     Unclean,
+    /// The same at an operator's request, which does not wait for reports of logs.
+    Forced,
+    /// This replica, whose reported log has all committed records.
+    Complete(BrokerId),
+    /// This replica, whose reported log is the best. Records may be lost.
+    Best(BrokerId),
 }
 
 /// A requested change. Fields that are `None` stay the same, unless the change of another one affects them.
@@ -47,7 +55,15 @@ pub(super) struct Conditions<'a> {
     /// Whether the cluster has eligible leader replicas.
     pub(super) has_elr: bool,
     pub(super) may_lead: &'a dyn Fn(BrokerId) -> bool,
+    pub(super) reports_logs: &'a dyn Fn(BrokerId) -> bool,
     pub(super) default_directory: &'a dyn Fn(BrokerId) -> Uuid,
+}
+
+impl Conditions<'_> {
+    /// Whether this replica's log is reported and compared with the others when the partition has no leader.
+    fn is_compared(&self, partition: &PartitionRegistration, replica: BrokerId) -> bool {
+        partition.replicas.len() > 1 && (self.reports_logs)(replica)
+    }
 }
 
 /// The partition as it should become.
@@ -79,7 +95,7 @@ impl PartitionChange {
         }
         let mut record = PartitionChangeRecord::new(topic, index);
         let elected = self.elect(&target, partition, conditions);
-        if let Some(leader) = elected.leader.filter(|leader| elected.is_unclean || target.eligible.contains(leader)) {
+        if let Some(leader) = elected.leader.filter(|leader| elected.is_unclean || !target.isr.contains(leader)) {
             target.isr = vec![leader];
             target.eligible.retain(|replica| *replica != leader);
         }
@@ -88,11 +104,12 @@ impl PartitionChange {
         if elected.leader != partition.leader || elected.is_unclean || removes_replicas {
             record.leader = NewLeader::Elected(elected.leader);
         }
-        if elected.is_unclean || !conditions.has_elr {
+        if elected.is_unclean || !conditions.has_elr || target.isr.len() >= conditions.min_insync_replicas {
             target.eligible.clear();
         }
         let placement = &partition.placement;
-        if !target.isr.is_empty() || conditions.has_elr {
+        let awaits_reports = self.crashed.is_some_and(|crashed| conditions.is_compared(partition, crashed));
+        if !target.isr.is_empty() || conditions.has_elr || awaits_reports {
             record.isr = changed(target.isr, &partition.isr);
         }
         record.eligible_leader_replicas = changed(target.eligible, &placement.eligible);
@@ -109,19 +126,31 @@ impl PartitionChange {
 
     fn elect(&self, target: &Target, partition: &PartitionRegistration, conditions: &Conditions<'_>) -> Elected {
         let may_lead = |replica: &BrokerId| (conditions.may_lead)(*replica);
+        match self.election {
+            Election::Complete(leader) => return Elected { leader: Some(leader), is_unclean: false },
+            Election::Best(leader) => return Elected { leader: Some(leader), is_unclean: true },
+            Election::Online | Election::Preferred | Election::Unclean | Election::Forced => {}
+        }
+        let is_compared =
+            |replica: &BrokerId| self.election != Election::Forced && conditions.is_compared(partition, *replica);
         let electable = if target.isr.is_empty() { &target.eligible } else { &target.isr };
         let preferred = target.replicas.first().filter(|_| self.election == Election::Preferred);
         let mut candidates = preferred.into_iter().chain(&partition.leader).chain(&target.replicas);
-        let clean = candidates.find(|replica| electable.contains(replica) && may_lead(replica));
+        let is_known = |replica: &BrokerId| target.isr.contains(replica) || !is_compared(replica);
+        let clean = candidates.find(|replica| electable.contains(replica) && may_lead(replica) && is_known(replica));
         if let Some(leader) = clean {
             return Elected { leader: Some(*leader), is_unclean: false };
         }
         // Several last known replicas come from a version of Kafka that recovers in another way.
         let last_known = match partition.placement.last_eligible.as_slice() {
-            [only] if conditions.has_elr && electable.is_empty() => Some(only),
+            [only] if conditions.has_elr && electable.is_empty() && !target.replicas.iter().any(is_compared) => {
+                Some(only)
+            }
             _ => None,
         };
-        let any = target.replicas.iter().filter(|_| self.election == Election::Unclean);
+        let takes_any = matches!(self.election, Election::Unclean | Election::Forced)
+            && !target.replicas.iter().any(|replica| may_lead(replica) && is_compared(replica));
+        let any = target.replicas.iter().filter(|_| takes_any);
         let leader = last_known.into_iter().chain(any).find(|replica| may_lead(replica)).copied();
         Elected { leader, is_unclean: leader.is_some() }
     }
@@ -192,7 +221,7 @@ impl Target {
     }
 }
 
-/// The last leader of a partition without one, if that changes. It can lead again if no other replica can.
+/// The last leader of a partition without one, if that changes. It can lead again if no other replica can, and no broker reports logs.
 fn last_known_leader(new: NewLeader, partition: &PartitionRegistration, has_elr: bool) -> Option<Vec<BrokerId>> {
     let known = &partition.placement.last_eligible;
     match new {

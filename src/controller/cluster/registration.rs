@@ -17,10 +17,11 @@ use crate::metadata::records::{
 };
 use crate::metadata::{
     Broker, ClusterImage, Endpoint, KRAFT_VERSION, METADATA_VERSION, PartitionRegistration, SecurityProtocol,
-    SupportedFeature, directory_id,
+    SupportedFeature, Topic, directory_id,
 };
 use crate::types::{BrokerEpoch, BrokerId};
 use crate::wire::ErrorCode;
+use crate::wire::replica_logs::{self, RetainedRecords};
 use kafka_protocol::messages::{BrokerRegistrationRequest, ControllerRegistrationRequest};
 use std::collections::HashSet;
 
@@ -65,23 +66,31 @@ pub(super) fn decide_broker(
     }
     let mut changes = Changes::new(image, settings);
     if known.is_none() {
-        let stopped_cleanly = registered.is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
-        remove_replicas(&mut changes, id, stopped_cleanly);
+        remove_replicas(&mut changes, registered, request);
     }
     changes.push(record);
     Ok(changes.with_reply(epoch))
 }
 
-/// Removes the previous process of a broker from ISRs, and from the eligible leader replicas if it may have lost records.
-fn remove_replicas(changes: &mut Changes<'_>, id: BrokerId, stopped_cleanly: bool) {
-    let is_in_sync = |partition: &PartitionRegistration| partition.isr.contains(&id);
-    if stopped_cleanly || !changes.has_elr() {
-        changes.update_leaders_and_isrs(BrokerEvent::Leaves(id), is_in_sync);
-    } else {
-        let is_eligible = |partition: &PartitionRegistration| partition.placement.eligible.contains(&id);
-        let is_affected = |partition: &PartitionRegistration| is_in_sync(partition) || is_eligible(partition);
-        changes.update_leaders_and_isrs(BrokerEvent::Crashed(id), is_affected);
-    }
+/// Removes the previous process of a broker from ISRs, and from the eligible leader replicas where it may have lost records.
+fn remove_replicas(changes: &mut Changes<'_>, previous: Option<&Broker>, request: &BrokerRegistrationRequest) {
+    let id = BrokerId(request.broker_id.0);
+    let stopped_cleanly = previous.is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
+    let retained =
+        request.unknown_tagged_fields.get(&replica_logs::TAG).and_then(|field| RetainedRecords::decode(field));
+    let retained =
+        retained.filter(|retained| previous.is_some_and(|broker| broker.incarnation == retained.incarnation));
+    let has_lost_nothing = |topic: &Topic, partition: &PartitionRegistration| match partition.directory(id) {
+        // The log has failed, and the page cache may have dropped what could not be written.
+        Some(directory_id::LOST) => stopped_cleanly,
+        Some(directory) if !directory_id::is_reserved(directory) && !request.log_dirs.contains(&directory) => false,
+        _ => stopped_cleanly || retained.as_ref().is_some_and(|retained| retained.includes(topic.id)),
+    };
+    changes.update_in_topics(BrokerEvent::Crashed(id), |topic, partition| {
+        let was_complete = partition.isr.contains(&id) || partition.placement.eligible.contains(&id);
+        was_complete && !has_lost_nothing(topic, partition)
+    });
+    changes.update_leaders_and_isrs(BrokerEvent::Leaves(id), |partition| partition.isr.contains(&id));
 }
 
 fn check_identity(image: &ClusterImage, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {

@@ -1,5 +1,6 @@
 //! A cluster without a log or a network: decisions apply to an image at once.
 
+mod best_replica;
 mod brokers;
 mod invariants;
 mod leaders;

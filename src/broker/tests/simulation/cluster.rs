@@ -5,6 +5,7 @@ use super::disk::{Mount, SimulatedDisk, Syncs};
 use super::ledger::log_of;
 use super::process::Tasks;
 use super::world::{Flush, Interface, Link, NODES, Process, TIMEOUT, TOPIC, World};
+use crate::broker::membership::retained_records;
 use crate::broker::{METADATA_FOLDER, controller};
 use crate::config::BrokerConfig;
 use crate::controller::{ClusterSettings, Mode, NewTopic};
@@ -80,6 +81,8 @@ impl Cluster {
             directory.format_as(&cluster_id, TopicId(directory_id)).unwrap();
         }
         let directory_id = directory.directory_id().unwrap().0;
+        let retained = retained_records(&directory);
+        let incarnation = Uuid::from_u64_pair(1, world.below(("incarnation", id), u64::MAX));
         let peers = PeerSettings {
             endpoints: vec![VoterEndpoint { name: "CONTROLLER".into(), host: id.to_string(), port: 0 }],
             initial_voters: NODES.map(|id| (id, format!("{id}:0"))).into(),
@@ -99,11 +102,12 @@ impl Cluster {
             ClusterSettings { session_timeout: TIMEOUT, min_insync_replicas: 2, ..ClusterSettings::default() };
         let controller = Arc::new(controller(&config, quorum.clone(), &clock).with_cluster_settings(settings));
         let partitions = Arc::new(PartitionManager::new(config, directory, clock.clone()));
+        partitions.set_incarnation(incarnation);
         let process =
             Process { id, clock, quorum, controller, partitions, changed: Default::default(), killed: killed.clone() };
         let process = Arc::new(process);
         world.processes.lock().insert(id, process.clone());
-        let tasks = Tasks { world: world.clone(), process, directory: directory_id };
+        let tasks = Tasks { world: world.clone(), process, directory: directory_id, incarnation, retained };
         let running = tokio::spawn(killed.clone().run_until_cancelled_owned(tasks.run()));
         tokio::spawn(async move {
             let ended = running.await;

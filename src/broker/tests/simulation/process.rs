@@ -2,13 +2,14 @@
 
 use super::world::{Process, TIMEOUT, TOPIC, World};
 use crate::client::text;
-use crate::metadata::CLUSTER_FEATURES;
+use crate::metadata::{CLUSTER_FEATURES, LOG_REPORTS};
 use crate::partition::{
     Bound, FetchState, FetchedRecords, Fetcher, FollowerTruncation, Maintenance, Read, ReadOutcome, Truncation,
 };
-use crate::replication::isr;
+use crate::replication::{isr, leaderless};
 use crate::types::{BrokerEpoch, Offset};
-use futures_util::future::{join3, join5};
+use crate::wire::replica_logs::{self, RetainedRecords};
+use futures_util::future::{join, join3, join5};
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 use kafka_protocol::messages::broker_registration_request::Feature;
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest};
@@ -20,6 +21,8 @@ pub(super) struct Tasks {
     pub(super) world: Arc<World>,
     pub(super) process: Arc<Process>,
     pub(super) directory: Uuid,
+    pub(super) incarnation: Uuid,
+    pub(super) retained: Option<RetainedRecords>,
 }
 
 impl Tasks {
@@ -45,7 +48,7 @@ impl Tasks {
         self.process.partitions.begin().unwrap();
         join5(
             self.apply_metadata(),
-            self.send_heartbeats(epoch),
+            join(self.send_heartbeats(epoch), self.report_logs(epoch)),
             self.follow(epoch),
             self.keep_in_sync(epoch),
             self.sync(),
@@ -64,13 +67,14 @@ impl Tasks {
     }
 
     async fn register(&self) -> BrokerEpoch {
-        let features = CLUSTER_FEATURES.iter().map(|feature| {
+        let features = CLUSTER_FEATURES.iter().chain([&LOG_REPORTS]).map(|feature| {
             Feature::default().with_name(text(feature.name)).with_max_supported_version(*feature.levels.end())
         });
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(self.process.id.0.into())
             .with_cluster_id(text(&self.process.quorum.image().cluster_id.0))
-            .with_incarnation_id(Uuid::from_u128(self.world.now_ms() as u128))
+            .with_incarnation_id(self.incarnation)
+            .with_unknown_tagged_fields(self.retained.iter().map(|one| (replica_logs::TAG, one.encode())).collect())
             .with_features(features.collect())
             .with_log_dirs(vec![self.directory]);
         loop {
@@ -125,6 +129,18 @@ impl Tasks {
                 self.ask(|at| async move { at.controller.broker_heartbeat(request).await }).await;
             }
             sleep(TIMEOUT * 2 / 3).await;
+        }
+    }
+
+    async fn report_logs(&self, epoch: BrokerEpoch) {
+        loop {
+            sleep(TIMEOUT / 2).await;
+            let logs = leaderless::own_logs(&self.process.partitions, self.process.id, epoch);
+            if !logs.is_empty() {
+                let request =
+                    leaderless::request(&logs).with_broker_id(self.process.id.0.into()).with_broker_epoch(epoch.0);
+                self.ask(|at| async move { at.controller.alter_partition(request).await }).await;
+            }
         }
     }
 

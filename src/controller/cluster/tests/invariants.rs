@@ -92,7 +92,7 @@ impl Run {
 
     fn elect(&mut self, topic: &str) -> Vec<MetadataRecord> {
         let request = super::leaders::request(self.random.below(2) as i8, topic);
-        elections::decide(&self.cluster.image, &self.cluster.settings, &request).unwrap().0
+        elections::decide(&self.cluster.image, &self.cluster.settings, &request, &[]).unwrap().0
     }
 
     fn apply(&mut self, records: Vec<MetadataRecord>, may_have_new_leader: bool) {

@@ -9,7 +9,7 @@ pub(super) fn request(election: i8, topic: &str) -> ElectLeadersRequest {
 }
 
 fn elect(cluster: &mut Cluster, election: i8, topic: &str) -> i16 {
-    let decision = elections::decide(&cluster.image, &cluster.settings, &request(election, topic));
+    let decision = elections::decide(&cluster.image, &cluster.settings, &request(election, topic), &[]);
     cluster.apply(decision.unwrap())[0].partition_result[0].error_code
 }
 
@@ -34,7 +34,7 @@ fn an_election_of_all_partitions_names_only_those_that_need_one() {
     cluster.create("a", &[&[1, 2], &[2, 1]]);
     cluster.fence(1);
     let request = ElectLeadersRequest::default().with_topic_partitions(None);
-    let (_, results) = elections::decide(&cluster.image, &cluster.settings, &request).unwrap();
+    let (_, results) = elections::decide(&cluster.image, &cluster.settings, &request, &[]).unwrap();
     let partitions = &results[0].partition_result;
     assert_eq!(partitions.iter().map(|result| (result.partition_id, result.error_code)).collect::<Vec<_>>(), [(0, 80)]);
 }

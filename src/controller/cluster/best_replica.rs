@@ -1,0 +1,187 @@
+//! Elects the replica with the best log for a partition whose ISR is gone.
+//!
+//! Brokers report the logs of partitions without a leader. When all replicas are reported, or no further one was for a while:
+//!
+//! | the reports show | the leader is |
+//! |---|---|
+//! | an eligible leader replica, which has all committed records | that one, or one whose log continues it |
+//! | all replicas | the best one. Records that none of them has are lost, so the election counts as unclean |
+//! | only some, and the topic allows unclean elections | the best of those |
+//! | only some | none; the operator starts the others or runs `klamm cluster elect` |
+//!
+//! Invariant: a report counts only in its leader epoch, and only while the same process of its broker is registered.
+//!
+//! Source: KIP-966, "balanced" recovery.
+
+use super::ClusterSettings;
+use super::changes::Changes;
+use super::heartbeat::check_epoch;
+use super::partition_change::{Election, PartitionChange};
+use super::refusal::Refusal;
+use crate::controller::{Controller, Decision};
+use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
+use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, TopicId};
+use crate::wire::ErrorCode;
+use crate::wire::replica_logs::{LogEnd, ReplicaLog};
+use kafka_protocol::messages::AlterPartitionRequest;
+use std::collections::{BTreeMap, BTreeSet};
+use tracing::warn;
+
+/// The reported logs of the partitions without a leader.
+#[derive(Debug, Default)]
+pub(super) struct ReportedLogs(BTreeMap<(TopicId, PartitionIndex), Reports>);
+
+#[derive(Debug)]
+struct Reports {
+    logs: Vec<ReplicaLog>,
+    /// When the last replica was added.
+    changed_at: TimestampMs,
+    /// Whether the log says why these reports are not enough.
+    is_logged: bool,
+}
+
+impl Controller {
+    /// Stores the logs in the tagged `field` of a request, and elects the leaders that follow from them.
+    pub(super) async fn compare_logs(&self, request: &AlterPartitionRequest, field: &[u8]) -> Result<(), Refusal> {
+        let malformed = || Refusal::new(ErrorCode::InvalidRequest, "The logs of replicas are malformed.");
+        let logs = ReplicaLog::decode(field).ok_or_else(malformed)?;
+        let (settings, now) = (&self.cluster.settings, self.clock.steady());
+        let decided = self.answer(|image| {
+            check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
+            let mut reported = self.cluster.reported_logs.lock();
+            reported.add(image, &logs, now);
+            Ok(reported.decide(image, settings, now))
+        });
+        decided.await?;
+        self.cluster.reported_logs.lock().warn_of_waiting(&self.image(), settings, now);
+        Ok(())
+    }
+}
+
+impl ReportedLogs {
+    /// Adds reports, and removes those that no longer count.
+    pub(super) fn add(&mut self, image: &ClusterImage, logs: &[ReplicaLog], now: TimestampMs) {
+        self.remove_outdated(image);
+        for log in logs.iter().filter(|log| is_current(image, log)) {
+            let new = || Reports { logs: Vec::new(), changed_at: now, is_logged: false };
+            let reports = self.0.entry((log.topic, log.index)).or_insert_with(new);
+            match reports.logs.iter_mut().find(|known| known.broker == log.broker) {
+                Some(known) => *known = *log,
+                None => {
+                    reports.logs.push(*log);
+                    reports.changed_at = now;
+                    reports.is_logged = false;
+                }
+            }
+        }
+    }
+
+    /// All reports that count.
+    pub(super) fn current(&mut self, image: &ClusterImage) -> Vec<ReplicaLog> {
+        self.remove_outdated(image);
+        self.0.values().flat_map(|reports| reports.logs.iter().copied()).collect()
+    }
+
+    fn remove_outdated(&mut self, image: &ClusterImage) {
+        self.0.retain(|_, reports| {
+            reports.logs.retain(|log| is_current(image, log));
+            !reports.logs.is_empty()
+        });
+    }
+
+    /// Decides the elections. Must follow [`add`](ReportedLogs::add) with the same image.
+    pub(super) fn decide(&self, image: &ClusterImage, settings: &ClusterSettings, now: TimestampMs) -> Decision<()> {
+        let mut changes = Changes::new(image, settings);
+        for ((id, index), reports) in &self.0 {
+            let Some((topic, partition)) = find(image, *id, *index) else { continue };
+            if reports.missing(partition).next().is_some() && !reports.has_waited(settings, now) {
+                continue;
+            }
+            if let Some(election) = reports.choose(&changes, topic, partition) {
+                changes.change(topic, *index, &PartitionChange { election, ..PartitionChange::default() });
+            }
+        }
+        changes.with_reply(())
+    }
+
+    /// Logs one line for all partitions that have begun to wait for the operator.
+    fn warn_of_waiting(&mut self, image: &ClusterImage, settings: &ClusterSettings, now: TimestampMs) {
+        self.remove_outdated(image);
+        let mut waiting = Vec::new();
+        let mut brokers = BTreeSet::new();
+        for ((id, index), reports) in &mut self.0 {
+            let Some((topic, partition)) = find(image, *id, *index) else { continue };
+            if !reports.is_logged && reports.has_waited(settings, now) {
+                reports.is_logged = true;
+                waiting.push((&topic.name, *index));
+                brokers.extend(reports.missing(partition).map(|id| id.0));
+            }
+        }
+        let Some((topic, partition)) = waiting.first() else { return };
+        warn!(
+            %topic, %partition, partitions = waiting.len(), missing_brokers = ?Vec::from_iter(brokers),
+            "partitions stay without a leader, because a replica that is not available may have acknowledged records that the others \
+             lack. Start or repair its broker, or give up those records with `klamm cluster elect`"
+        );
+    }
+}
+
+impl Reports {
+    /// The replicas without a report.
+    fn missing<'a>(&'a self, partition: &'a PartitionRegistration) -> impl Iterator<Item = &'a BrokerId> {
+        partition.replicas.iter().filter(|id| self.logs.iter().all(|log| log.broker != **id))
+    }
+
+    /// Whether brokers that were started together have had time to report. One of them may show that another one has lost records
+    /// unnoticed, for example by a return to a snapshot of its disk.
+    fn has_waited(&self, settings: &ClusterSettings, now: TimestampMs) -> bool {
+        u128::try_from(now.0 - self.changed_at.0).is_ok_and(|ms| ms >= settings.session_timeout.as_millis() / 4)
+    }
+
+    fn choose(&self, changes: &Changes<'_>, topic: &Topic, partition: &PartitionRegistration) -> Option<Election> {
+        let is_eligible = |log: &ReplicaLog| partition.placement.eligible.contains(&log.broker);
+        let complete = best_electable(changes, partition, self.logs.iter().filter(|log| is_eligible(log)));
+        if let Some(complete) = complete.filter(|complete| !self.is_refuted(complete.end)) {
+            // A log with a later epoch is not better: its end may be a branch that was never committed.
+            let continues = |log: &&ReplicaLog| [LeaderEpoch::NONE, log.end.epoch].contains(&complete.end.epoch);
+            let longest = best_electable(changes, partition, self.logs.iter().filter(continues))?;
+            return Some(Election::Complete(longest.broker));
+        }
+        let best = best_electable(changes, partition, self.logs.iter())?;
+        let is_best_of_all =
+            self.missing(partition).next().is_none() && self.logs.iter().all(|log| log.end <= best.end);
+        (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
+    }
+
+    /// Whether another replica has committed records after this end.
+    fn is_refuted(&self, end: LogEnd) -> bool {
+        self.logs.iter().any(|log| log.end.epoch >= end.epoch && log.high_watermark > end.offset)
+    }
+}
+
+/// The best of these logs whose replica can lead. Among equal ones, eligible leader replicas come first, then the order of the replicas.
+pub(super) fn best_electable<'a>(
+    changes: &Changes<'_>,
+    partition: &PartitionRegistration,
+    logs: impl Iterator<Item = &'a ReplicaLog>,
+) -> Option<&'a ReplicaLog> {
+    logs.filter(|log| changes.can_lead(partition, log.broker)).max_by_key(|log| {
+        let place = partition.replicas.iter().position(|id| *id == log.broker);
+        (log.end, partition.placement.eligible.contains(&log.broker), std::cmp::Reverse(place))
+    })
+}
+
+fn is_current(image: &ClusterImage, log: &ReplicaLog) -> bool {
+    let is_same_process = image.brokers.get(&log.broker).is_some_and(|broker| broker.epoch == log.broker_epoch);
+    is_same_process
+        && find(image, log.topic, log.index).is_some_and(|(_, partition)| {
+            partition.leader.is_none()
+                && partition.leader_epoch == log.leader_epoch
+                && partition.replicas.contains(&log.broker)
+        })
+}
+
+fn find(image: &ClusterImage, id: TopicId, index: PartitionIndex) -> Option<(&Topic, &PartitionRegistration)> {
+    let topic = image.topic_by_id(id)?;
+    Some((topic, topic.partition(index)?))
+}

@@ -1,0 +1,202 @@
+//! Elections among the reported logs of a partition whose ISR is gone.
+
+use super::*;
+use crate::metadata::LOG_REPORTS;
+use crate::types::LeaderEpoch;
+use crate::wire::replica_logs::{LogEnd, RetainedRecords, RetainedTopics};
+use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
+
+const NO_LEADER: i32 = -1;
+
+/// Three brokers that report their logs, and a topic `a` on all of them.
+struct Outage {
+    cluster: Cluster,
+    topic: TopicId,
+    reported: ReportedLogs,
+    now: TimestampMs,
+}
+
+impl Outage {
+    /// Brokers 1, 2 and 3 fail in this order. With eligible leader replicas, these are 2 and 3.
+    fn begin(cluster: Cluster) -> Outage {
+        let topic = TopicId(Uuid::nil());
+        let mut outage = Outage { cluster, topic, reported: ReportedLogs::default(), now: TimestampMs(0) };
+        (1..=3).for_each(|id| outage.restart(id, None));
+        outage.topic = outage.cluster.create("a", &[&[1, 2, 3]]);
+        (1..=3).for_each(|id| outage.cluster.fence(id));
+        outage
+    }
+
+    fn new() -> Outage {
+        Outage::begin(Cluster::with_elr(3, 2))
+    }
+
+    /// The registration of a broker's next process.
+    fn registration(&self, id: i32, retained: Option<RetainedTopics>) -> BrokerRegistrationRequest {
+        let incarnation = self.cluster.broker(id).incarnation;
+        let mut request = registration(id, incarnation.as_u128() + 1).with_previous_broker_epoch(-1);
+        request.features.extend(features(&[(LOG_REPORTS.name, 0, 1)]));
+        let retained = retained.map(|topics| (replica_logs::TAG, RetainedRecords { incarnation, topics }.encode()));
+        request.with_unknown_tagged_fields(retained.into_iter().collect())
+    }
+
+    fn start(&mut self, request: &BrokerRegistrationRequest) {
+        let decision = decide_broker(&self.cluster.image, &self.cluster.settings, request, |_| false);
+        self.cluster.apply(decision.unwrap());
+        self.cluster.beat(request.broker_id.0, |request| request);
+    }
+
+    fn restart(&mut self, id: i32, retained: Option<RetainedTopics>) {
+        self.start(&self.registration(id, retained));
+    }
+
+    fn log(&self, id: i32, epoch: i32, end: i64) -> ReplicaLog {
+        ReplicaLog {
+            topic: self.topic,
+            index: PartitionIndex(0),
+            leader_epoch: self.cluster.partition("a").leader_epoch,
+            broker: BrokerId(id),
+            broker_epoch: self.cluster.broker(id).epoch,
+            end: LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(end) },
+            high_watermark: Offset(0),
+        }
+    }
+
+    /// Reports logs. Returns the leader afterwards.
+    fn report(&mut self, logs: &[ReplicaLog]) -> i32 {
+        self.reported.add(&self.cluster.image, logs, self.now);
+        let decision = self.reported.decide(&self.cluster.image, &self.cluster.settings, self.now);
+        self.cluster.apply(decision);
+        self.cluster.state("a").0
+    }
+
+    /// Reports logs, and no others for a long time. Returns the leader afterwards.
+    fn report_only(&mut self, logs: &[ReplicaLog]) -> i32 {
+        assert_eq!(self.report(logs), NO_LEADER, "the other brokers get time to report");
+        self.now.0 += 60_000;
+        self.report(&[])
+    }
+
+    fn is_unclean(&self) -> bool {
+        self.cluster.partition("a").placement.is_recovering
+    }
+
+    fn force(&mut self, logs: &[ReplicaLog]) -> i32 {
+        let decision = elections::decide(&self.cluster.image, &self.cluster.settings, &leaders::request(1, "a"), logs);
+        self.cluster.apply(decision.unwrap());
+        self.cluster.state("a").0
+    }
+}
+
+#[test]
+fn after_a_power_failure_all_replicas_are_needed_and_the_highest_epoch_wins() {
+    for cluster in [Cluster::with_elr(3, 2), Cluster::new(3)] {
+        let mut outage = Outage::begin(cluster);
+        (1..=3).for_each(|id| outage.restart(id, None));
+        assert_eq!(outage.report_only(&[outage.log(1, 0, 90), outage.log(3, 1, 70)]), NO_LEADER);
+        assert_eq!(outage.report(&[outage.log(2, 1, 80)]), 2);
+        assert!(outage.is_unclean());
+    }
+}
+
+#[test]
+fn a_replica_that_lost_nothing_leads_without_the_others() {
+    let synced = |outage: &Outage| RetainedTopics::Synced([outage.topic].into());
+    for retained in [|_: &Outage| RetainedTopics::All, synced] {
+        let mut outage = Outage::new();
+        outage.restart(2, Some(retained(&outage)));
+        assert_eq!(outage.report_only(&[outage.log(2, 1, 80)]), 2);
+        assert_eq!(outage.cluster.state("a"), (2, vec![2], vec![3]));
+        assert!(!outage.is_unclean());
+    }
+}
+
+#[test]
+fn evidence_counts_only_for_its_topics_its_process_and_its_directory() {
+    let other_topic =
+        |outage: &Outage| outage.registration(2, Some(RetainedTopics::Synced([TopicId::random()].into())));
+    let other_directory =
+        |outage: &Outage| outage.registration(2, Some(RetainedTopics::All)).with_log_dirs(vec![directory(9)]);
+    let other_process = |outage: &Outage| {
+        let earlier = RetainedRecords { incarnation: Uuid::from_u128(1), topics: RetainedTopics::All };
+        outage.registration(2, None).with_unknown_tagged_field(replica_logs::TAG, earlier.encode())
+    };
+    for request in [other_topic, other_directory, other_process] {
+        let mut outage = Outage::new();
+        outage.start(&request(&outage));
+        assert_eq!(outage.cluster.state("a"), (NO_LEADER, vec![], vec![3]));
+        outage.restart(2, Some(RetainedTopics::All));
+        assert_eq!(outage.report_only(&[outage.log(2, 1, 80)]), NO_LEADER, "a later kill proves nothing");
+    }
+}
+
+#[test]
+fn a_complete_replica_yields_to_a_longer_log_but_not_to_a_later_branch() {
+    for (epoch, leader) in [(1, 1), (2, 2)] {
+        let mut outage = Outage::new();
+        (1..=2).for_each(|id| outage.restart(id, Some(RetainedTopics::All)));
+        assert_eq!(outage.report_only(&[outage.log(1, epoch, 90), outage.log(2, 1, 80)]), leader);
+        assert!(!outage.is_unclean());
+    }
+}
+
+#[test]
+fn a_replica_that_ends_below_the_high_watermark_of_another_is_not_complete() {
+    let mut outage = Outage::new();
+    (1..=2).for_each(|id| outage.restart(id, Some(RetainedTopics::All)));
+    let ahead = ReplicaLog { high_watermark: Offset(85), ..outage.log(1, 2, 90) };
+    assert_eq!(outage.report_only(&[ahead, outage.log(2, 1, 80)]), NO_LEADER);
+}
+
+#[test]
+fn the_report_of_an_earlier_process_does_not_count() {
+    let mut outage = Outage::new();
+    (1..=3).for_each(|id| outage.restart(id, None));
+    let earlier = outage.log(3, 1, 99);
+    assert_eq!(outage.report(&[earlier]), NO_LEADER);
+    outage.restart(3, None);
+    assert_eq!(outage.report_only(&[earlier, outage.log(1, 1, 70), outage.log(2, 1, 80)]), NO_LEADER);
+    assert_eq!(outage.report(&[outage.log(3, 1, 10)]), 2);
+}
+
+#[test]
+fn unclean_elections_take_the_best_running_replica() {
+    let mut outage = Outage::new();
+    outage.cluster.allow_unclean_elections("a");
+    (1..=2).for_each(|id| outage.restart(id, None));
+    assert_eq!(outage.report_only(&[outage.log(1, 1, 70), outage.log(2, 1, 80)]), 2);
+    assert!(outage.is_unclean());
+
+    let mut outage = Outage::new();
+    (1..=2).for_each(|id| outage.restart(id, None));
+    let outdated = ReplicaLog { leader_epoch: LeaderEpoch(0), ..outage.log(1, 1, 70) };
+    assert_eq!(outage.force(&[outdated]), NO_LEADER);
+    assert_eq!(outage.force(&[outage.log(1, 1, 70), outage.log(2, 1, 80)]), 2);
+    assert_eq!(outage.cluster.state("a"), (2, vec![2], vec![]));
+}
+
+#[test]
+fn a_broker_of_kafka_with_a_new_disk_is_not_elected_as_the_last_known_leader() {
+    let mut cluster = Cluster::with_elr(2, 1);
+    let topic = cluster.create("a", &[&[1, 2]]);
+    cluster.fence(2);
+    cluster.fence(1);
+    let assign = |cluster: &mut Cluster| {
+        let topic = TopicData::default().with_topic_id(topic.0).with_partitions(vec![PartitionData::default()]);
+        let request = AssignReplicasToDirsRequest::default()
+            .with_broker_id(messages::BrokerId(1))
+            .with_broker_epoch(cluster.broker(1).epoch.0)
+            .with_directories(vec![DirectoryData::default().with_id(directory(9)).with_topics(vec![topic])]);
+        let decision = directories::decide(&cluster.image, &cluster.settings, &request);
+        cluster.apply(decision.unwrap())[0].topics[0].partitions[0].error_code
+    };
+    let request = registration(1, 2).with_log_dirs(vec![directory(9)]);
+    let decision = decide_broker(&cluster.image, &cluster.settings, &request, |_| false);
+    cluster.apply(decision.unwrap());
+    assert_eq!(assign(&mut cluster), ErrorCode::LeaderNotAvailable.code());
+    cluster.beat(1, |request| request);
+    assert_eq!(cluster.state("a").0, NO_LEADER);
+    let removal = registration::decide_removal(&cluster.image, &cluster.settings, BrokerId(2));
+    cluster.apply(removal.unwrap());
+    assert_eq!(assign(&mut cluster), 0, "no other broker can have the records");
+}

@@ -1,0 +1,134 @@
+//! Reports the logs of partitions without a leader to the active controller, which elects the best one.
+//!
+//! Invariants:
+//! * reports are repeated until the partition has a leader, because controllers keep them only in memory;
+//! * a broker also reports the logs of other replicas whose brokers cannot: those of Apache Kafka, and earlier versions of Klamm.
+//!
+//! Source: KIP-966, whose controller asks the brokers instead. That would need a login of the controllers at the brokers.
+
+use super::Replication;
+use crate::client::{Error, LeaderlessPartition};
+use crate::kraft::RepeatedErrors;
+use crate::metadata::{Broker, ClusterImage};
+use crate::partition::PartitionManager;
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch};
+use crate::wire::ErrorCode;
+use crate::wire::replica_logs::{LogEnd, ReplicaLog, TAG};
+use kafka_protocol::messages::AlterPartitionRequest;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+use tracing::warn;
+
+/// How long another broker may take to describe its logs.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Replication {
+    /// Reports logs until the broker stops.
+    pub async fn report_leaderless_logs(self: Arc<Self>) {
+        let mut applied = self.partitions.subscribe_applied();
+        let mut repeated_errors = RepeatedErrors::default();
+        loop {
+            applied.mark_unchanged();
+            let own = own_logs(&self.partitions, self.member.membership().node_id, self.member.epoch());
+            if own.is_empty() {
+                repeated_errors.end();
+            } else if self.report(&own).await {
+                let others = self.other_logs(&own, &mut repeated_errors).await;
+                if !others.is_empty() {
+                    self.report(&others).await;
+                }
+            }
+            tokio::select! {
+                () = sleep(self.cluster.heartbeat_interval / 4), if !own.is_empty() => {}
+                changed = applied.changed() => if changed.is_err() { return },
+            }
+        }
+    }
+
+    /// Returns whether a controller has read the report. Heartbeats log why none responds.
+    async fn report(&self, logs: &[ReplicaLog]) -> bool {
+        let response = self.member.alter_partitions(request(logs)).await;
+        response.is_ok_and(|response| response.unknown_tagged_fields.contains_key(&TAG))
+    }
+
+    /// The logs of the same partitions on the running brokers that do not report them.
+    async fn other_logs(&self, own: &[ReplicaLog], repeated_errors: &mut RepeatedErrors) -> Vec<ReplicaLog> {
+        let image = self.member.image();
+        let mut logs = Vec::new();
+        for (id, partitions) in unreported_replicas(&image, own) {
+            let broker = &image.brokers[&id];
+            for found in self.ask_for_logs(broker, &partitions).await.unwrap_or_else(|error| vec![Err(error)]) {
+                match found {
+                    Ok(log) => logs.push(ReplicaLog { broker_epoch: broker.epoch, ..log }),
+                    Err(Error::Refused(refused)) if has_other_metadata(refused.code) => {}
+                    Err(error) if repeated_errors.is_new(&format!("broker {id}")) => {
+                        warn!(broker = %id, %error, "could not compare the logs of partitions without a leader; retrying");
+                    }
+                    Err(_) => {}
+                }
+            }
+        }
+        logs
+    }
+
+    async fn ask_for_logs(
+        &self,
+        broker: &Broker,
+        partitions: &[LeaderlessPartition],
+    ) -> Result<Vec<Result<ReplicaLog, Error>>, Error> {
+        let mut connection = self.member.connect(broker.id, RESPONSE_TIMEOUT).await?;
+        let logs = connection.replica_logs(broker.id, &Vec::from_iter(partitions)).await?;
+        Ok(logs.into_iter().map(|log| log.map_err(Error::Refused)).collect())
+    }
+}
+
+/// The local logs of the partitions that have no leader and other replicas.
+pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_epoch: BrokerEpoch) -> Vec<ReplicaLog> {
+    let hosted = partitions.hosted();
+    let logs = hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|partition| {
+        let leadership = partition.leadership();
+        if leadership.leader.is_some() || leadership.replicas.len() < 2 {
+            return None;
+        }
+        let positions = partition.positions();
+        let epoch = partition.latest_epoch().filter(|_| positions.log_end.offset.0 > 0).unwrap_or(LeaderEpoch::NONE);
+        Some(ReplicaLog {
+            topic: partition.topic_id(),
+            index: partition.topic_partition().partition,
+            leader_epoch: leadership.epoch,
+            broker,
+            broker_epoch,
+            end: LogEnd { epoch, offset: positions.log_end.offset },
+            high_watermark: positions.high_watermark.offset,
+        })
+    });
+    logs.collect()
+}
+
+/// The request that reports these logs. It changes no ISR.
+pub(crate) fn request(logs: &[ReplicaLog]) -> AlterPartitionRequest {
+    AlterPartitionRequest::default().with_unknown_tagged_field(TAG, ReplicaLog::encode(logs))
+}
+
+/// For each running broker that does not report its logs, the partitions that it shares with `own`.
+fn unreported_replicas(image: &ClusterImage, own: &[ReplicaLog]) -> BTreeMap<BrokerId, Vec<LeaderlessPartition>> {
+    let is_silent = |id: &&BrokerId| image.brokers.get(id).is_some_and(|one| one.is_active() && !one.reports_logs());
+    let mut found: BTreeMap<BrokerId, Vec<LeaderlessPartition>> = BTreeMap::new();
+    for log in own {
+        let Some(topic) = image.topic_by_id(log.topic) else { continue };
+        for id in topic.partition(log.index).into_iter().flat_map(|one| one.replicas.iter()).filter(is_silent) {
+            let name = topic.name.to_string();
+            let partition =
+                LeaderlessPartition { name, topic: log.topic, index: log.index, leader_epoch: log.leader_epoch };
+            found.entry(*id).or_default().push(partition);
+        }
+    }
+    found
+}
+
+/// Whether an error only means that one of the two brokers has yet to apply the latest metadata.
+fn has_other_metadata(code: i16) -> bool {
+    [ErrorCode::UnknownLeaderEpoch, ErrorCode::FencedLeaderEpoch].iter().any(|transient| transient.code() == code)
+}
