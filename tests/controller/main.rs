@@ -5,6 +5,7 @@ mod support;
 
 mod beside_kafka;
 mod kills;
+mod outages;
 mod own_controller;
 mod queues;
 mod requests_of_nodes;

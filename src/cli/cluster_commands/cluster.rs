@@ -2,7 +2,7 @@
 
 use super::controllers::{self, describe_quorum};
 use super::output::{Output, Table};
-use super::{ConnectionOptions, Failure, migration, nodes, rebalance, run_to_end, with_cluster};
+use super::{ConnectionOptions, Failure, elect, migration, nodes, rebalance, run_to_end, with_cluster};
 use crate::cli::FAILED;
 use crate::client::{Cluster, Destination, check, text};
 use clap::{Args, Subcommand};
@@ -38,6 +38,8 @@ enum Command {
     Quorum,
     /// Move replicas and leaders until disk use, load and racks are even.
     Rebalance(rebalance::Arguments),
+    /// Elect the best running replicas of partitions without a leader, and give up records that only others have.
+    Elect(elect::Arguments),
     /// Check that the cluster keeps working while a node restarts; exit with 1 if not.
     ReadyToRestart {
         /// Its node ID.
@@ -74,6 +76,7 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| match command {
         Command::Nodes => nodes::list(cluster, output).await,
         Command::Rebalance(options) => rebalance::run(cluster, &options, output).await,
+        Command::Elect(options) => elect::run(cluster, &options, output).await,
         Command::ReadyToRestart { id, wait } => nodes::ready_to_restart(cluster, id, wait.unwrap_or_default()).await,
         Command::TakeOver(options) => migration::take_over(cluster, &options).await,
         Command::HandOver { ids } => migration::hand_over(cluster, &ids).await,

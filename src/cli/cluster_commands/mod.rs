@@ -15,6 +15,7 @@ mod copy;
 mod create_topic;
 pub(super) mod debug;
 mod delivery_time;
+mod elect;
 mod encoding;
 mod format;
 pub(super) mod group;

@@ -1,0 +1,152 @@
+//! All brokers fail, and not all of them return as they were.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
+use serde_json::{Value, json};
+
+use crate::support::broker::Broker;
+use crate::support::process::run;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, create_request, fetch, metadata_request, new_name, set, values};
+use crate::support::wait_until;
+use crate::{membership, partitions, start_broker, start_controller, wait_until_in_sync, write};
+
+const WAITING: &str = "give up those records with `klamm cluster elect`";
+const UNCLEAN: &str = "unclean election";
+
+struct Cluster {
+    controller: Broker,
+    brokers: [Broker; 3],
+}
+
+impl Cluster {
+    fn start() -> Cluster {
+        let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+        let brokers = [1, 2, 3].map(|id| start_broker(id, controller.address()));
+        Cluster { controller, brokers }
+    }
+
+    fn broker(&self, id: usize) -> &Broker {
+        &self.brokers[id - 1]
+    }
+
+    /// Creates a topic with one partition that broker 3 leads, and writes the record "first".
+    fn create(&self, settings: &[(&str, &str)]) -> Topic {
+        let mut client = Client::connect(self.broker(1).address());
+        let name = new_name();
+        let mut request = create_request(&name, -1, &[settings, &[("min.insync.replicas", "2")]].concat());
+        request.topics[0].replication_factor = -1;
+        let replicas = [3, 1, 2].map(Into::into).to_vec();
+        request.topics[0].assignments = vec![CreatableReplicaAssignment::default().with_broker_ids(replicas)];
+        let created = client.call(&request, 7).topics.remove(0);
+        assert_eq!(created.error_code, 0, "{:?}", created.error_message);
+        wait_until("the topic is known", || client.call(&metadata_request(&[&name]), 12).topics[0].error_code == 0);
+        let topic = Topic { name, id: created.topic_id };
+        write(&self.brokers.each_ref(), &topic, "first");
+        topic
+    }
+
+    /// Kills a broker, and waits until it has left the ISR.
+    fn kill(&mut self, id: usize, topic: &Topic, remaining: usize) {
+        self.brokers[id - 1].kill();
+        wait_until_in_sync(self.broker(3), topic, remaining);
+    }
+
+    /// Makes the next start of a killed broker one after a power failure.
+    fn reboot(&self, id: usize) {
+        fs::remove_file(self.broker(id).data().join("klamm.boot")).unwrap();
+    }
+
+    fn start_again(&mut self, id: usize) {
+        let settings = membership(i32::try_from(id).unwrap(), self.controller.address());
+        self.brokers[id - 1].start_again(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+
+    fn leader(&self, topic: &Topic) -> i32 {
+        partitions(&mut Client::connect(self.broker(1).address()), topic)[0].leader_id.0
+    }
+
+    /// Waits until brokers 1 and 2 are in sync and broker 1 or 2 serves exactly these records.
+    fn expect_records(&self, topic: &Topic, expected: &[&str]) {
+        wait_until("a running leader serves the records", || {
+            let Ok(leader @ (1 | 2)) = usize::try_from(self.leader(topic)) else { return false };
+            let mut read = values(&fetch(&mut Client::connect(self.broker(leader).address()), 12, topic, 0, 0));
+            // A record whose response was lost may exist twice.
+            read.dedup();
+            read == expected
+        });
+    }
+
+    fn wait_for_warning(&self) {
+        wait_until("the controller names the command", || self.controller.log().contains(WAITING));
+    }
+
+    /// Runs `klamm cluster elect`. Returns its exit code, its table and its messages.
+    fn elect(&self, option: &str) -> (Option<i32>, Value, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+        command.args(["cluster", "elect", option, "-o", "json", "-b", self.broker(1).address()]);
+        let ended = run(&mut command, b"", Duration::from_secs(20));
+        (ended.code, serde_json::from_str(&ended.output).expect(&ended.errors), ended.errors)
+    }
+}
+
+#[test]
+fn the_longest_log_wins_against_the_last_leader_with_an_empty_disk() {
+    let mut cluster = Cluster::start();
+    let topic = cluster.create(&[]);
+    cluster.kill(1, &topic, 2);
+    write(&[cluster.broker(3)], &topic, "second");
+    cluster.kill(2, &topic, 1);
+    cluster.brokers[2].kill();
+    cluster.reboot(2);
+    fs::remove_dir_all(cluster.broker(3).data()).unwrap();
+    cluster.start_again(3);
+    cluster.start_again(1);
+    cluster.wait_for_warning();
+    assert_eq!(cluster.leader(&topic), -1, "broker 2 may have more");
+    cluster.start_again(2);
+    cluster.expect_records(&topic, &["first", "second"]);
+    wait_until_in_sync(cluster.broker(1), &topic, 3);
+    assert!(cluster.controller.log().contains(UNCLEAN));
+}
+
+#[test]
+fn two_of_three_killed_brokers_serve_again() {
+    let mut cluster = Cluster::start();
+    let topic = cluster.create(&[]);
+    cluster.brokers.iter_mut().for_each(Broker::kill);
+    cluster.start_again(1);
+    cluster.start_again(2);
+    cluster.expect_records(&topic, &["first"]);
+    assert!(!cluster.controller.log().contains(UNCLEAN));
+}
+
+#[test]
+fn after_a_power_failure_only_synced_topics_return_without_the_operator() {
+    let mut cluster = Cluster::start();
+    let synced = cluster.create(&[("flush.messages", "1")]);
+    let unsynced = cluster.create(&[("flush.messages", "1")]);
+    set(&mut Client::connect(cluster.broker(1).address()), &unsynced, "flush.messages", None);
+    cluster.kill(1, &unsynced, 2);
+    write(&[cluster.broker(3)], &unsynced, "second");
+    cluster.kill(2, &unsynced, 1);
+    cluster.brokers[2].kill();
+    for id in [1, 2] {
+        cluster.reboot(id);
+        cluster.start_again(id);
+    }
+    cluster.expect_records(&synced, &["first"]);
+    cluster.wait_for_warning();
+
+    let (code, table, messages) = cluster.elect("--dry-run");
+    assert_eq!((code, table.as_array().map(Vec::len)), (Some(0), Some(1)), "{table} {messages}");
+    assert_eq!((&table[0]["best_replicas"], &table[0]["missing_replicas"]), (&json!([2]), &json!([3])));
+    assert!(messages.contains("lost if only a missing replica has them (broker 3)"), "{messages}");
+    assert_eq!(cluster.leader(&unsynced), -1);
+    let (code, _, messages) = cluster.elect("--yes");
+    assert_eq!(code, Some(0), "{messages}");
+    cluster.expect_records(&unsynced, &["first", "second"]);
+}
