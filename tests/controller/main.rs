@@ -8,6 +8,7 @@ mod kills;
 mod outages;
 mod own_controller;
 mod queues;
+mod replicas;
 mod requests_of_nodes;
 mod secured;
 mod several;
