@@ -240,3 +240,28 @@ impl PartitionManager {
         directory.allow_gaps(&logs, || self.hosted().logs()).inspect_err(|_| self.suspect_directory())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{BatchBuilder, Compacted, RecordAction, compact, emptied};
+
+    #[test]
+    fn missing_batches_missing_records_and_emptied_markers_are_gaps() {
+        let has_gaps = |records: &[u8], next| {
+            FetchedRecords { records, high_watermark: Offset(9), log_start: Offset(0) }.has_gaps(Offset(next))
+        };
+        let mut builder = BatchBuilder::new(Offset(5));
+        builder.append(TimestampMs(1), Some(b"a"), Some(b"x"), &[]);
+        builder.append(TimestampMs(1), Some(b"b"), None, &[]);
+        let whole = builder.build();
+        assert!(!has_gaps(&whole, 5));
+        assert!(has_gaps(&whole, 4));
+        let batch = BatchView::parse(&whole).unwrap();
+        let compacted = compact(&batch, None, &[RecordAction::Retain, RecordAction::Remove]).unwrap();
+        let Compacted::Part(without_tombstone, _) = compacted else { panic!("one record remains") };
+        assert!(has_gaps(&without_tombstone, 5));
+        let single = BatchBuilder::new(Offset(5)).append(TimestampMs(1), None, Some(b"x"), &[]).build();
+        assert!(has_gaps(&emptied(BatchView::parse(&single).unwrap().info()).0, 5));
+    }
+}

@@ -36,7 +36,8 @@ impl Partition {
         let mut found = self.read(read)?;
         if let ReadOutcome::Records(records) = &mut found {
             let log_end = records.positions.log_end.offset;
-            if !self.handle_fetch(fetcher, log_start..read.from, log_end, Instant::now()) {
+            // Old versions of Fetch have no log start offset.
+            if !self.handle_fetch(fetcher, log_start.max(Offset::ZERO)..read.from, log_end, Instant::now()) {
                 return Err(ReadError::UnknownEpoch);
             }
             // This fetch may have advanced the high watermark.
