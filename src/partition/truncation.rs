@@ -34,7 +34,13 @@ impl PartitionManager {
         let Some(directory) = &*directory else { return Vec::new() };
         let before = self.hosted.load_full();
         let current: Vec<_> = truncations.iter().filter(|one| one.is_current()).collect();
-        current.iter().for_each(|one| one.announce());
+        for one in &current {
+            one.announce();
+            // If this replica is still in the ISR, its leader was elected cleanly and has all committed records.
+            if !one.partition.leadership().isr.contains(&self.local) {
+                one.partition.log().distrust_high_watermark();
+            }
+        }
         let logs: Vec<(&Log, Truncation)> =
             current.iter().map(|one| (&**one.partition.log(), one.truncation)).collect();
         let mut changed: HashMap<TopicId, Vec<HostedPartition>> = HashMap::new();

@@ -28,7 +28,7 @@ pub(super) struct CheckpointFiles {
     pub(super) high_watermarks: Offsets,
     /// Only compacted logs have a line.
     pub(super) cleaned: Offsets,
-    /// For logs whose high watermark is still that from before a crash: the end of the records that may be committed.
+    /// For logs whose high watermark may be out of date: the end of the records that may be committed.
     pub(super) unconfirmed: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(super) removed: HashSet<TopicPartition>,

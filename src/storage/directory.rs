@@ -429,6 +429,7 @@ impl DataDirectory {
         let mut first_failure = None;
         let mut unsynced = Vec::new();
         for log in logs {
+            log.distrust_high_watermark();
             match log.close() {
                 Ok(true) => unsynced.push(log),
                 Ok(false) => {}

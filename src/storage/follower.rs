@@ -11,6 +11,7 @@ use crate::storage::epochs::EpochStart;
 use crate::storage::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 use crate::storage::{AppendError, Error};
 use crate::types::{Offset, TimestampMs};
+use std::sync::atomic::Ordering;
 
 /// Why records from the leader were not appended.
 #[derive(Debug, thiserror::Error)]
@@ -121,6 +122,7 @@ impl Appender<'_> {
         let stored = &batches[..done];
         self.store(stored.iter(), &headers, bytes, now)?;
         self.publish_batches(stored.iter(), next_offset, bytes)?;
+        self.log().copied_end.store(next_offset.0, Ordering::Relaxed);
         self.state().headers = headers;
         Ok(done)
     }

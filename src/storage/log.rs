@@ -66,8 +66,10 @@ pub struct Log {
     /// The base offset of the last segment that was reported for a timestamp in the future, which stops retention by time.
     pub(super) future_segment: AtomicI64,
     saved_log_start: AtomicI64,
-    /// Records below this offset may be committed although the high watermark is lower, because it is from before a crash.
+    /// Records below this offset may be committed although the high watermark is lower, because that is out of date.
     unconfirmed_end: AtomicI64,
+    /// The end of the records that were copied from a leader.
+    pub(super) copied_end: AtomicI64,
     /// The cleaner keeps tombstones and markers from this offset on.
     pub(super) tombstones_kept_from: AtomicI64,
 }
@@ -159,6 +161,7 @@ impl Log {
             future_segment: AtomicI64::new(-1),
             saved_log_start: AtomicI64::new(positions.log_start.0),
             unconfirmed_end: AtomicI64::new(0),
+            copied_end: AtomicI64::new(0),
             tombstones_kept_from: AtomicI64::new(i64::MAX),
         }
     }
@@ -192,7 +195,7 @@ impl Log {
         self.saved_log_start.store(start.0, Ordering::Release);
     }
 
-    /// The end of the records that are committed, or may have been committed before a crash.
+    /// The end of the records that are committed, or may be.
     pub(super) fn possibly_committed_end(&self) -> Offset {
         self.high_watermark().max(Offset(self.unconfirmed_end.load(Ordering::Relaxed)))
     }
@@ -201,7 +204,13 @@ impl Log {
         self.unconfirmed_end.store(end.min(self.positions().log_end.offset).0, Ordering::Relaxed);
     }
 
-    /// The end of the records above the high watermark that may have been committed before a crash, if there are any.
+    /// Treats all copied records as possibly committed. For a follower that has lost touch with its leader: only the response to its next
+    /// fetch would have shown the commit.
+    pub fn distrust_high_watermark(&self) {
+        self.unconfirmed_end.fetch_max(self.copied_end.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+
+    /// The end of the records above the high watermark that may be committed, if there are any.
     pub(super) fn unconfirmed_end(&self) -> Option<Offset> {
         Some(Offset(self.unconfirmed_end.load(Ordering::Relaxed))).filter(|end| *end > self.high_watermark())
     }

@@ -1,8 +1,8 @@
 //! Truncates the logs of followers, and starts them again at another offset.
 //!
 //! Invariants:
-//! * truncated records that are committed, or may have been committed before a crash, move to a folder that ends in `-truncated-stray`.
-//!   Klamm never removes it. If there is no space for them, the log stays as it is;
+//! * truncated records that are committed, or may be, move to a folder that ends in `-truncated-stray`. Klamm never removes it. If there
+//!   is no space for them, the log stays as it is;
 //! * a truncated log is opened again. As after a kill, recovery rebuilds its indexes, producers and epochs;
 //! * the checkpoint files are written a fixed number of times, however many logs are truncated.
 //!
@@ -19,6 +19,7 @@ use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tracing::{info, warn};
 
 /// Each truncation waits for syncs, which the disk can combine.
@@ -158,6 +159,7 @@ impl DataDirectory {
         let _ = truncated.lock().set_high_watermark(high_watermark);
         let _ = truncated.advance_log_start(log.log_start());
         truncated.set_unconfirmed_end(committed_end);
+        truncated.copied_end.store(log.copied_end.load(Ordering::Relaxed).min(cut.end.0), Ordering::Relaxed);
         Ok(Truncated { log: truncated, set_aside })
     }
 
@@ -200,8 +202,8 @@ fn report_set_aside(log: &Log, offset: Offset, aside: &Path) -> u64 {
     } else {
         warn!(
             %topic, %partition, %offset, %high_watermark, %log_end, %path,
-            "set aside records that the leader does not have; they may have been committed before this broker crashed. Read them with \
-             `klamm log cat`, then remove the folder"
+            "set aside records that the leader does not have; they may have been committed. Read them with `klamm log cat`, then \
+             remove the folder"
         );
     }
     u64::try_from(log_end.0 - offset.0).unwrap_or(0)

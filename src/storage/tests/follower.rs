@@ -130,3 +130,21 @@ fn an_append_drops_later_epochs_without_records_also_from_the_file() {
         assert_eq!(disk.open().1.epoch_at(Offset(1)), Some(epoch(3)));
     }
 }
+
+#[test]
+fn copied_records_are_set_aside_if_the_follower_may_have_missed_their_commit() {
+    for (has_stopped, has_left_isr, set_aside) in [(false, false, 0), (true, false, 1), (false, true, 1)] {
+        let disk = Disk::new(1 << 20);
+        let (mut directory, mut log) = disk.open();
+        (0..2).for_each(|offset| follow(&log, &stamped(offset, 3)).unwrap());
+        log.lock().set_high_watermark(Offset(1)).unwrap();
+        if has_stopped {
+            directory.close(&[log]).unwrap();
+            (directory, log) = disk.open();
+        }
+        if has_left_isr {
+            log.distrust_high_watermark();
+        }
+        assert_eq!(disk.truncate(&directory, &log, to(1)).set_aside, set_aside);
+    }
+}
