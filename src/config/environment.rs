@@ -74,10 +74,7 @@ impl Environment {
     }
 
     /// The `KAFKA_*` variables as settings, and warnings about unknown ones.
-    ///
-    /// # Errors
-    /// An unknown variable for a single listener.
-    pub(super) fn layer(&self) -> Result<(Layer, Vec<Warning>), Error> {
+    pub(super) fn layer(&self) -> (Layer, Vec<Warning>) {
         let unreadable = self.unreadable.iter().map(|variable| Warning {
             place: Place::Variable(variable.clone()),
             message: "ignored, because its value is not UTF-8".into(),
@@ -92,15 +89,12 @@ impl Environment {
                     layer.verbatim.push(Assignment { setting, scope, text: text::trimmed(value).to_owned(), place });
                 }
                 None => {
-                    let (place, message) = (Place::Variable(variable.clone()), unknown_kafka_name(&name));
-                    if has_listener_prefix(&name) {
-                        return Err(Error::At { place, message });
-                    }
-                    warnings.push(Warning { place, message: format!("ignored: {message}") });
+                    let message = format!("ignored: {}", unknown_kafka_name(&name));
+                    warnings.push(Warning { place: Place::Variable(variable.clone()), message });
                 }
             }
         }
-        Ok((layer, warnings))
+        (layer, warnings)
     }
 
     /// Applies the `KLAMM_*` variables. Returns warnings about misspelled ones.

@@ -59,7 +59,7 @@ impl BrokerConfig {
     }
 
     fn layered(mut file: File, environment: &Environment, flags: &Flags) -> Result<BrokerConfig, Error> {
-        let (mut variables, mut warnings) = environment.layer()?;
+        let (mut variables, mut warnings) = environment.layer();
         let mut providers = Providers::default();
         providers.configure(&mut file.layer);
         providers.configure(&mut variables);

@@ -71,15 +71,30 @@ pub fn is_known_name(name: &str) -> bool {
         || section == "listener" && LISTENER_KEYS.iter().any(|known| known.key == key)
 }
 
-/// Whether single listeners can have their own value.
+/// Whether single listeners can have their own value. A principal builder decides who a client is, so it must not pass as an unknown name.
 fn can_be_set_per_listener(name: &str) -> bool {
-    name.starts_with("ssl.") || name.starts_with("sasl.") || name == "connections.max.reauth.ms"
+    name.starts_with("ssl.")
+        || name.starts_with("sasl.")
+        || ["connections.max.reauth.ms", "principal.builder.class"].contains(&name)
+}
+
+/// The message for an unknown name that begins with [`LISTENER_PREFIX`].
+fn unknown_listener_name(name: &str) -> String {
+    let known = || broker_table::all().iter().map(|setting| setting.name).filter(|name| can_be_set_per_listener(name));
+    let splits = name.match_indices('.').map(|(at, _)| name.split_at(at + 1));
+    let candidates = splits.filter(|(scope, _)| scope.len() > LISTENER_PREFIX.len()).flat_map(|(scope, rest)| {
+        known().map(move |candidate| (strsim::damerau_levenshtein(rest, candidate), scope, candidate))
+    });
+    match candidates.min().filter(|(distance, ..)| *distance < 3) {
+        Some((_, scope, candidate)) => format!("unknown setting '{name}': did you mean '{scope}{candidate}'?"),
+        None => format!("'{name}' is unknown: only Kafka's settings of TLS and SASL can be set for a single listener"),
+    }
 }
 
 /// The message for a name that is not a broker setting of Kafka's.
 pub(super) fn unknown_kafka_name(name: &str) -> String {
     if has_listener_prefix(name) {
-        return format!("'{name}' is unknown: only settings of TLS and SASL can be set for a single listener");
+        return unknown_listener_name(name);
     }
     if let Some((_, instead)) = OLD_ADDRESSES.iter().find(|(old, _)| *old == name) {
         return format!("'{name}' was removed from Kafka: use {instead}");

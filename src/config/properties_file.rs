@@ -1,14 +1,13 @@
 //! Reads a `server.properties` as broker settings.
 //!
 //! Invariants:
-//! * as in Kafka, unknown names are ignored, with a warning. An unknown name for a single listener is an error, because its author
-//!   may rely on it for security;
+//! * as in Kafka, unknown names are ignored, with a warning;
 //! * the reader reports all errors, not only the first.
 
 use super::assignment::Assignment;
 use super::error::{Error, Place, Warning};
 use super::file::File;
-use super::names::{self, has_listener_prefix, unknown_kafka_name};
+use super::names::{self, unknown_kafka_name};
 use super::properties::{self, Line, Property};
 use super::references::check_unresolved;
 use super::text;
@@ -35,9 +34,6 @@ pub(super) fn read(file: &str, lines: &[Line<'_>]) -> Result<Vec<Result<Assignme
         let Line::Pair(Property { name, value, line, column }) = line else { continue };
         let place = |key: &str| Place::File { file: file.into(), line: *line, column: *column, key: key.into() };
         match names::find(name) {
-            None if has_listener_prefix(name) => {
-                wrong.push(Error::At { place: place(""), message: unknown_kafka_name(name) });
-            }
             None => pairs.push(Err(Warning { place: place(""), message: unknown_kafka_name(name) })),
             Some((scope, setting)) => {
                 let given = Assignment { setting, scope, text: text::trimmed(value).to_owned(), place: place(name) };

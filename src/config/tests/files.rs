@@ -39,8 +39,8 @@ fn import_turns_unknown_names_into_comments_with_a_reason() {
         imported.warnings[0].to_string(),
         "s:5:1: 'port' was removed from Kafka: use listeners=PLAINTEXT://:PORT"
     );
-    let refused = import_properties("s", "listener.name.internal.max.connections=5").unwrap_err();
-    assert!(refused[0].to_string().contains("single listener"), "the author may rely on the setting for security");
+    let imported = import_properties("s", "listener.name.internal.max.connections=5").unwrap();
+    assert!(imported.warnings[0].message.contains("single listener"));
 }
 
 #[test]

@@ -272,10 +272,10 @@ fn import_keeps_settings_that_apply_in_a_cluster() {
 
 #[test]
 fn import_reports_all_errors() {
-    let text = "listener.name.a.b=3\nremote.log.storage.system.enable=true\n  num.partitions=0\ndelegation.token.secret.key=sesame";
+    let text = "listener.name.a.ssl.client.auth=3\nremote.log.storage.system.enable=true\n  num.partitions=0\ndelegation.token.secret.key=sesame";
     let message = import_properties("s", text).unwrap_err().iter().map(Error::to_string).collect::<Vec<_>>().join("\n");
     for part in [
-        "s:1:1: 'listener.name.a.b'",
+        "s:1:1: listener.name.a.ssl.client.auth: Invalid",
         "s:2:1: remote.log",
         "s:3:3: num.partitions: Invalid",
         "s:4:1: delegation.token.secret.key",
@@ -352,7 +352,22 @@ fn errors_in_the_environment_name_the_variable() {
         message("KAFKA_NUM_PARTITIONS", "0"),
         "KAFKA_NUM_PARTITIONS=0: Invalid value 0 for configuration num.partitions: Value must be at least 1"
     );
-    assert!(message("KAFKA_LISTENER_NAME_SSL_MAX_CONNECTIONS", "5").contains("single listener"));
+    assert!(message("KAFKA_LISTENER_NAME_SSL_PRINCIPAL_BUILDER_CLASS", "a.B").contains("cannot load Java classes"));
+}
+
+#[test]
+fn unknown_variables_for_single_listeners_cause_warnings() {
+    for (name, expected) in [
+        ("KAFKA_LISTENER_NAME_PLAINTEXT_SASL_MECHANISM", "single listener"),
+        ("KAFKA_LISTENER_NAME_PLAINTEXT_SSL_KEYSTORE_CREDENTIALS", "single listener"),
+        ("KAFKA_LISTENER_NAME_A_SSL_CLIENT_AUHT", "did you mean 'listener.name.a.ssl.client.auth'?"),
+    ] {
+        let warnings = warnings(&in_environment(&[(name, "sesame")], &Flags::default()).unwrap());
+        assert!(
+            warnings.len() == 1 && warnings[0].contains(expected) && !warnings[0].contains("sesame"),
+            "{warnings:?}"
+        );
+    }
 }
 
 /// What Docker Compose files and Testcontainers set for a single node.
