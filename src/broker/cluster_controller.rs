@@ -10,7 +10,7 @@
 use super::listeners::{Opened, registration};
 use super::other_controllers::OtherControllers;
 use super::supervisor::Supervisor;
-use super::{Error, METADATA_FOLDER, controller, new_cluster_id, open_directory, takeover, users};
+use super::{Error, controller, initial_metadata, new_cluster_id, open_directory, takeover, users};
 use crate::client::text;
 use crate::config::{BrokerConfig, ControllerConfig, Password};
 use crate::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
@@ -46,7 +46,7 @@ pub(super) async fn open(
 ) -> Result<(DataDirectory, ClusterId, ClusterController), Error> {
     let settings = config.controller.as_ref().expect("the node is a controller");
     let (mut directory, known) = open_directory(config, &disk)?;
-    let (folder, node_id) = (config.data_dir.join(METADATA_FOLDER), config.node_id);
+    let (folder, node_id) = (config.metadata_folder(), config.node_id);
     let (registration, others) =
         (registration(config, listeners), Arc::new(OtherControllers::new(node_id, settings, QUORUM_MESSAGE)));
     let mut peers = peer_settings(config, settings, &registration, &others);
@@ -96,14 +96,14 @@ pub(super) async fn open(
         min_insync_replicas: config.log.insync_replicas_min as usize,
         ..ClusterSettings::default()
     };
-    let controller =
-        Arc::new(controller(config, quorum.clone(), clock).with_cluster_settings(settings).with_takeover(takeover));
+    let controller = controller(config, quorum.clone(), clock).with_cluster_settings(settings).with_takeover(takeover);
+    let controller = Arc::new(controller.with_initial_metadata(initial_metadata::read(config, &directory)?));
     Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration }))
 }
 
 /// What `klamm format` has stored. The quorum reports a damaged file.
 pub(super) fn formatted(config: &BrokerConfig) -> Option<MetadataOwner> {
-    QuorumStateFile::read(&config.data_dir.join(METADATA_FOLDER)).ok()??.klamm
+    QuorumStateFile::read(&config.metadata_folder()).ok()??.klamm
 }
 
 fn peer_settings(

@@ -4,7 +4,7 @@
 //! * the directory of another cluster or of a standalone broker is not changed;
 //! * the directory is not marked as in use before the controllers know how the previous process ended.
 
-use super::{Error, METADATA_FOLDER};
+use super::Error;
 use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::controller::BrokerRegistration;
@@ -44,7 +44,7 @@ pub(super) fn keep_standalone(mut config: BrokerConfig) -> Result<BrokerConfig, 
 }
 
 fn is_standalone(config: &BrokerConfig) -> Result<bool, Error> {
-    let found = Quorum::find(&config.data_dir.join(METADATA_FOLDER))?;
+    let found = Quorum::find(&config.metadata_folder())?;
     Ok(!matches!(found, quorum::Found::Nothing | quorum::Found::OfCluster))
 }
 
@@ -53,7 +53,7 @@ fn is_standalone(config: &BrokerConfig) -> Result<bool, Error> {
 /// # Errors
 /// It is still one of several voters.
 fn was_removed_from_voters(config: &BrokerConfig) -> Result<bool, Error> {
-    let (folder, node_id) = (config.data_dir.join(METADATA_FOLDER), config.node_id);
+    let (folder, node_id) = (config.metadata_folder(), config.node_id);
     let quorum::Found::Log(Some((cluster_id, _))) = Quorum::find(&folder)? else { return Ok(false) };
     let identity = QuorumConfig { node_id, cluster_id, directory_id: Default::default(), disk: Disk::system() };
     match Quorum::read_voters(&folder, &identity)? {
@@ -74,6 +74,7 @@ pub(super) async fn join(
 ) -> Result<(DataDirectory, ClusterMembership), Error> {
     let tuning = storage::Tuning { reserve_bytes: config.storage.reserve_bytes, ..storage::Tuning::default() };
     let mut directory = DataDirectory::inspect(disk, &config.data_dir, config.node_id, tuning)?;
+    directory.set_metadata_directory(config.metadata_dir.as_deref())?;
     if is_standalone(config)? && !was_removed_from_voters(config)? {
         return Err(Error::Cluster(format!(
             "{} belongs to a standalone broker with its own metadata, which an existing cluster cannot take over. Choose another data \
@@ -90,7 +91,7 @@ pub(super) async fn join(
     directory.format(&cluster_id)?;
     let membership = identity(config, cluster, &directory, &cluster_id, registration)?;
     let owner = MetadataOwner::new(cluster_id.clone(), config.node_id, false);
-    let (folder, new) = (config.data_dir.join(METADATA_FOLDER), Replay::new(cluster_id));
+    let (folder, new) = (config.metadata_folder(), Replay::new(cluster_id));
     let (stored, replay) = StoredLog::open(directory.disk(), &folder, owner, new).map_err(Error::Cluster)?;
     let source = MetadataSource::Controllers(stored, Box::new(replay));
     let member = ClusterMembership::join(membership, source).await.map_err(Error::Cluster)?;

@@ -19,8 +19,10 @@
 mod builder;
 mod certificates;
 mod cluster_controller;
+mod cluster_warnings;
 mod error;
 mod housekeeping;
+pub(crate) mod initial_metadata;
 mod listeners;
 mod membership;
 mod other_controllers;
@@ -71,7 +73,7 @@ pub use builder::{BuildError, Builder};
 pub use error::Error;
 pub use listeners::BoundListener;
 
-/// The directory of the metadata log within the data directory.
+/// The name of the folder of the metadata log. [`BrokerConfig::metadata_folder`] is its path.
 const METADATA_FOLDER: &str = "__cluster_metadata-0";
 
 /// The maximum interval for retrying partitions that could not be opened on a full disk.
@@ -244,6 +246,8 @@ impl Broker {
             });
         }
         if let (Some(member), Some(cluster)) = (broker.metadata.member(), &broker.config.cluster) {
+            cluster_warnings::warn_about_min_insync_replicas(&broker.config, &member.image());
+            broker.supervisor.run(cluster_warnings::watch_addresses(broker.config.node_id, member.subscribe()));
             broker.replicate(member, cluster).await;
             // The broker must accept requests before it can lead partitions.
             broker.supervisor.unless_failed(member.serve()).await.map_err(Error::Cluster)?;
@@ -319,8 +323,8 @@ impl Broker {
     /// # Errors
     /// Why the topic could not be created, with Kafka's wording.
     pub async fn create_topic(&self, name: &str, partitions: Option<i32>) -> Result<(), String> {
-        let topic = NewTopic { name: name.to_owned(), partitions, ..NewTopic::default() };
-        self.services.create_topic(topic).await
+        let topic = NewTopic::automatic(name, &self.config);
+        self.services.create_topic(NewTopic { partitions: partitions.or(topic.partitions), ..topic }).await
     }
 
     /// Makes the next request of an API fail, whichever client sends it. Intended for tests of clients.
@@ -403,7 +407,7 @@ impl Drop for Broker {
 
 /// The ID of the cluster that this node founds.
 fn new_cluster_id(config: &BrokerConfig) -> ClusterId {
-    let cluster_id = config.cluster_id.clone().unwrap_or_else(ClusterId::random);
+    let cluster_id = config.cluster_id.clone().or(config.proposed_cluster_id.clone()).unwrap_or_else(ClusterId::random);
     info!(%cluster_id, path = %config.data_dir.display(), "formatting a new data directory");
     cluster_id
 }
@@ -413,14 +417,16 @@ fn new_cluster_id(config: &BrokerConfig) -> ClusterId {
 fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, Option<ClusterId>), Error> {
     let tuning = storage::Tuning { reserve_bytes: config.storage.reserve_bytes, ..storage::Tuning::default() };
     let path = || config.data_dir.clone();
-    let directory = DataDirectory::inspect(disk.clone(), &config.data_dir, config.node_id, tuning)?;
+    let mut directory = DataDirectory::inspect(disk.clone(), &config.data_dir, config.node_id, tuning)?;
+    directory.set_metadata_directory(config.metadata_dir.as_deref())?;
+    directory.expect_metadata_log()?;
     let known = directory.cluster_id().cloned();
     let unknown_owner = || {
         let damage = directory.meta_damage().unwrap_or("the file is missing");
         Error::UnknownOwner { path: path(), damage: damage.into() }
     };
     let has_other_controllers = config.controller.as_ref().is_some_and(|controller| controller.has_others());
-    let cluster_id = match Quorum::find(&config.data_dir.join(METADATA_FOLDER))? {
+    let cluster_id = match Quorum::find(&config.metadata_folder())? {
         quorum::Found::Log(Some((cluster_id, node_id))) => {
             if known.is_none() && node_id != config.node_id {
                 return Err(storage::Error::WrongNode { path: path(), found: node_id, expected: config.node_id }.into());

@@ -9,7 +9,8 @@ use super::listeners::{Opened, registration};
 use super::own_controller::OwnController;
 use super::supervisor::Supervisor;
 use super::{
-    Error, METADATA_FOLDER, cluster_controller, controller, membership, new_cluster_id, open_directory, takeover, users,
+    Error, cluster_controller, controller, initial_metadata, membership, new_cluster_id, open_directory, takeover,
+    users,
 };
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, Controller};
@@ -116,10 +117,11 @@ impl Node<'_> {
         let directory_id = directory.directory_id().unwrap_or_else(TopicId::random).0;
         let (node_id, disk) = (config.node_id, disk.clone());
         let quorum_config = QuorumConfig { node_id, cluster_id: cluster_id.clone(), directory_id, disk };
-        let quorum = Quorum::open(&config.data_dir.join(METADATA_FOLDER), quorum_config).await?;
+        let quorum = Quorum::open(&config.metadata_folder(), quorum_config).await?;
         cluster_controller::expect_no_other_nodes(config, &quorum.image())?;
         directory.format(&cluster_id)?;
-        let controller = controller(config, quorum, clock);
+        let controller =
+            controller(config, quorum, clock).with_initial_metadata(initial_metadata::read(config, &directory)?);
         controller.finalize_initial_features().await?;
         controller
             .register_broker(BrokerRegistration {

@@ -6,7 +6,8 @@
 //! * without it, the first start chooses an ID, or gets it from the controllers.
 
 use super::{FAILED, USAGE, with_path};
-use crate::config::{BrokerConfig, Environment, Flags, parse_voters};
+use crate::broker::initial_metadata::{Choices, InvalidChoice};
+use crate::config::{self, BrokerConfig, Environment, Flags, parse_initial_controllers};
 use crate::runtime::Disk;
 use crate::storage::{DataDirectory, Error, MetadataOwner, QuorumStateFile, Tuning};
 use crate::types::{BrokerId, ClusterId, TopicId};
@@ -18,10 +19,10 @@ use std::process::ExitCode;
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
 pub(super) struct Arguments {
     /// Use this cluster ID, for instance from kafka-storage.sh random-uuid [env: CLUSTER_ID] [default: a new one]
-    #[arg(long, value_name = "ID", value_parser = parse)]
+    #[arg(short = 't', long, value_name = "ID", value_parser = parse, allow_hyphen_values = true)]
     cluster_id: Option<ClusterId>,
     /// Read this configuration file, klamm.toml or server.properties.
-    #[arg(long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Format this directory [env: KAFKA_LOG_DIRS] [default: ./klamm-data]
     #[arg(long, value_name = "DIRECTORY")]
@@ -30,11 +31,26 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "ID")]
     node_id: Option<String>,
     /// Found the cluster with these controllers, each as ID@HOST:PORT.
-    #[arg(long, value_name = "LIST", value_delimiter = ',')]
+    #[arg(short = 'I', long, value_name = "LIST", value_delimiter = ',')]
     initial_controllers: Vec<String>,
     /// Found the cluster with this controller as its only voter.
-    #[arg(long, conflicts_with = "initial_controllers")]
+    #[arg(short, long, conflicts_with = "initial_controllers")]
     standalone: bool,
+    /// Join the cluster that other controllers found.
+    #[arg(short = 'N', long, conflicts_with_all = ["initial_controllers", "standalone"])]
+    no_initial_controllers: bool,
+    /// Create this user in a new cluster: SCRAM-SHA-256=[name=NAME,password=PASSWORD] [repeatable]
+    #[arg(short = 'S', long, value_name = "USER")]
+    add_scram: Vec<String>,
+    /// Give a new cluster the features of this release of Apache Kafka, 4.1 to 4.3.
+    #[arg(short, long, value_name = "VERSION")]
+    release_version: Option<String>,
+    /// Give a feature of a new cluster this level [repeatable]
+    #[arg(short, long, value_name = "NAME=LEVEL")]
+    feature: Vec<String>,
+    /// Leave a formatted directory as it is, even if it belongs to another cluster.
+    #[arg(short = 'g', long)]
+    ignore_formatted: bool,
     /// Prepare to replace these running controllers of Apache Kafka, each as HOST:PORT.
     #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "cluster_id")]
     take_over_from: Vec<String>,
@@ -44,90 +60,138 @@ fn parse(text: &str) -> Result<ClusterId, &'static str> {
     ClusterId::parse(text).ok_or("write 22 characters of URL-safe base64, or another text without spaces")
 }
 
-/// Formats the directory and prints its cluster ID.
-pub(super) fn run(arguments: &Arguments) -> ExitCode {
-    let Arguments { cluster_id, config, data_dir, node_id, .. } = arguments.clone();
-    let flags = Flags { data_dir, node_id, ..Flags::default() };
-    let config = match BrokerConfig::load_in(&Environment::of_process(), config.as_deref(), &flags) {
-        Ok(config) => config,
-        Err(error) => {
-            eprintln!("klamm: {error}");
-            return ExitCode::from(USAGE);
-        }
-    };
-    let wanted = cluster_id.or(config.cluster_id.clone());
-    let path = config.data_dir.display();
-    let founders = match founders(arguments, config.node_id) {
-        Ok(founders) => founders,
-        Err(reason) => {
-            eprintln!("klamm: --initial-controllers: {reason}");
-            return ExitCode::from(USAGE);
-        }
-    };
-    match format(&config, wanted, founders, &arguments.take_over_from) {
-        Ok((cluster_id, true)) => {
-            let role = if config.controller.is_some() { "controller" } else { "broker" };
-            println!("{path} was formatted: {role} {} of cluster {cluster_id}", config.node_id);
-        }
-        Ok((cluster_id, false)) => println!("{path} belongs to cluster {cluster_id} already"),
-        Err(error) => {
-            eprintln!("klamm: {}", with_path(&config.data_dir, error));
-            return ExitCode::from(FAILED);
-        }
-    }
-    ExitCode::SUCCESS
+/// Why the directory was not formatted.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Config(#[from] config::Error),
+    #[error(transparent)]
+    Choice(#[from] InvalidChoice),
+    #[error("{0}")]
+    Usage(&'static str),
+    #[error(
+        "--initial-controllers: the list lacks this node, {0}. To join their cluster, use --no-initial-controllers"
+    )]
+    NotListed(BrokerId),
+    #[error(transparent)]
+    Storage(#[from] Error),
+    #[error("{0}")]
+    HasData(&'static str),
 }
 
 /// The first voters of a cluster, with their addresses.
 type Founders = BTreeMap<BrokerId, String>;
 
-fn founders(arguments: &Arguments, own: BrokerId) -> Result<Founders, String> {
-    if arguments.standalone {
-        return Ok(Founders::from([(own, String::new())]));
-    }
-    let mut founders = parse_voters(&arguments.initial_controllers).map_err(|_| "write each one as ID@HOST:PORT")?;
-    // Kafka's lists have directory IDs. They are ignored: a script that formats a replaced disk must not give it the lost one's identity.
-    for address in founders.values_mut() {
-        if let Some((before, _)) = address.rsplit_once(':').filter(|(_, last)| last.parse::<TopicId>().is_ok()) {
-            *address = before.to_owned();
+/// Formats the directory and prints its cluster ID.
+pub(super) fn run(arguments: &Arguments) -> ExitCode {
+    let flags = Flags { data_dir: arguments.data_dir.clone(), node_id: arguments.node_id.clone(), ..Flags::default() };
+    let config = match BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &flags) {
+        Ok(config) => config,
+        Err(error) => return refuse(&Failure::Config(error)),
+    };
+    match format(&config, arguments) {
+        Ok(result) => {
+            println!("{} {result}", config.data_dir.display());
+            ExitCode::SUCCESS
         }
-    }
-    match founders.len() {
-        0 => Ok(founders),
-        _ if !founders.contains_key(&own) => Err(format!("the list lacks this node, {own}")),
-        2.. if arguments.cluster_id.is_none() => Err("all of them need the same --cluster-id".into()),
-        _ => Ok(founders),
+        Err(error @ (Failure::Storage(_) | Failure::HasData(_))) => {
+            eprintln!("klamm: {}", with_path(&config.data_dir, error));
+            ExitCode::from(FAILED)
+        }
+        Err(error) => refuse(&error),
     }
 }
 
-/// Returns the cluster, and whether the directory is new there.
-fn format(
-    config: &BrokerConfig,
-    wanted: Option<ClusterId>,
-    founders: Founders,
-    predecessors: &[String],
-) -> Result<(ClusterId, bool), String> {
-    let text = |error: Error| error.to_string();
-    let directory = DataDirectory::inspect(Disk::system(), &config.data_dir, config.node_id, Tuning::default());
-    let mut directory = directory.map_err(text)?;
+fn refuse(error: &Failure) -> ExitCode {
+    eprintln!("klamm: {error}");
+    ExitCode::from(USAGE)
+}
+
+/// Returns what has happened to the directory.
+fn format(config: &BrokerConfig, arguments: &Arguments) -> Result<String, Failure> {
+    let Arguments { release_version, feature, add_scram, take_over_from: predecessors, .. } = arguments;
+    let wanted = arguments.cluster_id.clone().or(config.cluster_id.clone());
+    let founders = founders(arguments, config)?;
+    if founders.len() > 1 && wanted.is_none() && config.proposed_cluster_id.is_none() {
+        return Err(Failure::Usage("--initial-controllers: all of them need the same --cluster-id"));
+    }
+    let choices = Choices::parse(release_version.as_deref(), feature, add_scram)?;
+    let mut directory = DataDirectory::inspect(Disk::system(), &config.data_dir, config.node_id, Tuning::default())?;
+    directory.set_metadata_directory(config.metadata_dir.as_deref())?;
+    if !is_only_broker(config) {
+        directory.expect_metadata_log()?;
+    }
     let known = directory.cluster_id().cloned();
-    let metadata = config.data_dir.join("__cluster_metadata-0");
-    let has_data = metadata.exists() || !directory.partitions().map_err(text)?.is_empty();
+    if let Some(known) = known.as_ref().filter(|_| arguments.ignore_formatted) {
+        if let Some(wanted) = wanted.filter(|wanted| wanted != known) {
+            eprintln!("note: the directory keeps its cluster ID, and does not get {wanted}");
+        }
+        return Ok(format!("belongs to cluster {known} already"));
+    }
+    let metadata = config.metadata_folder();
+    let has_metadata = metadata.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+    let has_data = has_metadata || !directory.partitions()?.is_empty();
     if known.is_none() && has_data {
-        return Err("it has data, but no valid meta.properties. Start the broker, which restores the file or reports the reason".into());
+        return Err(Failure::HasData(
+            "it has data, but no valid meta.properties. Start the broker, which restores the file or reports the reason",
+        ));
     }
     let stored = QuorumStateFile::read(&metadata).ok().flatten().and_then(|state| state.klamm);
     if has_data && !predecessors.is_empty() && stored.is_none_or(|owner| owner.predecessors.is_empty()) {
-        return Err("it has data already; a takeover needs an empty data directory".into());
+        return Err(Failure::HasData("it has data already; a takeover needs an empty data directory"));
     }
-    let cluster_id = wanted.or(known.clone()).unwrap_or_else(ClusterId::random);
-    directory.format(&cluster_id).map_err(text)?;
+    let cluster_id = wanted.or(known.clone()).or(config.proposed_cluster_id.clone()).unwrap_or_else(ClusterId::random);
+    directory.format(&cluster_id)?;
+    if !choices.is_empty() {
+        save_choices(&choices, config, (!has_data).then_some(&directory))?;
+    }
     if !has_data && (!founders.is_empty() || !predecessors.is_empty()) {
-        directory.format_as(&cluster_id, TopicId::random()).map_err(text)?;
+        directory.format_as(&cluster_id, TopicId::random())?;
         let mut owner = MetadataOwner::new(cluster_id.clone(), config.node_id, true);
-        (owner.initial_voters, owner.predecessors) = (founders, predecessors.to_vec());
-        directory.disk().create_folders(&metadata).map_err(|error| error.to_string())?;
-        QuorumStateFile::new(owner).write(directory.disk(), &metadata).map_err(text)?;
+        (owner.initial_voters, owner.predecessors) = (founders, predecessors.clone());
+        let created = directory.disk().create_folders(&metadata);
+        created.map_err(|source| Error::Io { operation: "create", path: metadata.clone(), source })?;
+        QuorumStateFile::new(owner).write(directory.disk(), &metadata)?;
     }
-    Ok((cluster_id, known.is_none()))
+    if known.is_some() {
+        return Ok(format!("belongs to cluster {cluster_id} already"));
+    }
+    let role = if config.controller.is_some() { "controller" } else { "broker" };
+    Ok(format!("was formatted: {role} {} of cluster {cluster_id}", config.node_id))
+}
+
+fn is_only_broker(config: &BrokerConfig) -> bool {
+    config.cluster.is_some() && config.controller.is_none()
+}
+
+fn founders(arguments: &Arguments, config: &BrokerConfig) -> Result<Founders, Failure> {
+    let own = config.node_id;
+    if arguments.standalone && is_only_broker(config) {
+        return Err(Failure::Usage("--standalone needs a node with the role controller: set process.roles"));
+    }
+    if arguments.standalone {
+        return Ok(Founders::from([(own, String::new())]));
+    }
+    let founders = parse_initial_controllers(&arguments.initial_controllers)
+        .ok_or(Failure::Usage("--initial-controllers: write each one as ID@HOST:PORT"))?;
+    // Scripts often give all nodes the same options.
+    if is_only_broker(config) {
+        return Ok(Founders::new());
+    }
+    if !founders.is_empty() && !founders.contains_key(&own) {
+        return Err(Failure::NotListed(own));
+    }
+    Ok(founders)
+}
+
+/// Stores users and features in a directory that has no data yet, if its node can found a cluster.
+fn save_choices(choices: &Choices, config: &BrokerConfig, empty: Option<&DataDirectory>) -> Result<(), Error> {
+    let Some(directory) = empty.filter(|_| !is_only_broker(config)) else {
+        eprintln!(
+            "note: users and features are ignored here; they apply when the controllers of a new cluster are first formatted"
+        );
+        return Ok(());
+    };
+    choices.notes.iter().for_each(|note| eprintln!("note: {note}"));
+    choices.save(directory)
 }

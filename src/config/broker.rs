@@ -28,6 +28,8 @@ pub struct BrokerConfig {
     pub node_id: BrokerId,
     /// `log.dirs`: the data directory; only one is supported.
     pub data_dir: PathBuf,
+    /// `metadata.log.dir`. `None`: the data directory has the metadata log.
+    pub metadata_dir: Option<PathBuf>,
     /// `broker.rack`.
     pub rack: Option<String>,
     /// `listeners` with `advertised.listeners`: at least one.
@@ -62,6 +64,8 @@ pub struct BrokerConfig {
     pub controller: Option<ControllerConfig>,
     /// The cluster ID for a new data directory. `None`: a generated one.
     pub cluster_id: Option<ClusterId>,
+    /// The ID of a cluster that this node founds. Unlike `cluster_id`, it does not keep the node from joining a cluster with another one.
+    pub proposed_cluster_id: Option<ClusterId>,
     /// Problems that do not keep the broker from starting.
     pub warnings: Vec<Warning>,
     /// Settings from the file, the environment and the command line.
@@ -70,6 +74,13 @@ pub struct BrokerConfig {
     pub(super) dynamic: DynamicSettings,
     /// Both merged: the values that apply.
     pub(super) effective: Settings,
+}
+
+impl BrokerConfig {
+    /// The folder of the metadata log.
+    pub fn metadata_folder(&self) -> PathBuf {
+        self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join("__cluster_metadata-0")
+    }
 }
 
 /// Limits on connections and requests.

@@ -40,7 +40,9 @@ as comments.
 |---|---|
 | `KAFKA_NUM_PARTITIONS` | `num.partitions`, as in Apache Kafka's image: `_` for `.`, `__` for `_` and `___` for `-` |
 | `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`: `KLAMM_`, the section and the key, for keys without a name in Kafka |
+| `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY`. They count as `controller.quorum.voters` unless that is set; the directory IDs are ignored |
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
+| `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins a cluster takes its ID |
 
 Unknown `KAFKA_` variables are ignored with a warning, except those for a JVM or a script, such as `KAFKA_HEAP_OPTS`. The
 [container image](operations.md#containers) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.

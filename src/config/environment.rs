@@ -3,30 +3,30 @@
 //! * `KAFKA_*` as in Apache Kafka's image: a name of server.properties in capitals, with `_` for `.`, `__` for `_` and `___` for `-`;
 //! * `KLAMM_*` for Klamm's own keys without a name in Kafka: `KLAMM_ADMIN_LISTEN` is `listen` in `[admin]`;
 //! * `KAFKA_OPTS` may name a login configuration file;
-//! * `CLUSTER_ID` is the cluster ID of a new data directory.
+//! * `KAFKA_INITIAL_CONTROLLERS` lists the first controllers of a dynamic quorum, as in Bitnami's image;
+//! * `CLUSTER_ID` is the cluster ID of a new data directory, and Bitnami's `KAFKA_CLUSTER_ID` that of a new cluster.
 //!
-//! Invariants:
-//! * an unknown `KAFKA_*` variable causes a warning, unless Kafka's scripts use it;
-//! * an unknown variable for a single listener is an error, because its author may rely on it for security.
+//! Invariant: an unknown `KAFKA_*` variable causes a warning, unless Kafka's scripts use it.
 //!
 //! Source: `kafka.docker.KafkaDockerWrapper`.
 
 use super::assignment::{Assignment, Layer};
 use super::error::{Error, Place, Warning};
 use super::login_file::LoginFile;
-use super::names::{self, has_listener_prefix, unknown_kafka_name};
+use super::names::{self, unknown_kafka_name};
 use super::native_table::{KEYS, Native, NativeKey};
-use super::text;
+use super::{initial_controllers, text};
 use crate::types::ClusterId;
 
 const PREFIX: &str = "KAFKA_";
 const NATIVE_PREFIX: &str = "KLAMM_";
 const CLUSTER_ID: &str = "CLUSTER_ID";
+/// Bitnami's variables for the cluster ID, the newer one first.
+const PROPOSED_CLUSTER_IDS: [&str; 2] = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 const JVM_OPTIONS: &str = "KAFKA_OPTS";
 
 /// Variables that Kafka's scripts and images use for a JVM or a shell.
 const SCRIPT_VARIABLES: &[&str] = &[
-    "KAFKA_CLUSTER_ID",
     "KAFKA_DEBUG",
     "KAFKA_GC_LOG_OPTS",
     "KAFKA_HEAP_OPTS",
@@ -51,6 +51,10 @@ pub struct Environment {
     /// The `KLAMM_*` variables, sorted by name.
     native: Vec<(String, String)>,
     cluster_id: Option<String>,
+    /// The values of [`PROPOSED_CLUSTER_IDS`].
+    proposed_cluster_ids: [String; 2],
+    /// The value of `KAFKA_INITIAL_CONTROLLERS`.
+    pub(super) initial_controllers: String,
     /// The JVM options in `KAFKA_OPTS`.
     jvm_options: String,
     /// The `KAFKA_*` and `KLAMM_*` variables whose values are not UTF-8.
@@ -127,6 +131,12 @@ impl Environment {
         }
     }
 
+    /// The ID for a cluster that this node founds, if one is set.
+    pub(super) fn proposed_cluster_id(&self) -> Option<ClusterId> {
+        let texts = self.proposed_cluster_ids.iter().map(|text| text.trim());
+        texts.filter(|text| !text.is_empty()).find_map(ClusterId::parse)
+    }
+
     /// The cluster ID for a new data directory, if one is set.
     ///
     /// # Errors
@@ -152,6 +162,10 @@ impl FromIterator<(String, String)> for Environment {
         for (name, value) in variables {
             if name == CLUSTER_ID {
                 environment.cluster_id = Some(value);
+            } else if name == initial_controllers::VARIABLE {
+                environment.initial_controllers = value;
+            } else if let Some(index) = PROPOSED_CLUSTER_IDS.iter().position(|known| *known == name) {
+                environment.proposed_cluster_ids[index] = value;
             } else if name == JVM_OPTIONS {
                 environment.jvm_options = value;
             } else if ours(&name) {

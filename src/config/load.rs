@@ -10,7 +10,7 @@ use super::flags::Flags;
 use super::listener::HostPort;
 use super::references::Providers;
 use super::settings::Settings;
-use super::{properties, properties_file, text};
+use super::{initial_controllers, properties, properties_file, text};
 use std::path::Path;
 
 impl BrokerConfig {
@@ -72,7 +72,7 @@ impl BrokerConfig {
         let mut layer = flags.layer(&settings)?;
         providers.configure(&mut layer);
         warnings.extend(providers.resolve_layer(&mut layer)?);
-        let settings = settings.merged_with(layer)?;
+        let settings = initial_controllers::apply(settings.merged_with(layer)?, &environment.initial_controllers)?;
         let mut native = file.native;
         warnings.extend(environment.set_native(&mut native)?);
         flags.set_native(&mut native)?;
@@ -83,6 +83,7 @@ impl BrokerConfig {
         };
         let mut config = BrokerConfig::resolve(settings, native).map_err(with_cause)?;
         config.cluster_id = environment.cluster_id()?;
+        config.proposed_cluster_id = environment.proposed_cluster_id();
         config.warnings.extend(file.warnings);
         config.warnings.extend(warnings);
         config.warnings.extend(unread);

@@ -56,6 +56,11 @@ impl BrokerConfig {
         let mut config = BrokerConfig {
             node_id: voters::node_id(&settings),
             data_dir: data_dir(&settings)?,
+            metadata_dir: settings
+                .text("metadata.log.dir")
+                .map(str::trim)
+                .filter(|path| !path.is_empty())
+                .map(PathBuf::from),
             rack: settings.text("broker.rack").map(str::trim).filter(|rack| !rack.is_empty()).map(str::to_owned),
             listeners,
             network: network(&settings)?,
@@ -116,6 +121,7 @@ impl BrokerConfig {
             cluster,
             controller,
             cluster_id: None,
+            proposed_cluster_id: None,
             dynamic: DynamicSettings::default(),
             effective: settings.clone(),
             settings,

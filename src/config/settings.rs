@@ -15,7 +15,7 @@ use super::names::LISTENER_PREFIX;
 use super::sasl_config::SaslMechanism;
 use super::setting::{Family, Setting};
 use super::value::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The values that were set, by name.
@@ -24,6 +24,8 @@ pub(super) struct Settings {
     common: BTreeMap<&'static str, Assignment>,
     /// Settings for single listeners, by their full names.
     for_listeners: BTreeMap<String, Assignment>,
+    /// The names in `common` whose values follow from other settings.
+    implied: BTreeSet<&'static str>,
     /// The login modules of listeners without a `sasl.jaas.config` of their own.
     pub(super) login_file: LoginFile,
 }
@@ -158,6 +160,19 @@ impl Settings {
             Some(given) => self.common.insert(name, given),
             None => self.common.remove(name),
         };
+    }
+
+    /// Gives `name` a value that follows from `cause`, unless it has one.
+    pub(super) fn imply(&mut self, name: &'static str, text: &str, cause: &Assignment) {
+        if self.assigned(name).is_none() {
+            self.set(name, Some(Assignment { setting: setting(name), text: text.into(), ..cause.clone() }));
+            self.implied.insert(name);
+        }
+    }
+
+    /// Whether the author of the configuration has set `name`, so that its value is neither a default nor implied.
+    pub(super) fn is_explicit(&self, name: &str) -> bool {
+        self.common.contains_key(name) && !self.implied.contains(name)
     }
 
     /// The value that was set for `name`.

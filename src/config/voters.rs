@@ -95,10 +95,9 @@ pub(super) fn with_defaults(mut settings: Settings) -> Settings {
             set(&mut settings, name, if text.is_empty() { own.clone() } else { format!("{text},{own}") });
         }
     }
-    for (name, value) in [("default.replication.factor", "3"), ("min.insync.replicas", "2")] {
-        if voters.len() >= 3 && has_role("broker") && settings.assigned(name).is_none() {
-            set(&mut settings, name, value.into());
-        }
+    if voters.len() >= 3 && has_role("broker") {
+        settings.imply("default.replication.factor", "3", &given);
+        settings.imply("min.insync.replicas", "2", &given);
     }
     settings
 }

@@ -18,6 +18,7 @@ mod cluster;
 mod configs;
 mod error;
 mod features;
+mod initial_metadata;
 mod partitions;
 mod placement;
 mod quotas;
@@ -39,6 +40,7 @@ pub use cluster::ClusterSettings;
 pub use configs::{Changed, ConfigChanges, ConfigOperation, ConfiguredResource, OtherOverrides};
 pub use error::{Error, TopicError};
 pub use features::{Direction, FeatureUpdate, InvalidUpdate, check_finalized};
+pub use initial_metadata::{InitialMetadata, InitialUser};
 pub use partitions::{CreatedPartitions, NewPartitions};
 pub use quotas::{AlteredQuotas, NamedEntity, QuotaChanges};
 pub use scram::{AlteredScram, InvalidScramChange, ScramChange};
@@ -139,6 +141,7 @@ pub struct Controller {
     cluster: ClusterState,
     unclean_elections: AtomicU64,
     takeover: Option<Takeover>,
+    initial: InitialMetadata,
 }
 
 impl Controller {
@@ -190,7 +193,17 @@ impl Controller {
         let (authority, deciding) = (authority.into(), tokio::sync::Mutex::new(()));
         let cluster = ClusterState::new(ClusterSettings::default(), config_rules.local);
         let unclean_elections = AtomicU64::new(0);
-        Controller { authority, clock, defaults, config_rules, deciding, cluster, unclean_elections, takeover: None }
+        Controller {
+            authority,
+            clock,
+            defaults,
+            config_rules,
+            deciding,
+            cluster,
+            unclean_elections,
+            takeover: None,
+            initial: InitialMetadata::default(),
+        }
     }
 
     /// Sets how this node controls the other brokers of a cluster. Must be called before the first request of a broker.
@@ -204,6 +217,12 @@ impl Controller {
     #[must_use]
     pub fn with_takeover(self, takeover: Option<Takeover>) -> Controller {
         Controller { takeover, ..self }
+    }
+
+    /// Sets what the metadata begins with if the cluster is new.
+    #[must_use]
+    pub fn with_initial_metadata(self, initial: InitialMetadata) -> Controller {
+        Controller { initial, ..self }
     }
 
     /// The takeover with which this process has started.
@@ -366,6 +385,9 @@ impl Controller {
     /// The quorum could not commit the change; [`Error::UnsupportedFeature`].
     pub async fn finalize_initial_features(&self) -> Result<Decided<()>, Error> {
         self.decide(|image| {
+            if image.features.is_empty() {
+                return Ok((self.initial.of_single_broker(), ()));
+            }
             // A broker that was the controller of a cluster keeps its features.
             let is_of_cluster = image.controllers.contains_key(&self.config_rules.local);
             features::decide_initial_levels(image, if is_of_cluster { CLUSTER_FEATURES } else { SUPPORTED_FEATURES })

@@ -6,6 +6,7 @@
 use super::error::quota_exceeded;
 use super::placement::{led, place};
 use super::{ConfigCheck, Decision, Defaults, TopicError};
+use crate::config::BrokerConfig;
 use crate::metadata::records::RemoveTopicRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic, topic_records};
 use crate::quota::MutationQuota;
@@ -32,6 +33,18 @@ pub struct NewTopic {
     pub assignments: Vec<(i32, Vec<i32>)>,
     /// Its settings.
     pub configs: Vec<(String, Option<String>)>,
+}
+
+impl NewTopic {
+    /// A topic that a broker creates by itself: with that broker's defaults as far as it sets them, and otherwise the controller's.
+    pub fn automatic(name: &str, broker: &BrokerConfig) -> NewTopic {
+        NewTopic {
+            name: name.to_owned(),
+            partitions: broker.explicit_partitions(),
+            replication_factor: broker.explicit_replication_factor(),
+            ..NewTopic::default()
+        }
+    }
 }
 
 /// A topic to delete.

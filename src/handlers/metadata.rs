@@ -190,7 +190,7 @@ fn failed_topic(name: String, code: ErrorCode) -> MetadataResponseTopic {
 /// Creates missing topics with the broker's defaults, and waits until they accept records. If that fails, clients get
 /// UNKNOWN_TOPIC_OR_PARTITION as in Kafka, and retry.
 async fn create(services: &Services, call: &Call<'_>, names: Vec<String>) {
-    let topics = names.iter().map(|name| NewTopic { name: name.clone(), ..NewTopic::default() }).collect();
+    let topics = names.iter().map(|name| NewTopic::automatic(name, &services.config)).collect();
     // Strict in every version, because Kafka's broker uses the newest version of CreateTopics here.
     let mut quota = mutation_quota(services, call, 0);
     let created = match services.controller.create_topics_for(&requester(call), topics, &mut quota).await {

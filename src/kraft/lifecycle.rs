@@ -185,7 +185,16 @@ impl Lifecycle {
                 return Err(refusal::of_registration(code, &self.membership));
             }
             if !is_logged {
-                info!("waiting until the controllers close the session of the previous process with this node.id");
+                match refusal::other_owner_of_id(&self.published.image(), &self.membership) {
+                    Some(address) => warn!(
+                        address,
+                        "another broker has registered with this node.id. Give each node its own node.id. If this one replaces the \
+                         other, it continues when that session has expired"
+                    ),
+                    None => info!(
+                        "waiting until the controllers close the session of the previous process with this node.id"
+                    ),
+                }
                 is_logged = true;
             }
             sleep(Duration::from_millis(500)).await;

@@ -54,6 +54,16 @@ pub(super) fn of_registration(code: i16, membership: &MembershipConfig) -> Strin
     format!("the controllers rejected the registration of this broker ({}): {reason}", name_of(code))
 }
 
+/// The address of the broker that is registered with this broker's ID, unless it has the same directory and addresses, as the previous
+/// process has.
+pub(super) fn other_owner_of_id(image: &ClusterImage, membership: &MembershipConfig) -> Option<String> {
+    let registered = image.brokers.get(&membership.node_id)?;
+    if registered.log_dirs.contains(&membership.directory_id) && registered.endpoints == membership.endpoints {
+        return None;
+    }
+    registered.endpoints.first().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port))
+}
+
 /// Why these addresses, which belong to brokers, provide no metadata.
 pub fn of_brokers(addresses: &[String]) -> String {
     let addresses = addresses.join(",");

@@ -78,7 +78,7 @@ async fn find_topic(cx: &ShareContext, source: &Source<'_>, name: &str) -> Resul
         return Ok(topic);
     }
     let configs = DeadLetterSettings::TOPIC_CONFIGS.map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
-    let new = NewTopic { name: name.to_owned(), configs: configs.into_iter().collect(), ..NewTopic::default() };
+    let new = NewTopic { configs: configs.into_iter().collect(), ..NewTopic::automatic(name, &cx.partitions.config()) };
     let failed = |error: &dyn std::fmt::Display| format!("Could not create {name}: {error}");
     let created = cx
         .controller

@@ -21,7 +21,7 @@ use crate::storage::headers::{Fault, Headers};
 use crate::storage::partition_folder::{self, CLUSTER_METADATA};
 use crate::storage::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::recovery::tail::{self, Tail};
-use crate::storage::{Error, segment};
+use crate::storage::{Error, metadata_directory, segment};
 use crate::types::{BrokerId, ClusterId, TopicPartition};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
@@ -85,7 +85,8 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     for partition in &partitions {
         count += usize::from(copying.partition(partition)?);
     }
-    copying.folder(CLUSTER_METADATA, |_| Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
+    let metadata = metadata_directory::find(from)?;
+    copying.folder(&metadata, CLUSTER_METADATA, |_| Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
     let Copying { copied, bytes, .. } = copying;
     CheckpointFiles::default().replace(&disk, copied, to)?;
     let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
@@ -120,7 +121,7 @@ impl Copying<'_> {
     fn partition(&mut self, partition: &TopicPartition) -> Result<bool, Error> {
         let from = self.from;
         let mut checkpoints = std::mem::take(&mut self.checkpoints);
-        let is_copied = self.folder(&partition.to_string(), |copied| {
+        let is_copied = self.folder(from, &partition.to_string(), |copied| {
             let now = checkpoints.now(from)?;
             if now.recovery_points.is_some() {
                 copied.recovery_points.get_or_insert_default();
@@ -136,10 +137,11 @@ impl Copying<'_> {
     /// Copies the files of a folder as they are at one moment, and calls `on_opened` at that moment. `None` if the folder does not exist.
     fn folder(
         &mut self,
+        directory: &Path,
         name: &str,
         mut on_opened: impl FnMut(&mut CheckpointFiles) -> Result<(), Error>,
     ) -> Result<Option<()>, Error> {
-        let (from, to) = (self.from.join(name), self.to.join(name));
+        let (from, to) = (directory.join(name), self.to.join(name));
         let mut tries = 0;
         let files = loop {
             let Some(names) = names_of(&from)? else { return Ok(None) };

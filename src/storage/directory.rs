@@ -12,6 +12,7 @@
 //!
 //! Source: Kafka's `LogManager`, `LogDirUtils`, `PartitionMetadataFile`, `CleanShutdownFileHandler`.
 
+mod metadata;
 mod opening;
 mod removals;
 mod truncation;
@@ -28,6 +29,7 @@ use crate::storage::file_cache::FileCache;
 use crate::storage::file_system::allocation_for;
 use crate::storage::last_stop::LastStop;
 use crate::storage::log::Log;
+use crate::storage::metadata_directory::{self, MetadataDirectory};
 use crate::storage::partition_folder::{self, FoundPartition};
 use crate::storage::properties::{self, FormattedBy, MetaProperties};
 use crate::storage::registration::Registration;
@@ -60,6 +62,8 @@ pub struct DataDirectory {
     node_id: BrokerId,
     /// Keeps the lock.
     _lock: File,
+    /// The directory with the metadata log, if it is another one.
+    metadata_directory: Option<MetadataDirectory>,
     /// The contents of `meta.properties`; `None` if the file is missing or damaged.
     meta: Option<MetaProperties>,
     /// Why `meta.properties` cannot be read.
@@ -149,6 +153,7 @@ impl DataDirectory {
             path: path.to_owned(),
             node_id,
             _lock: lock,
+            metadata_directory: None,
             meta,
             meta_damage,
             new_id: TopicId::random(),
@@ -242,9 +247,13 @@ impl DataDirectory {
         if let Some(found) = self.cluster_id() {
             let (found, expected) = (found.to_string(), cluster_id.to_string());
             let path = self.path.clone();
-            return if found == expected { Ok(()) } else { Err(Error::WrongCluster { path, found, expected }) };
+            if found != expected {
+                return Err(Error::WrongCluster { path, found, expected });
+            }
+        } else {
+            self.format_as(cluster_id, self.new_id)?;
         }
-        self.format_as(cluster_id, self.new_id)
+        metadata_directory::record(&self.shared.disk, &self.path, self.metadata_directory.as_ref())
     }
 
     /// Gives the directory this identity, whichever it had before. It must have no data.

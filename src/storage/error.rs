@@ -58,6 +58,38 @@ pub enum Error {
         /// What is wrong.
         what: String,
     },
+    /// The metadata log is not where the settings say.
+    #[error(
+        "the metadata log is in {}, but the settings expect it in {}. Correct metadata.log.dir, or move the folder __cluster_metadata-0 \
+         there. Nothing was changed",
+        found.display(),
+        configured.display()
+    )]
+    MetadataElsewhere {
+        /// The directory that has the log.
+        found: PathBuf,
+        /// The directory that should have it.
+        configured: PathBuf,
+    },
+    /// The separate directory of the metadata log no longer has it.
+    #[error(
+        "the metadata log was in {} (metadata.log.dir), but is no longer there. Mount or restore that directory. If it is lost and other \
+         controllers have the log, delete {}. Nothing was changed",
+        path.display(),
+        file.display()
+    )]
+    MetadataDirectoryEmpty {
+        /// The directory.
+        path: PathBuf,
+        /// The file that names it.
+        file: PathBuf,
+    },
+    /// The separate directory of the metadata log would be taken for the folder of a partition.
+    #[error("metadata.log.dir {} is named like a partition of the data directory: choose another name", path.display())]
+    MetadataInPartition {
+        /// The directory.
+        path: PathBuf,
+    },
     /// Another process uses the directory.
     #[error("the data directory {} is in use by another process", path.display())]
     Locked {

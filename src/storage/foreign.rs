@@ -58,7 +58,7 @@ impl KafkaDirectory {
         }
         let directory = KafkaDirectory { disk: Disk::system(), path: path.to_owned(), meta, _lock: None };
         if !directory.metadata_folder().is_dir() {
-            return Err(not_kafkas("it has no metadata log. Use the directory of metadata.log.dir"));
+            return Err(not_kafkas("it has no metadata log. Move __cluster_metadata-0 from metadata.log.dir into it"));
         }
         Ok(directory)
     }

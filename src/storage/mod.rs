@@ -52,6 +52,7 @@ mod lock;
 mod log;
 mod log_read;
 mod map;
+mod metadata_directory;
 mod metadata_log;
 mod metadata_position;
 mod metadata_snapshots;

@@ -14,7 +14,9 @@ use crate::storage::foreign::KEPT_METADATA_FOLDER;
 use crate::storage::new_controller::BOOTSTRAP;
 use crate::storage::partition_folder::{self, CLUSTER_METADATA, FoundPartition};
 use crate::storage::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::{Error, boot, checkpoint, clean_shutdown, lock, metadata_position, registration, startup_reserve};
+use crate::storage::{
+    Error, boot, checkpoint, clean_shutdown, lock, metadata_directory, metadata_position, registration, startup_reserve,
+};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -47,6 +49,11 @@ impl StoppedDirectory {
             return Err(unreleasable(
                 "its broker was not stopped cleanly. Start and stop `klamm serve` there once more",
             ));
+        }
+        let metadata = metadata_directory::find(path)?;
+        if metadata != path {
+            let from = metadata.join(CLUSTER_METADATA);
+            return Err(unreleasable(&format!("its metadata log is elsewhere. First move {} into it", from.display())));
         }
         let directory_id = meta.directory_id.unwrap_or_else(TopicId::random);
         Ok(StoppedDirectory { disk: Disk::system(), path: path.to_owned(), meta, directory_id, _lock: lock })
@@ -102,8 +109,13 @@ impl StoppedDirectory {
     pub fn release_as_it_is(&self) -> Result<(), Error> {
         self.put_away(KEPT_METADATA_FOLDER)?;
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
-        for ours in [boot::FILE_NAME, registration::FILE_NAME, startup_reserve::FILE_NAME, metadata_position::FILE_NAME]
-        {
+        for ours in [
+            boot::FILE_NAME,
+            registration::FILE_NAME,
+            startup_reserve::FILE_NAME,
+            metadata_position::FILE_NAME,
+            metadata_directory::FILE_NAME,
+        ] {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;
         }
         let (directory_id, formatted_by) = (Some(self.directory_id), FormattedBy::Kafka);

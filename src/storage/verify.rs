@@ -90,6 +90,15 @@ impl Verifier {
                 folders.insert(topic_partition, path.join(name));
             }
         }
+        let metadata_directory = crate::storage::metadata_directory::find(path)?;
+        if metadata_directory != path {
+            let folder = metadata_directory.join(partition_folder::CLUSTER_METADATA);
+            if folder.is_dir() {
+                metadata_folder = Some(folder);
+            } else {
+                unreadable.push(Finding::problem(&folder, "the metadata log is missing".to_owned()));
+            }
+        }
         let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
         let last_stop = match &boot {
             _ if clean_shutdown::exists(path) => LastStop::Clean,

@@ -11,6 +11,7 @@ mod queues;
 mod replicas;
 mod requests_of_nodes;
 mod secured;
+mod settings;
 mod several;
 
 use std::process::Command;

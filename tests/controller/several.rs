@@ -18,21 +18,21 @@ const QUICK: [&str; 3] =
     ["broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300", "controller.quorum.fetch.timeout.ms=1000"];
 
 /// Free addresses for three controllers. Their ports are below those that the system gives to other tests.
-fn addresses(first_port: u16) -> [String; 3] {
+pub fn addresses(first_port: u16) -> [String; 3] {
     let mut free = (first_port..).map(|port| format!("127.0.0.1:{port}")).filter(|at| TcpListener::bind(at).is_ok());
     [(); 3].map(|()| free.next().expect("a port is free"))
 }
 
-fn voters(addresses: &[String]) -> String {
+pub fn voters(addresses: &[String]) -> String {
     addresses.iter().zip(1..).map(|(address, id)| format!("{id}@{address}")).collect::<Vec<_>>().join(",")
 }
 
-fn klamm(arguments: &[&str]) -> Finished {
+pub fn klamm(arguments: &[&str]) -> Finished {
     run(Command::new(env!("CARGO_BIN_EXE_klamm")).args(arguments), b"", Duration::from_secs(30))
 }
 
 /// Starts three nodes at once, because none is ready without the others.
-fn start_all(prepare: impl Fn(usize, &TempDir, &mut Command) + Sync) -> [Broker; 3] {
+pub fn start_all(prepare: impl Fn(usize, &TempDir, &mut Command) + Sync) -> [Broker; 3] {
     let start = |id: usize| {
         let directory = tempfile::tempdir().unwrap();
         let mut command = command(&directory.path().join("data"), &QUICK);

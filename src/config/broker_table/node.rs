@@ -36,19 +36,27 @@ pub(super) static SETTINGS: &[Setting] = &[
         "default.replication.factor",
         Kind::Int,
         Some("1"),
-        "The replication factor of topics that are created without one.",
+        "The replication factor of topics that are created without one. In a cluster, the active controller's value applies, \
+         except to topics that a broker with its own value creates automatically.",
     )
     .checked(Check::Between(1, i16::MAX as i64)),
     Setting::new("delete.topic.enable", Kind::Boolean, Some("true"), "Whether clients can delete topics."),
     Setting::new("log.dir", Kind::List, Some("./klamm-data"), "The data directory, unless log.dirs is set.")
         .in_family(DIRECTORIES),
     Setting::new("log.dirs", Kind::List, None, "The data directory. Only one is supported.").in_family(DIRECTORIES),
+    Setting::new(
+        "metadata.log.dir",
+        Kind::String,
+        None,
+        "The directory for the metadata log, if it is not the data directory.",
+    ),
     Setting::new("node.id", Kind::Int, Some("1"), "The ID of this node in its cluster.").at_least(0).in_family(NODE_ID),
     Setting::new(
         "num.partitions",
         Kind::Int,
         Some("1"),
-        "The number of partitions of topics that are created without a partition count.",
+        "The number of partitions of topics that are created without a partition count. In a cluster, the active \
+         controller's value applies, except to topics that a broker with its own value creates automatically.",
     )
     .at_least(1),
     // Required in Kafka.

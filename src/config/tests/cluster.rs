@@ -193,3 +193,22 @@ fn a_list_of_voters_gives_a_node_its_listener_and_safe_defaults() {
     let refused = from_overrides(&["process.roles=broker,controller", "controller.quorum.bootstrap.servers=a:1,b:1"]);
     assert!(refused.unwrap_err().contains("needs a listener"));
 }
+
+#[test]
+fn scram_between_controllers_causes_a_warning() {
+    let warns = |voters: &str| {
+        let config = from_overrides(&[
+            voters,
+            "process.roles=controller",
+            "controller.listener.names=C",
+            "listeners=C://a:1",
+            "listener.security.protocol.map=C:SASL_PLAINTEXT",
+            "sasl.enabled.mechanisms=SCRAM-SHA-256",
+            "sasl.mechanism.controller.protocol=SCRAM-SHA-256",
+            "listener.name.c.scram-sha-256.sasl.jaas.config=a.ScramLoginModule required username=a password=b;",
+        ]);
+        config.unwrap().warnings.iter().any(|warning| warning.message.contains("cannot form a quorum with SCRAM"))
+    };
+    assert!(warns("controller.quorum.voters=1@a:1,2@b:1,3@c:1"));
+    assert!(!warns("controller.quorum.voters=1@a:1"));
+}

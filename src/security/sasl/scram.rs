@@ -68,10 +68,16 @@ pub fn credential(
 
 /// The credential for a password.
 pub fn of_password(mechanism: ScramMechanism, password: &str) -> ScramCredential {
-    derive(mechanism, random::<SALT_BYTES>().to_vec(), ITERATIONS_MIN, password)
+    derive(mechanism, new_salt(), ITERATIONS_MIN, password)
 }
 
-fn derive(mechanism: ScramMechanism, salt: Vec<u8>, iterations: u32, password: &str) -> ScramCredential {
+/// A random salt.
+pub fn new_salt() -> Vec<u8> {
+    random::<SALT_BYTES>().to_vec()
+}
+
+/// The credential for a password, with this salt and number of iterations.
+pub fn derive(mechanism: ScramMechanism, salt: Vec<u8>, iterations: u32, password: &str) -> ScramCredential {
     let Hash { digest, pbkdf2, .. } = hash(mechanism);
     let mut salted_password = vec![0; digest.output_len()];
     let times = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);

@@ -1,0 +1,77 @@
+//! The first controllers of a dynamic quorum, as `kafka-storage.sh format` and Bitnami's `KAFKA_INITIAL_CONTROLLERS` list them.
+//!
+//! Invariant: the directory IDs in the list are ignored. A script that formats a replaced disk must not give it the lost one's identity.
+
+use super::assignment::Assignment;
+use super::broker_table::setting;
+use super::error::{Error, Place};
+use super::settings::Settings;
+use super::voters::{self, parse_voters};
+use crate::types::BrokerId;
+use std::collections::BTreeMap;
+
+pub(super) const VARIABLE: &str = "KAFKA_INITIAL_CONTROLLERS";
+
+/// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form.
+pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
+    let without_directory = |item: &String| {
+        // An IPv6 address is in brackets.
+        let host_end = item.rfind(']').unwrap_or(0);
+        let port = host_end + item[host_end..].find(':')? + 1;
+        let end = item[port..].find(':').map_or(item.len(), |length| port + length);
+        item[port..end].trim().parse::<u16>().ok().map(|_| item[..end].trim().to_owned())
+    };
+    parse_voters(&items.iter().map(without_directory).collect::<Option<Vec<_>>>()?).ok()
+}
+
+/// Completes the settings with the value of the variable. The nodes in the list found the cluster as `controller.quorum.voters` do, and
+/// the others look for it there. Settings that name the controllers take precedence.
+///
+/// # Errors
+/// The list has another form.
+pub(super) fn apply(mut settings: Settings, list: &str) -> Result<Settings, Error> {
+    let items: Vec<String> =
+        list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect();
+    if items.is_empty() || !settings.list("controller.quorum.voters").is_empty() {
+        return Ok(settings);
+    }
+    let place = Place::Variable(VARIABLE.into());
+    let Some(controllers) = parse(&items) else {
+        return Err(Error::At { place, message: "write each controller as ID@HOST:PORT:DIRECTORY".into() });
+    };
+    settings = settings.with_both_node_ids()?;
+    let bootstrap = "controller.quorum.bootstrap.servers";
+    let (name, items): (_, Vec<String>) = if controllers.contains_key(&voters::node_id(&settings)) {
+        ("controller.quorum.voters", controllers.iter().map(|(id, address)| format!("{id}@{address}")).collect())
+    } else if settings.list(bootstrap).is_empty() {
+        (bootstrap, controllers.into_values().collect())
+    } else {
+        return Ok(settings);
+    };
+    settings.set(name, Some(Assignment { setting: setting(name), scope: String::new(), text: items.join(","), place }));
+    Ok(settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::{BrokerConfig, Environment, Error, Flags};
+
+    fn load(id: &str, roles: &str, list: &str) -> Result<BrokerConfig, Error> {
+        let variables = [("KAFKA_NODE_ID", id), ("KAFKA_PROCESS_ROLES", roles), ("KAFKA_INITIAL_CONTROLLERS", list)];
+        let environment: Environment =
+            variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+        BrokerConfig::load_in(&environment, None, &Flags::default())
+    }
+
+    #[test]
+    fn listed_nodes_are_voters_and_the_others_find_them() {
+        let list = "0@a:9093:bPzyN2dkQoKkUpa9xLVzTg, 1@[::1]:9093:dir,2@c:9093";
+        let addresses = ["a:9093", "[::1]:9093", "c:9093"];
+        let voter = load("0", "controller,broker", list).unwrap();
+        assert_eq!(voter.controller.unwrap().voters.into_values().collect::<Vec<_>>(), addresses);
+        assert_eq!(load("3", "broker", list).unwrap().cluster.unwrap().controllers, addresses);
+        assert!(load("0", "controller,broker", "").unwrap().warnings.is_empty());
+        let refused = load("0", "controller,broker", "0@a:dir").unwrap_err().to_string();
+        assert!(refused.starts_with("KAFKA_INITIAL_CONTROLLERS: write each"), "{refused}");
+    }
+}
