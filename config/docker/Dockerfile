@@ -8,12 +8,20 @@ COPY benches benches
 COPY src src
 RUN cargo build --release --locked
 
-# The broker can write only to its data directory, so the root file system may be read-only.
+# The broker can write only to directories for data, so the root file system may be read-only.
 FROM debian:bookworm-slim AS production
 RUN useradd --uid 1000 --gid 0 --no-create-home klamm
 COPY --from=build /source/target/release/klamm /usr/local/bin/
 COPY config/docker/run /etc/kafka/docker/run
-RUN mkdir -p /var/lib/kafka/data && chown klamm /var/lib/kafka/data
+COPY config/docker/environment /etc/kafka/docker/environment
+COPY config/docker/volumes /etc/kafka/docker/volumes
+COPY config/docker/kafka-storage /opt/kafka/bin/kafka-storage
+RUN cd /opt/kafka/bin && ln -s kafka-storage kafka-storage.sh && ln -s /etc/kafka/docker/run kafka-server-start \
+    && ln -s kafka-server-start kafka-server-start.sh
+ENV PATH=$PATH:/opt/kafka/bin
+# A new volume gets the owner of the directory at which it is mounted. These are the usual ones of other images.
+RUN set -- /var/lib/kafka/data /var/lib/kafka/metadata /bitnami/kafka/data /tmp/kafka-logs \
+    /tmp/kraft-combined-logs /tmp/kraft-broker-logs /tmp/kraft-controller-logs && mkdir -p "$@" && chown klamm "$@"
 
 # A number, so that Kubernetes can tell that it is not root.
 USER 1000

@@ -50,7 +50,8 @@ const CONFLUENT_CHANGE: &str = "sed -i '/KAFKA_ZOOKEEPER_CONNECT/d' /etc/conflue
 
 /// Moves the image's paths in a text to the directory `root`.
 fn within(root: &Path, text: &str) -> String {
-    let paths = Regex::new(r"/(etc|mnt|opt|tmp|usr/sbin|var|__cacert_entrypoint\.sh|tc-start\.sh)\b").unwrap();
+    let paths =
+        Regex::new(r"/(bitnami|etc|mnt|opt|proc|tmp|usr/sbin|var|__cacert_entrypoint\.sh|tc-start\.sh)\b").unwrap();
     paths.replace_all(text, format!("{}/$1", root.display())).into_owned()
 }
 
@@ -268,4 +269,61 @@ fn a_container_listens_on_the_advertised_ports_unless_it_has_a_mounted_configura
     std::fs::create_dir_all(Path::new(&file).parent().unwrap()).unwrap();
     std::fs::write(&file, "").unwrap();
     assert_eq!(run_with("A://a:1"), format!("serve --config {file}  A://a:1\n"));
+}
+
+/// Runs a script of the image with these mount points, and a stand-in for `klamm` that prints its arguments and its data directory. Returns
+/// that line and the warnings, with the image's paths.
+fn run_with_mounts(root: &Path, words: &[&str], mounts: &[&str], variables: &[(&str, &str)]) -> (String, String) {
+    write_script(root.join("klamm").to_str().unwrap(), "#!/bin/sh\necho \"$* $KAFKA_LOG_DIRS\"");
+    let points = std::iter::once("/".to_owned()).chain(mounts.iter().map(|point| within(root, point)));
+    let table: String = points.map(|point| format!("1 1 8:1 / {point} rw - ext4 none rw\n")).collect();
+    std::fs::create_dir_all(root.join("proc/self")).unwrap();
+    std::fs::write(root.join("proc/self/mountinfo"), table).unwrap();
+    let mut run = command(root, words);
+    run.env("PATH", format!("{}:{}", root.display(), std::env::var("PATH").unwrap()));
+    let output = run.envs(variables.iter().map(|(name, value)| (name, within(root, value)))).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap().trim().replace(root.to_str().unwrap(), "");
+    (text(output.stdout), text(output.stderr))
+}
+
+#[test]
+fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
+    const OWN: &str = "/var/lib/kafka/data";
+    let root = image_of(&["production"]);
+    let run = |mounts: &[&str], variables: &[(&str, &str)]| {
+        let (output, warnings) =
+            run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &[&[OWN], mounts].concat(), variables);
+        (output.replace("serve ", ""), warnings)
+    };
+    for (mount, data) in [
+        ("/bitnami/kafka", "/bitnami/kafka/data"),
+        ("/bitnami", "/bitnami/kafka/data"),
+        ("/tmp/kafka-logs", "/tmp/kafka-logs"),
+        ("/bitnami/kafka/config", OWN),
+        ("/tmp", OWN),
+    ] {
+        assert_eq!(run(&[mount], &[]), (data.into(), String::new()), "{mount}");
+    }
+    for variable in ["KAFKA_CFG_LOG_DIRS", "KAFKA_METADATA_LOG_DIR"] {
+        let (_, warnings) = run(&[], &[(variable, "/tmp/kraft-combined-logs")]);
+        assert!(warnings.contains("/tmp/kraft-combined-logs is not in a volume"), "{warnings}");
+    }
+    std::fs::write(within(root.path(), "/var/lib/kafka/data/meta.properties"), "").unwrap();
+    let (data, warnings) = run(&["/bitnami/kafka"], &[]);
+    assert_eq!(data, OWN, "existing data wins");
+    assert!(warnings.contains("the volume at /bitnami/kafka DOES NOT GET THE DATA"), "{warnings}");
+}
+
+#[test]
+fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
+    let root = image_of(&["production"]);
+    let run = |words: &[&str]| run_with_mounts(root.path(), words, &["/bitnami/kafka"], &[]).0;
+    let (storage, start) = ("/opt/kafka/bin/kafka-storage.sh", "/opt/kafka/bin/kafka-server-start.sh");
+    assert_eq!(run(&[storage, "random-uuid"]).len(), 22);
+    let generated = "/opt/kafka/config/server.properties";
+    assert_eq!(run(&[storage, "format", "-c", generated, "-s"]), "format -s /bitnami/kafka/data");
+    assert_eq!(run(&[start, generated, "--override", "a=b"]), "serve --override a=b /bitnami/kafka/data");
+    std::fs::write(within(root.path(), "/etc/own.properties"), "log.dirs = elsewhere\n").unwrap();
+    assert_eq!(run(&[storage, "format", "--config=/etc/own.properties"]), "format --config /etc/own.properties");
+    assert_eq!(run(&[start, "/etc/own.properties"]), "serve --config /etc/own.properties");
 }
