@@ -4,7 +4,7 @@
 //! its creation. The checks and their messages are those of Kafka's `ConfigurationControlManager`, `ControllerApis` and
 //! `ConfigAdminManager`.
 
-use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, share_settings};
+use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, limits, share_settings};
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings, broker_list_default, check_client_metrics};
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
 use crate::metadata::{ClusterImage, ELR_VERSION};
@@ -112,6 +112,9 @@ fn decide_change(
     for (name, operation) in &change.operations {
         apply(&mut configs, name, operation, list_default)?;
     }
+    // A value that an earlier version has accepted does not block other changes.
+    let mut changed = configs.iter().filter(|(name, value)| before.get(*name) != Some(value));
+    changed.try_for_each(|(_, value)| limits::check_config_value(value))?;
     check(image, &change.of, &configs, rules)?;
     check_min_insync_replicas(image, &change.of, &before, &configs)?;
     if let ConfiguredResource::Group(_) = change.of {
@@ -233,19 +236,15 @@ fn apply(
         ConfigOperation::Append(value) => {
             let value = given(value)?;
             let mut items = list(configs, "APPEND")?;
-            for item in value.split(',') {
-                if !items.iter().any(|present| present == item) {
-                    items.push(item.to_owned());
-                }
-            }
+            let mut present: HashSet<String> = items.iter().cloned().collect();
+            items.extend(value.split(',').map(str::to_owned).filter(|item| present.insert(item.clone())));
             configs.insert(name.to_owned(), items.join(","));
         }
         ConfigOperation::Subtract(value) => {
             let value = given(value)?;
             let mut items = list(configs, "SUBTRACT")?;
-            for item in value.split(',') {
-                items.retain(|present| present != item);
-            }
+            let removed: HashSet<&str> = value.split(',').collect();
+            items.retain(|item| !removed.contains(item.as_str()));
             configs.insert(name.to_owned(), items.join(","));
         }
     }

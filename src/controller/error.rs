@@ -10,6 +10,12 @@ pub enum Error {
     /// The quorum could not commit the change.
     #[error(transparent)]
     Quorum(#[from] ProposeError),
+    /// `POLICY_VIOLATION`: a user's request would add too much to the metadata log. The first sentence is Kafka's.
+    #[error(
+        "Unable to perform excessively large batch operation. A request may cause at most 10000 metadata records of 8 MiB in \
+         all, one for each topic, partition, setting or ACL. Split it into several requests."
+    )]
+    RequestTooLarge,
     /// All producer ids are allocated.
     #[error("all producer ids are allocated")]
     ProducerIdsExhausted,

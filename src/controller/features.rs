@@ -62,6 +62,8 @@ pub struct InvalidUpdate {
 /// The id of the controller, for messages, the supported features, and `min.insync.replicas` of the configuration.
 pub(super) struct FeatureRules<'a> {
     pub(super) controller: BrokerId,
+    /// The members of the quorum. Registrations of former controllers stay in the metadata, and must not block upgrades.
+    pub(super) controllers: &'a [BrokerId],
     pub(super) supported: &'a [Feature],
     pub(super) min_insync_replicas: usize,
 }
@@ -125,14 +127,13 @@ fn check(image: &ClusterImage, update: &FeatureUpdate, finalized: i16, rules: &F
         return Err("Klamm's controller cannot change this feature.".into());
     }
     for broker in image.brokers.values() {
-        let supported = broker.features.iter().find(|feature| feature.name == *name);
-        let (min, max) = supported.map_or((0, 0), |feature| (feature.min_level, feature.max_level));
-        if !(min..=max).contains(level) {
-            return Err(match max {
-                0 => format!("Broker {} does not support this feature.", broker.id.0),
-                _ => format!("Broker {} only supports versions {min}-{max}", broker.id.0),
-            });
-        }
+        check_node(&format!("Broker {}", broker.id), &broker.features, update)?;
+    }
+    for id in rules.controllers.iter().filter(|id| **id != rules.controller) {
+        let Some(registration) = image.controllers.get(id) else {
+            return Err(format!("controller {id} has not registered, and may not support this feature"));
+        };
+        check_node(&format!("Controller {id}"), &registration.features, update)?;
     }
     if *level < finalized && *direction == Direction::Upgrade {
         let reason = "Can't downgrade the version of this feature without setting the upgrade type to either safe or \
@@ -143,6 +144,16 @@ fn check(image: &ClusterImage, update: &FeatureUpdate, finalized: i16, rules: &F
         return Err("Refusing to perform the requested downgrade because it might delete metadata information.".into());
     }
     Ok(())
+}
+
+/// Checks that a node with these features supports the new level. A feature that it does not name counts as level 0.
+fn check_node(node: &str, features: &[SupportedFeature], update: &FeatureUpdate) -> Result<(), String> {
+    let supported = features.iter().find(|feature| feature.name == update.name);
+    match supported.map_or((0, 0), |feature| (feature.min_level, feature.max_level)) {
+        (min, max) if (min..=max).contains(&update.level) => Ok(()),
+        (_, 0) => Err(format!("{node} does not support this feature.")),
+        (min, max) => Err(format!("{node} only supports versions {min}-{max}")),
+    }
 }
 
 /// Registers all controllers but `successors` with every level of every feature. Apache Kafka keeps the registrations of former controllers,

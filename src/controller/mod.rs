@@ -4,6 +4,7 @@
 //! * a pure function of the image, the command and the time decides each command, and returns the records and the reply. The records are
 //!   applied only to the image that they were decided on; if it has changed, the command is decided again;
 //! * only one command is decided at a time;
+//! * the commands of users are within the limits of `limits.rs`;
 //! * each reply carries the index of an image that shows the change, so that the caller can wait for its effects.
 //!
 //! In a cluster with KRaft controllers, this module only forwards what the broker itself needs: see [`Authority`].
@@ -19,6 +20,7 @@ mod configs;
 mod error;
 mod features;
 mod initial_metadata;
+mod limits;
 mod partitions;
 mod placement;
 mod quotas;
@@ -257,9 +259,14 @@ impl Controller {
         let rules = topic::TopicRules { defaults: self.defaults, config_check: &*self.config_rules.topic, now };
         let decide = |image: &ClusterImage| {
             quota.begin();
-            Ok(in_mode(mode, topic::decide_creation(image, &topics, &rules, quota, TopicId::random)))
+            let decision = topic::decide_creation(image, &topics, &rules, quota, TopicId::random);
+            // A single broker creates `PARTITIONS_PER_REQUEST_MAX` partitions, although their topics and settings are records too.
+            if limits::is_only_node(image, self.config_rules.local) {
+                return Ok(in_mode(mode, decision));
+            }
+            Ok(in_mode(mode, limits::check_size(image, decision)?))
         };
-        self.decide_at(now, decide).await
+        self.decide_at(now, decide).await.inspect_err(|error| refund(quota, error))
     }
 
     /// Creates topics on behalf of a client. In a cluster, the controllers check the client's permissions and quota. On a single broker,
@@ -292,7 +299,7 @@ impl Controller {
             quota.begin();
             topic::decide_deletion(image, &topics, quota)
         };
-        self.decide_in(Mode::Apply, decide).await
+        self.decide_for_user(Mode::Apply, decide).await.inspect_err(|error| refund(quota, error))
     }
 
     /// Replaces all topics except `kept` by these, in a single change. Returns one result per name, in the order of the request.
@@ -331,7 +338,7 @@ impl Controller {
             quota.begin();
             partitions::decide_new_partitions(image, &topics, quota)
         };
-        self.decide_in(mode, decide).await
+        self.decide_for_user(mode, decide).await.inspect_err(|error| refund(quota, error))
     }
 
     /// Changes settings. For each resource, either all changes apply or none. Returns one result per resource, in the order of the request.
@@ -341,7 +348,8 @@ impl Controller {
     pub async fn alter_configs(&self, changes: Vec<ConfigChanges>, mode: Mode) -> Result<Decided<Changed>, Error> {
         let now = self.clock.now();
         let decide = |image: &ClusterImage| {
-            let (mut records, reply) = configs::decide_changes(image, &changes, &self.config_rules);
+            let decision = configs::decide_changes(image, &changes, &self.config_rules);
+            let (mut records, reply) = limits::check_size(image, decision)?;
             records.extend(self.cluster.update_eligible_replicas(image, now, &records));
             Ok(in_mode(mode, (records, reply)))
         };
@@ -358,15 +366,17 @@ impl Controller {
         controller: BrokerId,
         mode: Mode,
     ) -> Result<Decided<Result<(), InvalidUpdate>>, Error> {
-        self.decide_in(mode, |image| {
+        self.decide_for_user(mode, |image| {
             let is_of_cluster = image.controllers.contains_key(&controller);
             let min_insync_replicas = self.cluster.min_insync_replicas();
             let supported = if is_of_cluster { CLUSTER_FEATURES } else { SUPPORTED_FEATURES };
-            features::decide_updates(
-                image,
-                &updates,
-                &features::FeatureRules { controller, supported, min_insync_replicas },
-            )
+            let members = self.quorum().map(Quorum::members).unwrap_or_default();
+            // An observer that has not registered may be one that never returns.
+            let counts = |member: &&QuorumMember| member.is_voter || image.controllers.contains_key(&member.id);
+            let controllers: Vec<BrokerId> = members.iter().filter(counts).map(|member| member.id).collect();
+            let rules =
+                features::FeatureRules { controller, controllers: &controllers, supported, min_insync_replicas };
+            features::decide_updates(image, &updates, &rules)
         })
         .await
     }
@@ -414,7 +424,7 @@ impl Controller {
             }
         }
         let resolves = |host: &str| !unresolved.contains(host);
-        self.decide_in(mode, |image| quotas::decide_quotas(image, &changes, &resolves)).await
+        self.decide_for_user(mode, |image| quotas::decide_quotas(image, &changes, &resolves)).await
     }
 
     /// Changes SCRAM credentials. For each user, either all changes apply or none. Returns one result per user.
@@ -422,7 +432,7 @@ impl Controller {
     /// # Errors
     /// The quorum could not commit the change. Errors of a single user are in the result.
     pub async fn alter_scram_credentials(&self, changes: &[ScramChange]) -> Result<Decided<AlteredScram>, Error> {
-        self.decide(|image| Ok(scram::decide_credentials(image, changes))).await
+        self.decide_for_user(Mode::Apply, |image| scram::decide_credentials(image, changes)).await
     }
 
     /// Creates ACLs that do not exist yet.
@@ -430,7 +440,7 @@ impl Controller {
     /// # Errors
     /// The quorum could not commit the change.
     pub async fn create_acls(&self, acls: &[Acl]) -> Result<Decided<()>, Error> {
-        self.decide(|image| Ok(acls::decide_creation(image, acls, Uuid::new_v4))).await
+        self.decide_for_user(Mode::Apply, |image| acls::decide_creation(image, acls, Uuid::new_v4)).await
     }
 
     /// Deletes the ACLs that match a filter. Returns them for each filter, in the order of the request.
@@ -438,7 +448,7 @@ impl Controller {
     /// # Errors
     /// The quorum could not commit the change.
     pub async fn delete_acls(&self, filters: &[AclFilter]) -> Result<Decided<DeletedAcls>, Error> {
-        self.decide(|image| Ok(acls::decide_deletion(image, filters))).await
+        self.decide_for_user(Mode::Apply, |image| acls::decide_deletion(image, filters)).await
     }
 
     /// Allocates a block of producer ids to `broker`. No id is ever allocated twice.
@@ -464,12 +474,13 @@ impl Controller {
         self.decide(|image| Ok(broker::decide_next_leader_epochs(image, broker))).await
     }
 
-    async fn decide_in<T>(
+    /// Decides a user's request, within the limits for one.
+    async fn decide_for_user<T>(
         &self,
         mode: Mode,
         mut decide: impl FnMut(&ClusterImage) -> Decision<T>,
     ) -> Result<Decided<T>, Error> {
-        self.decide(|image| Ok(in_mode(mode, decide(image)))).await
+        self.decide(|image| Ok(in_mode(mode, limits::check_size(image, decide(image))?))).await
     }
 
     async fn decide<T>(
@@ -525,6 +536,13 @@ fn unclean_election(record: &MetadataRecord) -> Option<(TopicId, PartitionIndex,
 fn warn_of_unclean_election(image: &ClusterImage, (topic, partition, broker): (TopicId, PartitionIndex, BrokerId)) {
     let topic = image.topic_by_id(topic).map_or("", |topic| topic.name.as_str());
     warn!(%topic, %partition, %broker, "unclean election: the new leader may lack acknowledged records");
+}
+
+/// Returns the tokens of a request that was too large, so that its parts are not throttled.
+fn refund(quota: &mut MutationQuota<'_>, error: &Error) {
+    if *error == Error::RequestTooLarge {
+        quota.begin();
+    }
 }
 
 fn in_mode<T>(mode: Mode, (records, reply): Decision<T>) -> Decision<T> {

@@ -5,7 +5,7 @@
 use super::error::quota_exceeded;
 use super::placement::{led, place};
 use super::topic::check_assignment;
-use super::{Decision, TopicError};
+use super::{Decision, TopicError, limits};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::quota::MutationQuota;
@@ -37,6 +37,10 @@ pub(super) fn decide_new_partitions(
     let mut records = Vec::new();
     let mut reply = Vec::new();
     for wanted in topics {
+        if records.len() > limits::RECORDS_MAX {
+            // The request fails as a whole. A few bytes of it can ask for millions of further records.
+            break;
+        }
         let result = match counts.remove(wanted.topic.as_str()) {
             None => continue,
             Some(1) => decide_topic(image, wanted, quota).map(|grown| records.extend(grown)),

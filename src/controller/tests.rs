@@ -1,3 +1,5 @@
+mod limits;
+
 use super::topic::{TopicRules, decide_creation, decide_deletion};
 use super::*;
 use crate::config::DynamicSettings;
@@ -445,7 +447,12 @@ fn update(name: &str, level: i16, direction: Option<Direction>) -> FeatureUpdate
 }
 
 fn updated(image: &ClusterImage, updates: &[FeatureUpdate]) -> Result<Vec<(String, i16)>, String> {
-    let rules = features::FeatureRules { controller: BrokerId(1), supported: FEATURES, min_insync_replicas: 1 };
+    let rules = features::FeatureRules {
+        controller: BrokerId(1),
+        controllers: &[],
+        supported: FEATURES,
+        min_insync_replicas: 1,
+    };
     let (records, reply) = features::decide_updates(image, updates, &rules);
     let levels = records.into_iter().map(|record| match record {
         MetadataRecord::FeatureLevel(record) => (record.name, record.feature_level),
@@ -489,7 +496,8 @@ fn kip_966_all_brokers_get_the_same_min_insync_replicas_when_eligible_leader_rep
     const ELR: &[Feature] = &[Feature { name: ELR_VERSION, levels: 0..=1, initial: 0 }];
     let mut image = image_with(ELR);
     image.broker_configs.insert(BrokerId(1), [("min.insync.replicas".into(), "3".into())].into());
-    let rules = features::FeatureRules { controller: BrokerId(1), supported: ELR, min_insync_replicas: 2 };
+    let rules =
+        features::FeatureRules { controller: BrokerId(1), controllers: &[], supported: ELR, min_insync_replicas: 2 };
     let upgrade = update(ELR_VERSION, 1, Some(Direction::Upgrade));
     let (records, reply) = features::decide_updates(&image, &[upgrade], &rules);
     assert_eq!(reply, Ok(()));

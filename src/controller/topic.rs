@@ -5,7 +5,7 @@
 
 use super::error::quota_exceeded;
 use super::placement::{led, place};
-use super::{ConfigCheck, Decision, Defaults, TopicError};
+use super::{ConfigCheck, Decision, Defaults, TopicError, limits};
 use crate::config::BrokerConfig;
 use crate::metadata::records::RemoveTopicRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic, topic_records};
@@ -164,7 +164,9 @@ fn check_configs(topic: &NewTopic, check: &ConfigCheck) -> Result<BTreeMap<Strin
         let text = format!("Null value not supported for topic configs: {}", absent.join(","));
         return Err(TopicError::InvalidConfig(text));
     }
-    let configs = configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
+    let configs: BTreeMap<String, String> =
+        configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
+    configs.values().try_for_each(|value| limits::check_config_value(value))?;
     check(&configs).map_err(TopicError::InvalidConfig)?;
     Ok(configs)
 }

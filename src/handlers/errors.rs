@@ -152,6 +152,7 @@ pub(super) fn controller_error(e: &controller::Error) -> ErrorCode {
     match e {
         controller::Error::Quorum(ProposeError::NotLeader | ProposeError::Stale) => ErrorCode::NotController,
         controller::Error::ControllerUnavailable(_) | controller::Error::OnlyControllers => ErrorCode::NotController,
+        controller::Error::RequestTooLarge => ErrorCode::PolicyViolation,
         controller::Error::Quorum(ProposeError::NoRoom(_)) => ErrorCode::KafkaStorageError,
         controller::Error::Quorum(ProposeError::Inconsistent(_) | ProposeError::Failed(_))
         | controller::Error::ProducerIdsExhausted

@@ -69,6 +69,7 @@ fn unavailable(e: &Error) -> ErrorCode {
         Error::Quorum(ProposeError::Inconsistent(_))
         | Error::OnlyControllers
         | Error::ProducerIdsExhausted
+        | Error::RequestTooLarge
         | Error::UnsupportedFeature { .. } => ErrorCode::UnknownServerError,
     }
 }

@@ -25,7 +25,7 @@ mod sessions;
 #[cfg(test)]
 mod tests;
 
-use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker};
+use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
 use crate::metadata::ClusterImage;
 use crate::metadata::records::MetadataRecord;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
@@ -239,7 +239,7 @@ impl Controller {
     pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> ElectLeadersResponse {
         let accepted =
             request.unknown_tagged_fields.get(&replica_logs::TAG).and_then(|field| ReplicaLog::decode(field));
-        let decided = self.answer(|image| {
+        let decided = self.answer_user(|image| {
             let logs = accepted.clone().unwrap_or_else(|| self.cluster.reported_logs.lock().current(image));
             elections::decide(image, &self.cluster.settings, &request, &logs)
         });
@@ -261,7 +261,7 @@ impl Controller {
         let response = AlterPartitionReassignmentsResponse::default()
             .with_allow_replication_factor_change(request.allow_replication_factor_change)
             .with_error_message(None);
-        match self.answer(|image| Ok(reassignment::decide(image, &self.cluster.settings, &request))).await {
+        match self.answer_user(|image| Ok(reassignment::decide(image, &self.cluster.settings, &request))).await {
             Ok(decided) => response.with_responses(decided.reply),
             Err(refusal) => response.with_error_code(refusal.code.code()).with_error_message(refusal.text()),
         }
@@ -290,6 +290,14 @@ impl Controller {
                 .with_error_code(refusal.code.code())
                 .with_error_message(refusal.text()),
         }
+    }
+
+    /// As [`answer`](Controller::answer), within the limits for a user's request.
+    async fn answer_user<T>(
+        &self,
+        mut decide: impl FnMut(&ClusterImage) -> Result<Decision<T>, Refusal>,
+    ) -> Result<Decided<T>, Refusal> {
+        self.answer(|image| Ok(limits::check_size(image, decide(image)?)?)).await
     }
 
     /// Decides a request as the active controller, and commits the records.

@@ -34,6 +34,7 @@ impl From<Error> for Refusal {
             Error::Quorum(ProposeError::NotLeader | ProposeError::Stale)
             | Error::OnlyControllers
             | Error::ControllerUnavailable(_) => ErrorCode::NotController,
+            Error::RequestTooLarge => ErrorCode::PolicyViolation,
             Error::Quorum(ProposeError::NoRoom(_)) => ErrorCode::KafkaStorageError,
             Error::Quorum(ProposeError::Inconsistent(_) | ProposeError::Failed(_))
             | Error::ProducerIdsExhausted

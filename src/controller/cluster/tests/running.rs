@@ -162,3 +162,42 @@ async fn the_task_restores_preferred_leaders_and_fences_silent_brokers_but_not_a
     assert!(!duties.is_finished());
     duties.abort();
 }
+
+#[tokio::test]
+async fn the_limit_on_records_applies_to_elections_that_users_request_but_not_to_fencing() {
+    let folder = tempfile::tempdir().unwrap();
+    let (controller, clock) = controller(folder.path()).await;
+    let one = live(&controller, 1).await;
+    clock.advance(SESSION / 2);
+    live(&controller, 2).await;
+    for name in ["a", "b"] {
+        let assignments = (0..5_001).map(|index| (index, vec![1, 2])).collect();
+        let topic = NewTopic { name: name.into(), assignments, ..NewTopic::default() };
+        controller.create_topics(vec![topic], Mode::Apply, &mut MutationQuota::unlimited()).await.unwrap();
+    }
+    clock.advance(SESSION / 2 + Duration::from_millis(1));
+    assert_eq!(controller.fence_one_silent_broker().await.unwrap(), Some(BrokerId(1)));
+    assert!(!controller.broker_heartbeat(heartbeat(1, one)).await.is_fenced);
+
+    let image = controller.image();
+    let in_sync = image.topics().map(|topic| {
+        let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| {
+            alter_partition_request::PartitionData::default()
+                .with_partition_index(index)
+                .with_leader_epoch(partition.leader_epoch.0)
+                .with_partition_epoch(partition.partition_epoch.0)
+                .with_new_isr(vec![messages::BrokerId(2), messages::BrokerId(1)])
+        });
+        alter_partition_request::TopicData::default().with_topic_id(topic.id.0).with_partitions(partitions.collect())
+    });
+    let request = AlterPartitionRequest::default()
+        .with_broker_id(messages::BrokerId(2))
+        .with_broker_epoch(image.brokers[&BrokerId(2)].epoch.0)
+        .with_topics(in_sync.collect());
+    assert_eq!(controller.alter_partition(request).await.error_code, 0);
+
+    let before = controller.image().position;
+    let all = ElectLeadersRequest::default().with_topic_partitions(None);
+    assert_eq!(controller.elect_leaders(all).await.error_code, ErrorCode::PolicyViolation.code());
+    assert_eq!(controller.image().position, before);
+}

@@ -1,0 +1,46 @@
+//! The limits on what one request of a user may add to the metadata log.
+//!
+//! Invariants:
+//! * a request that exceeds a limit changes nothing, and its validation fails in the same way;
+//! * the limits never apply to what the controller must do about brokers, such as fencing one that leads 50,000 partitions.
+//!
+//! Source: `QuorumController.MAX_RECORDS_PER_USER_OP`, `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`.
+
+use super::{Decision, Error, TopicError};
+use crate::metadata::ClusterImage;
+use crate::types::BrokerId;
+
+/// How many records one request may cause.
+pub(super) const RECORDS_MAX: usize = 10_000;
+/// The size of these records. They are one batch, which every node must receive in one piece.
+const RECORD_BYTES_MAX: usize = 8 << 20;
+/// Apache Kafka's nodes stop reading the metadata log at a longer string.
+const STRING_BYTES_MAX: usize = i16::MAX as usize;
+
+/// Returns the decision about a user's request if it is within the limits.
+///
+/// # Errors
+/// [`Error::RequestTooLarge`].
+pub(super) fn check_size<T>(image: &ClusterImage, decision: Decision<T>) -> Result<Decision<T>, Error> {
+    let records = &decision.0;
+    let sizes = records.iter().map(|record| record.encode(image.metadata_version()).len());
+    if records.len() > RECORDS_MAX || sizes.sum::<usize>() > RECORD_BYTES_MAX {
+        return Err(Error::RequestTooLarge);
+    }
+    Ok(decision)
+}
+
+/// Checks the length of a setting's value. Strings in requests have the same limit, but APPEND joins them.
+pub(super) fn check_config_value(value: &str) -> Result<(), TopicError> {
+    if value.len() <= STRING_BYTES_MAX {
+        return Ok(());
+    }
+    Err(TopicError::InvalidConfig(format!(
+        "The configuration value cannot be added because it exceeds the maximum value size of {STRING_BYTES_MAX} bytes."
+    )))
+}
+
+/// Whether no other node reads the metadata log.
+pub(super) fn is_only_node(image: &ClusterImage, local: BrokerId) -> bool {
+    image.brokers.keys().chain(image.controllers.keys()).all(|id| *id == local)
+}
