@@ -33,10 +33,14 @@ const CLEANER_NICENESS: i32 = 10;
 pub(super) async fn follow_metadata(
     mut images: watch::Receiver<Arc<ClusterImage>>,
     quotas: Arc<ClientQuotas>,
+    own_controller_quotas: Option<Arc<ClientQuotas>>,
     partitions: Arc<PartitionManager>,
 ) {
     loop {
         let image = images.borrow_and_update().clone();
+        if let Some(quotas) = &own_controller_quotas {
+            quotas.apply_mutation_rates(&image);
+        }
         let (quotas, partitions) = (quotas.clone(), partitions.clone());
         on_blocking_pool(move || {
             quotas.apply(&image, address_of);

@@ -191,6 +191,7 @@ impl Broker {
         broker.supervisor.run(housekeeping::follow_metadata(
             broker.metadata.subscribe(),
             quotas,
+            broker.own_controller.as_ref().map(|own| own.services.quotas.clone()),
             broker.partitions.clone(),
         ));
         let storage = &broker.config.storage;

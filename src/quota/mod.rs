@@ -122,6 +122,17 @@ impl ClientQuotas {
         self.present.store(kinds | connections | mutations, Ordering::Release);
     }
 
+    /// Applies only the quotas on metadata changes, for the controller in a broker's process. The broker enforces the others.
+    pub fn apply_mutation_rates(&self, image: &ClusterImage) {
+        if self.rules.load().is_of(&image.client_quotas) {
+            return;
+        }
+        let rules = QuotaTable::new(image.client_quotas.clone(), |_| None);
+        let mutations = if rules.has_any(rules::MUTATION_RATE) { MUTATIONS_BIT } else { 0 };
+        self.rules.store(Arc::new(rules));
+        self.present.store(mutations, Ordering::Release);
+    }
+
     /// Whether any client has a quota of this kind.
     #[inline]
     pub fn has(&self, kind: QuotaKind) -> bool {
