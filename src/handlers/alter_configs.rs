@@ -195,7 +195,7 @@ async fn decide(services: &Services, changes: Vec<ConfigChanges>, mode: Mode) ->
     let count = changes.len();
     match services.controller.alter_configs(changes, mode).await {
         Ok(changed) => {
-            services.partitions.wait_applied(changed.end).await;
+            services.wait_for_effect(changed.end).await;
             changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect()
         }
         Err(e) => vec![Err((controller_error(&e), e.to_string())); count],

@@ -37,7 +37,7 @@ pub(super) async fn handle(
     let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
     match services.controller.create_partitions(allowed.into_iter().map(wanted).collect(), mode, &mut quota).await {
         Ok(grown) => {
-            services.partitions.wait_applied(grown.end).await;
+            services.wait_for_effect(grown.end).await;
             if mode == Mode::Apply {
                 let topics = grown.reply.iter().filter(|(_, result)| result.is_ok());
                 topics.for_each(|(name, _)| log_growth(services, call, name));

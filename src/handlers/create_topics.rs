@@ -1,6 +1,6 @@
 //! CreateTopics (key 19), versions 2–7.
 //!
-//! Each topic succeeds or fails on its own. The broker responds once the partitions accept records.
+//! Each topic succeeds or fails on its own. A single broker responds once the partitions accept records.
 //!
 //! Versions:
 //! * 4: −1 selects the broker's default for partitions and replication factor
@@ -40,7 +40,7 @@ pub(super) async fn handle(services: &Services, call: &Call<'_>, request: Create
     let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
     match services.controller.create_topics(allowed.into_iter().map(new_topic).collect(), mode, &mut quota).await {
         Ok(created) => {
-            services.partitions.wait_applied(created.end).await;
+            services.wait_for_effect(created.end).await;
             for (name, topic) in created.reply.iter().filter_map(|(name, made)| Some((name, made.as_ref().ok()?))) {
                 if mode == Mode::Apply {
                     let (partitions, client_id, peer) = (topic.partitions.len(), call.client_id, call.client.peer);

@@ -40,7 +40,7 @@ pub(super) async fn handle(services: &Services, call: &Call<'_>, request: Delete
     let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
     match services.controller.delete_topics(allowed.clone(), &mut quota).await {
         Ok(deleted) => {
-            services.partitions.wait_applied(deleted.end).await;
+            services.wait_for_effect(deleted.end).await;
             for topic in deleted.reply.iter().filter_map(|(_, outcome)| outcome.as_ref().ok()) {
                 let (client_id, peer) = (call.client_id, call.client.peer);
                 info!(topic = %topic.name, client_id, %peer, user = call.client.user(), "client deleted topic");

@@ -17,13 +17,16 @@ use crate::quota::{ClientQuotas, MutationQuota, ReplicationTraffic, Windows};
 use crate::runtime::{BlockingPermits, Clock};
 use crate::security::Authorizer;
 use crate::share::SharePartitions;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, Offset};
 use crate::wire::api::NodeRole;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// How many reads may wait for the disk at a time. Each occupies a thread, and more of them would not make a disk faster.
 const COLD_READS_AT_ONCE_MAX: usize = 4;
+/// How long a controller delays a response for the broker in its process. Brokers of earlier versions repeat a request after five seconds.
+const OWN_BROKER_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The parts of the broker that handlers call.
 pub struct Services {
@@ -144,6 +147,16 @@ impl Services {
         // The coordinator removes its groups when their topic is deleted.
         self.groups.wait_followed(replaced.end).await;
         replaced.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
+    }
+
+    /// Waits until a committed change is in effect on this node. A single broker waits however long that takes. For a controller, its own
+    /// broker is one of many, and a slow disk there must not make the requests of the whole cluster time out.
+    pub(super) async fn wait_for_effect(&self, end: Offset) {
+        let applied = self.partitions.wait_applied(end);
+        match self.role {
+            NodeRole::Broker => applied.await,
+            NodeRole::Controller => tokio::time::timeout(OWN_BROKER_WAIT_MAX, applied).await.unwrap_or_default(),
+        }
     }
 
     /// The absolute path of the data directory, which requests use.

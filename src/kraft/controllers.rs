@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * only the observer of the metadata log, or the controller in this process, finds out which controller is active; requests wait for that;
-//! * a request that reaches a former controller is sent again to the new one, until its deadline.
+//! * a request that reaches a former controller is sent again to the new one, until its deadline;
+//! * a request of a client is never repeated while the same controller may work on it.
 //!
 //! Source: `NodeToControllerChannelManager`.
 
@@ -11,6 +12,7 @@ use super::active_controller::ActiveController;
 use super::connections::Connections;
 use crate::client::{Connection, Error, Settings};
 use crate::wire::ErrorCode;
+use futures_util::FutureExt;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::Request;
 use std::sync::Arc;
@@ -137,6 +139,44 @@ impl ControllerChannel {
                     _ = changes.changed() => {}
                     () = sleep(RETRY_PAUSE) => {}
                 }
+            }
+        });
+        timeout_at(deadline, sending).await.map_err(|_| ControllerUnavailable(last))
+    }
+
+    /// As [`send`](ControllerChannel::send), for a request whose repetition has another result, such as TOPIC_ALREADY_EXISTS. However slow
+    /// the controller is, the request is sent again only if it was not accepted, its connection has failed, or an election has ended.
+    pub(super) async fn send_patiently<R>(
+        &self,
+        timeout: Duration,
+        request: &R,
+    ) -> Result<R::Response, ControllerUnavailable>
+    where
+        R: Request + Clone,
+        R::Response: ControllerResponse,
+    {
+        let deadline = Instant::now() + timeout;
+        let mut last = String::from("no active controller is known");
+        let sending = Box::pin(async {
+            loop {
+                let mut changes = self.active.subscribe();
+                let active = changes.wait_for(Option::is_some).await.expect("`self` holds the sender").clone();
+                let ActiveController { id, epoch, address } = active.expect("`wait_for` returns a known controller");
+                last = format!("{address} does not respond");
+                // A controller that is merely out of contact may still be the active one.
+                let is_successor = |new: &ActiveController| new.id != id || new.epoch != epoch;
+                let replaced = changes.wait_for(|active| active.as_ref().is_some_and(is_successor)).map(drop);
+                let result = tokio::select! {
+                    biased;
+                    result = self.connections.send(&address, timeout, |_| request.clone()) => result,
+                    () = replaced => continue,
+                };
+                match result {
+                    Ok(response) if response.code() != ErrorCode::NotController.code() => return response,
+                    Ok(_) => last = format!("{address} is no longer active"),
+                    Err(error) => last = error.to_string(),
+                }
+                sleep(RETRY_PAUSE).await;
             }
         });
         timeout_at(deadline, sending).await.map_err(|_| ControllerUnavailable(last))

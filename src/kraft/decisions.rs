@@ -50,7 +50,7 @@ impl ClusterMembership {
     /// # Errors
     /// No controller responds.
     pub async fn create_topics(&self, request: CreateTopicsRequest) -> Result<CreateTopicsResponse, Error> {
-        self.0.controllers.send(REQUEST_TIMEOUT, |_| request.clone()).await.map_err(unavailable)
+        self.0.controllers.send_patiently(REQUEST_TIMEOUT, &request).await.map_err(unavailable)
     }
 
     /// Creates topics on behalf of a client.
@@ -151,7 +151,7 @@ impl ClusterMembership {
             .with_request_data(frame)
             .with_request_principal(Some(encoded.freeze()))
             .with_client_host_address(address);
-        let response = self.0.controllers.send(REQUEST_TIMEOUT, |_| request.clone()).await;
+        let response = self.0.controllers.send_patiently(REQUEST_TIMEOUT, &request).await;
         let response = response.map_err(|_| ErrorCode::NotController)?;
         match response.response_data {
             Some(response) if !response.is_empty() => Ok(response),

@@ -21,7 +21,7 @@ fn with_controller(directory: &TempDir, address: &str) -> Command {
     command
 }
 
-fn start_with_controller(directory: TempDir, address: &str) -> Broker {
+pub fn start_with_controller(directory: TempDir, address: &str) -> Broker {
     let command = with_controller(&directory, address);
     Broker::start_by(directory, command).0
 }
