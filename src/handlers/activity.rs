@@ -97,7 +97,9 @@ impl Activity {
         seen.retain(|seen| now.saturating_duration_since(seen.at) < RECENT);
         let mut topics: Vec<(&TopicName, u64)> = by_topic.collect();
         topics.sort_unstable();
-        for of_topic in topics.chunk_by(|a, b| a.0 == b.0) {
+        let by_topic: Vec<_> = topics.chunk_by(|a, b| a.0 == b.0).collect();
+        // Earlier topics would be dropped below, after each of them had been compared with all others.
+        for of_topic in &by_topic[by_topic.len().saturating_sub(TOPICS_MAX)..] {
             let bytes: u64 = of_topic.iter().map(|(_, bytes)| bytes).sum();
             let topic = of_topic[0].0;
             seen.retain(|seen| seen.topic != *topic || seen.access != access);

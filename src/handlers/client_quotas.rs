@@ -137,9 +137,11 @@ pub(super) async fn alter(
     let outcomes = outcomes(services, call, &request).await;
     let entries = entities.into_iter().zip(outcomes).map(|(entity, outcome)| {
         // If an entity has the same type twice, the last one counts, and Kafka's response contains only that one.
-        let last = |at: &usize| !entity[at + 1..].iter().any(|later| later.entity_type == entity[*at].entity_type);
-        let parts = (0..entity.len()).filter(last).map(|at| entity[at].clone());
+        let mut types = HashSet::new();
+        let parts: Vec<_> = entity.into_iter().rev().filter(|part| types.insert(part.entity_type.clone())).collect();
         let entity = parts
+            .into_iter()
+            .rev()
             .map(|part| AlteredEntity::default().with_entity_type(part.entity_type).with_entity_name(part.entity_name));
         let (code, text) = match outcome {
             Ok(()) => (0, None),
@@ -168,7 +170,7 @@ async fn outcomes(
     let mode = if request.validate_only { Mode::Validate } else { Mode::Apply };
     match services.controller.alter_client_quotas(changes, mode).await {
         Ok(altered) => {
-            services.partitions.wait_applied(altered.end).await;
+            services.wait_for_effect(altered.end).await;
             let decided = altered.reply.into_iter();
             decided.map(|done| done.map_err(|text| (ErrorCode::InvalidRequest, text))).collect()
         }

@@ -18,6 +18,7 @@ use crate::wire::ErrorCode;
 use kafka_protocol::messages::{
     ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId, list_transactions_response,
 };
+use std::collections::HashSet;
 use tracing::info;
 
 pub(super) async fn handle(
@@ -28,7 +29,9 @@ pub(super) async fn handle(
     let (known, unknown): (Vec<_>, Vec<_>) =
         request.state_filters.into_iter().partition(|name| TransactionState::named(name).is_some());
     let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown.clone());
-    let states: Vec<TransactionState> = known.iter().filter_map(|name| TransactionState::named(name)).collect();
+    let is_named = |state: &TransactionState| known.iter().any(|name| TransactionState::named(name) == Some(*state));
+    let states: Vec<TransactionState> = TransactionState::ALL.into_iter().filter(is_named).collect();
+    let producers: HashSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let mut listed = match services.transactions.list() {
         Ok(listed) => listed,
         Err(error) => return response.with_error_code(transaction_error(error).code()),
@@ -47,8 +50,7 @@ pub(super) async fn handle(
         let id = listed.id.as_str();
         let is_old = |since: i64| now.0.saturating_sub(since) > request.duration_filter;
         (states.is_empty() && unknown.is_empty() || states.contains(&listed.state))
-            && (request.producer_id_filters.is_empty()
-                || request.producer_id_filters.contains(&ProducerId(listed.producer.id.0)))
+            && (producers.is_empty() || producers.contains(&listed.producer.id.0))
             && (request.duration_filter < 0 || listed.started_at.is_some_and(|since| is_old(since.0)))
             && call.authorize(Operation::Describe, Resource::TransactionalId(id)).is_ok()
     };

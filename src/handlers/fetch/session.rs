@@ -238,12 +238,26 @@ impl Session {
                 }
             }
         }
-        for topic in forgotten {
-            for index in topic.partitions {
-                self.partitions.shift_remove(&(topic.topic.clone(), index));
-            }
+        if !forgotten.is_empty() {
+            self.remove(forgotten);
         }
         self.start = if self.partitions.is_empty() { 0 } else { self.start % self.partitions.len() };
+    }
+
+    /// Removes partitions in one pass. The others keep their order.
+    fn remove(&mut self, topics: Vec<fetch::ForgottenTopic>) {
+        let mut stays = vec![true; self.partitions.len()];
+        for topic in topics {
+            let mut key = (topic.topic, 0);
+            for index in topic.partitions {
+                key.1 = index;
+                if let Some(place) = self.partitions.get_index_of(&key) {
+                    stays[place] = false;
+                }
+            }
+        }
+        let mut stays = stays.into_iter();
+        self.partitions.retain(|_, _| stays.next().expect("there is a flag for each partition"));
     }
 }
 
@@ -277,6 +291,27 @@ mod tests {
         let topic = TopicKey::Id(TopicId(uuid::Uuid::from_u128(7)));
         request.topics = vec![fetch::Topic { topic, partitions: (first..first + count).map(partition).collect() }];
         request
+    }
+
+    #[tokio::test]
+    async fn forgetting_partitions_costs_about_as_much_as_adding_them_and_keeps_the_order() {
+        const COUNT: i32 = 30_000;
+        let (sessions, now) = (FetchSessions::new(1), TimestampMs(0));
+        let start = thread_time();
+        let id = sessions.open(request(0, EPOCH_INITIAL, 0, COUNT), now).await.unwrap().session_id();
+        let added = thread_time();
+        let mut forgetting = request(id, 1, 0, 0);
+        let partitions = (0..=COUNT).filter(|index| index % 10_000 != 7).collect();
+        let topic = forgetting.topics[0].topic.clone();
+        forgetting.forgotten_topics = vec![fetch::ForgottenTopic { topic, partitions }];
+        let context = sessions.open(forgetting, now).await.unwrap();
+        assert!(thread_time() - added < 10 * (added - start));
+        assert_eq!(context.partitions().keys().map(|key| key.1).collect::<Vec<_>>(), [7, 10_007, 20_007]);
+    }
+
+    /// The processor time of this thread, which other load on the machine does not change.
+    fn thread_time() -> std::time::Duration {
+        rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap()
     }
 
     #[tokio::test]
