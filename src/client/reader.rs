@@ -17,7 +17,7 @@ use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::AbortedTransaction;
 use kafka_protocol::messages::{BrokerId, FetchRequest};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -42,7 +42,7 @@ pub struct Reader {
     /// One fetch task for each leader.
     fetchers: JoinSet<()>,
     /// Partitions that no task fetches, because their leader is unknown.
-    without_leader: Vec<Partition>,
+    without_leader: BTreeSet<Partition>,
     isolation: Isolation,
 }
 
@@ -87,7 +87,7 @@ impl Reader {
     pub fn add(&mut self, positions: impl IntoIterator<Item = (Partition, i64)>) {
         for (partition, from) in positions {
             if self.positions.insert(partition.clone(), from).is_none() {
-                self.without_leader.push(partition);
+                self.without_leader.insert(partition);
             }
         }
     }
@@ -137,7 +137,6 @@ impl Reader {
     /// Looks up the leaders of partitions without one, and starts a fetch task for each leader.
     async fn start_fetchers(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
         let mut names: Vec<&str> = self.without_leader.iter().map(|(topic, _)| topic.as_str()).collect();
-        names.sort_unstable();
         names.dedup();
         let mut by_leader: BTreeMap<i32, HashMap<Partition, i64>> = BTreeMap::new();
         for topic in cluster.metadata(Some(names)).await?.topics {

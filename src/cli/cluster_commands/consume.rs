@@ -269,7 +269,8 @@ async fn read_as_member(
             partitions.into_iter().partition(|partition| committed.contains_key(partition));
         let start = Position::Spec(OffsetSpec::Start);
         let from = if matches!(from, Position::Committed(_)) { start } else { from };
-        let is_first = |partition: &Partition| !source.has_patterns() || first_partitions.contains(partition);
+        let is_first =
+            |partition: &Partition| !source.has_patterns() || first_partitions.binary_search(partition).is_ok();
         let (first, later): (Vec<_>, Vec<_>) = new.into_iter().partition(is_first);
         let mut positions = offsets_at(cluster, &first, from).await?;
         positions.extend(offsets_at(cluster, &later, start).await?);

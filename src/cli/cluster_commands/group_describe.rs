@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, consumer_group_describe_response,
     share_group_describe_response,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The state that DescribeGroups returns for a group that does not exist or does not use the classic protocol.
 const DEAD: &str = "Dead";
@@ -152,12 +152,8 @@ pub(super) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
     let mut partitions = Table::new(&["topic", "partition", "committed", "end", "lag", "client"]);
     let mut lags = lags_of(cluster, name).await?;
     // Include partitions that are assigned to a member but have no committed offset.
-    for partition in owners
-        .keys()
-        .filter(|partition| !lags.iter().any(|lag| lag.partition == **partition))
-        .cloned()
-        .collect::<Vec<_>>()
-    {
+    let committed: BTreeSet<Partition> = lags.iter().map(|lag| lag.partition.clone()).collect();
+    for partition in owners.keys().filter(|partition| !committed.contains(*partition)).cloned() {
         lags.push(PartitionLag { partition, committed: None, end: None, seconds: None, share: None });
     }
     lags.sort_by(|a, b| a.partition.cmp(&b.partition));

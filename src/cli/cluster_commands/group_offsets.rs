@@ -13,7 +13,7 @@ use crate::config::read_text;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use kafka_protocol::messages::{GroupId, OffsetDeleteRequest};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -86,7 +86,7 @@ pub(super) async fn export(
 ) -> Result<(), Failure> {
     let (_, mut committed) = offsets_of(cluster, group).await?;
     if !topics.is_empty() {
-        let wanted = partitions_of(cluster, topics).await?;
+        let wanted = BTreeSet::from_iter(partitions_of(cluster, topics).await?);
         committed.retain(|partition, _| wanted.contains(partition));
     }
     if committed.is_empty() {

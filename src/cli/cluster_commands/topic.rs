@@ -22,6 +22,8 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::process::ExitCode;
 
+/// Controllers refuse larger changes.
+const DELETIONS_PER_REQUEST: usize = 10_000;
 const VERSION_TOPIC_STATES: i16 = 6;
 
 /// The subcommands of `klamm topic`.
@@ -262,8 +264,9 @@ async fn trim(
     if !confirmation.confirm(&preview, "Delete these records?")? {
         return Ok(());
     }
+    let by_index: HashMap<i32, _> = found.partitions.iter().map(|one| (one.partition_index, one)).collect();
     for ((_, index), offset) in to {
-        let Some(led) = found.partitions.iter().find(|partition| partition.partition_index == index) else { continue };
+        let Some(led) = by_index.get(&index) else { continue };
         let part = DeleteRecordsPartition::default().with_partition_index(index).with_offset(offset);
         let topics = vec![DeleteRecordsTopic::default().with_name(topic_name(topic)).with_partitions(vec![part])];
         let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
@@ -319,17 +322,18 @@ async fn delete(
     if !confirmation.confirm(&preview, "Delete these topics?")? {
         return Ok(());
     }
-    let names = topics.iter().map(|topic| topic_name(name_of(topic)));
-    let request = |version| match version {
-        ..VERSION_TOPIC_STATES => DeleteTopicsRequest::default().with_topic_names(names.collect()),
-        _ => DeleteTopicsRequest::default()
-            .with_topics(names.map(|name| DeleteTopicState::default().with_name(Some(name))).collect()),
-    };
-    for result in
-        cluster.ask(Destination::Controller, |version| request(version).with_timeout_ms(TIMEOUT_MS)).await?.responses
-    {
-        let name = result.name.map(|name| name.to_string()).unwrap_or_default();
-        check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;
+    for some in topics.chunks(DELETIONS_PER_REQUEST) {
+        let names = some.iter().map(|topic| topic_name(name_of(topic)));
+        let request = |version| match version {
+            ..VERSION_TOPIC_STATES => DeleteTopicsRequest::default().with_topic_names(names.collect()),
+            _ => DeleteTopicsRequest::default()
+                .with_topics(names.map(|name| DeleteTopicState::default().with_name(Some(name))).collect()),
+        };
+        let response = cluster.ask(Destination::Controller, |version| request(version).with_timeout_ms(TIMEOUT_MS));
+        for result in response.await?.responses {
+            let name = result.name.map(|name| name.to_string()).unwrap_or_default();
+            check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;
+        }
     }
     report_done(format_args!("deleted {}", named("topic", &topics.into_iter().map(name_of).collect::<Vec<_>>())));
     Ok(())
