@@ -91,7 +91,7 @@ pub enum Error {
     /// Other brokers belong to this node's cluster, but its controller has no listener.
     #[error(
         "other brokers ({brokers}) belong to the cluster of this node, and cannot reach its controller. Open a listener for them with \
-         controller.listener.names and listeners, or unregister them first (kafka-cluster.sh unregister)"
+         controller.listener.names and listeners, or unregister them first (klamm cluster unregister)"
     )]
     Unreachable {
         /// Their ids.

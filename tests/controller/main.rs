@@ -4,7 +4,9 @@
 mod support;
 
 mod beside_kafka;
+mod forwarding;
 mod kills;
+mod operating;
 mod outages;
 mod own_controller;
 mod queues;

@@ -2,12 +2,12 @@
 
 use super::controllers::{self, describe_quorum};
 use super::output::{Output, Table};
-use super::{ConnectionOptions, Failure, elect, migration, nodes, rebalance, run_to_end, with_cluster};
-use crate::cli::FAILED;
+use super::{
+    ConnectionOptions, Failure, elect, health, migration, moves, nodes, rebalance, run_to_end, unregister, with_cluster,
+};
 use crate::client::{Cluster, Destination, check, text};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::{ApiVersionsRequest, DescribeLogDirsRequest};
-use serde_json::Value;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ enum Command {
     /// Show the cluster ID, the controllers, and the brokers with their disk space.
     #[command(alias = "describe")]
     Info,
-    /// List partitions without a leader or with replicas out of sync; exit with 1 if there are any.
+    /// Ask the controllers and every broker what is wrong; exit with 1 if anything is.
     Health,
     /// List features with their levels.
     Features,
@@ -40,6 +40,10 @@ enum Command {
     Rebalance(rebalance::Arguments),
     /// Elect the best running replicas of partitions without a leader, and give up records that only others have.
     Elect(elect::Arguments),
+    /// Cancel moves of partitions, and return them to their earlier replicas.
+    CancelMoves(moves::CancelArguments),
+    /// Remove a broker that has stopped for good.
+    Unregister(unregister::Arguments),
     /// Check that the cluster keeps working while a node restarts; exit with 1 if not.
     ReadyToRestart {
         /// Its node ID.
@@ -73,6 +77,9 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     if let Command::TakeOver(forced @ migration::TakeOver { force: true, .. }) = &command {
         return run_to_end(async { migration::force_take_over(&arguments.connection.settings()?, forced).await });
     }
+    if let Command::Health = command {
+        return run_to_end(health::run(&arguments.connection, output));
+    }
     with_cluster(&arguments.connection, async |cluster| match command {
         Command::Nodes => nodes::list(cluster, output).await,
         Command::Rebalance(options) => rebalance::run(cluster, &options, output).await,
@@ -81,7 +88,9 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
         Command::TakeOver(options) => migration::take_over(cluster, &options).await,
         Command::HandOver { ids } => migration::hand_over(cluster, &ids).await,
         Command::Info => info(cluster, output).await,
-        Command::Health => health(cluster, output).await,
+        Command::Health => unreachable!("it opens its own connections"),
+        Command::CancelMoves(options) => moves::run_cancel(cluster, &options, output).await,
+        Command::Unregister(options) => unregister::run(cluster, &options).await,
         Command::Features => features(cluster, output).await,
         Command::Quorum => quorum(cluster, output).await,
         Command::AddController { id } => controllers::add(cluster, id).await,
@@ -130,34 +139,6 @@ async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure
     tables.extend(output.is_for_people().then_some(("controllers", controllers)));
     output.print_all(&tables)?;
     Ok(ExitCode::SUCCESS)
-}
-
-async fn health(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
-    let found = cluster.metadata(None).await?;
-    let mut table = Table::new(&["topic", "partition", "problem", "missing replicas"]);
-    for topic in found.topics {
-        let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
-        for partition in topic.partitions {
-            let missing = partition.replica_nodes.iter().filter(|replica| !partition.isr_nodes.contains(replica));
-            let missing: Vec<Value> = missing.map(|replica| replica.0.into()).collect();
-            let problem = match partition.leader_id.0 {
-                ..0 => "nobody leads it",
-                _ if !missing.is_empty() => "replicas are behind",
-                _ => continue,
-            };
-            table.row([name.clone().into(), partition.partition_index.into(), problem.into(), missing.into()]);
-        }
-    }
-    if table.is_empty() && !output.is_json() {
-        match output.is_for_people() {
-            true => println!("all partitions have a leader, and all replicas are in sync"),
-            // Scripts may look for this sentence.
-            false => println!("all partitions have their leaders and replicas"),
-        }
-        return Ok(ExitCode::SUCCESS);
-    }
-    output.print(&table)?;
-    Ok(if table.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }
 
 async fn features(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {

@@ -5,8 +5,9 @@ use super::output::{Output, Table};
 use super::{Failure, usage};
 use crate::balance::{BrokerState, Overview, PartitionState};
 use crate::cli::FAILED;
-use crate::client::{Cluster, Destination, Error, check, text};
+use crate::client::{Cluster, Destination, Error, Partition, check, text};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeLogDirsRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -22,16 +23,8 @@ const OBSTACLES_SHOWN_MAX: usize = 10;
 
 /// Reads the brokers and the partitions with their sizes.
 pub(super) async fn partitions(cluster: &mut Cluster) -> Result<Overview, Failure> {
-    let (found, mut overview) = (cluster.metadata(None).await?, Overview::default());
-    for topic in found.topics {
-        let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
-        for partition in topic.partitions {
-            let [replicas, isr] =
-                [partition.replica_nodes, partition.isr_nodes].map(|ids| ids.iter().map(|id| id.0).collect());
-            let state = PartitionState { leader: partition.leader_id.0, replicas, isr, ..PartitionState::default() };
-            overview.partitions.insert((name.clone(), partition.partition_index), state);
-        }
-    }
+    let found = cluster.metadata(None).await?;
+    let mut overview = Overview { partitions: partition_states(found.topics), ..Overview::default() };
     for broker in found.brokers {
         let (id, rack) = (broker.node_id.0, broker.rack.map(|rack| rack.to_string()));
         overview.brokers.insert(id, BrokerState { rack, free_bytes: None });
@@ -49,7 +42,8 @@ pub(super) async fn partitions(cluster: &mut Cluster) -> Result<Overview, Failur
 /// Reads everything about a cluster but the rates of its partitions.
 pub(super) async fn overview(cluster: &mut Cluster) -> Result<Overview, Failure> {
     let mut overview = partitions(cluster).await?;
-    let required = topic_setting(cluster, &overview, "min.insync.replicas").await?;
+    let topics = overview.partitions.keys().map(|(topic, _)| topic.as_str()).collect();
+    let required = topic_setting(cluster, topics, "min.insync.replicas").await?;
     for ((topic, _), partition) in &mut overview.partitions {
         partition.min_isr = required.get(topic).and_then(|count| count.parse().ok()).unwrap_or(1);
     }
@@ -57,18 +51,36 @@ pub(super) async fn overview(cluster: &mut Cluster) -> Result<Overview, Failure>
     Ok(overview)
 }
 
-/// The effective value of a setting for each topic.
-pub(super) async fn topic_setting(
-    cluster: &mut Cluster,
-    overview: &Overview,
-    name: &str,
-) -> Result<BTreeMap<String, String>, Failure> {
-    let topics: BTreeSet<&str> = overview.partitions.keys().map(|(topic, _)| topic.as_str()).collect();
+/// The leaders and replicas of the partitions in a Metadata response.
+pub(super) fn partition_states(topics: Vec<MetadataResponseTopic>) -> BTreeMap<Partition, PartitionState> {
+    let mut states = BTreeMap::new();
+    for topic in topics {
+        let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
+        for partition in topic.partitions {
+            let [replicas, isr] =
+                [partition.replica_nodes, partition.isr_nodes].map(|ids| ids.iter().map(|id| id.0).collect());
+            let state = PartitionState { leader: partition.leader_id.0, replicas, isr, ..PartitionState::default() };
+            states.insert((name.clone(), partition.partition_index), state);
+        }
+    }
+    states
+}
+
+/// The request for one setting of these topics.
+pub(super) fn setting_request(topics: BTreeSet<&str>, name: &str) -> DescribeConfigsRequest {
     let resource =
         DescribeConfigsResource::default().with_resource_type(TOPIC).with_configuration_keys(Some(vec![text(name)]));
-    let resources = topics.into_iter().map(|topic| resource.clone().with_resource_name(text(topic))).collect();
-    let response =
-        cluster.ask(Destination::AnyBroker, |_| DescribeConfigsRequest::default().with_resources(resources)).await?;
+    let resources = topics.into_iter().map(|topic| resource.clone().with_resource_name(text(topic)));
+    DescribeConfigsRequest::default().with_resources(resources.collect())
+}
+
+/// The effective value of a setting for each of these topics.
+pub(super) async fn topic_setting(
+    cluster: &mut Cluster,
+    topics: BTreeSet<&str>,
+    name: &str,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let response = cluster.ask(Destination::AnyBroker, |_| setting_request(topics, name)).await?;
     let mut values = BTreeMap::new();
     for result in response.results {
         check(

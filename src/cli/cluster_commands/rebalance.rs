@@ -2,39 +2,28 @@
 //!
 //! Invariant: the command keeps no state. If it is interrupted, the moves continue, and the next run waits for them and removes the throttle.
 
-use super::nodes::{self, TOPIC};
+use super::moves::{self, CHANGES_PER_REQUEST};
 use super::output::{Output, Table};
-use super::{Confirmation, Failure, usage};
+use super::{Confirmation, Failure, nodes, throttle, usage};
 use crate::balance::{Goals, Move, Overview, plan};
-use crate::client::{Cluster, Destination, Error, check, text, topic_name};
+use crate::cli::FAILED;
+use crate::cli::units::plural;
+use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
 use bytesize::ByteSize;
 use clap::Args;
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
-    ListPartitionReassignmentsRequest,
-};
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{DescribeClusterRequest, ElectLeadersRequest};
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// `ConfigResource.Type`.
-const BROKER: i8 = 4;
-const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
-/// All replicas that are not in sync.
-const ALL: &str = "*";
 /// The time between the two readings from which the load is computed.
 const SAMPLE_TIME: Duration = Duration::from_secs(1);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Controllers limit the size of a change.
-const CHANGES_PER_REQUEST: usize = 1000;
 
 #[derive(Args, Clone, Debug)]
 pub(in crate::cli) struct Arguments {
-    /// Move all replicas away from this broker [repeatable]
+    /// Move all replicas away from this broker, and cancel moves to it [repeatable]
     #[arg(long, value_name = "ID")]
     drain: Vec<i32>,
     /// Give each partition at least this many replicas.
@@ -58,7 +47,7 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Ou
         return Err(usage("--throttle must be more than 0"));
     }
     let Some(interval) = arguments.every else {
-        return once(cluster, arguments, output).await.map(|()| ExitCode::SUCCESS);
+        return once(cluster, arguments, output).await;
     };
     loop {
         if let Err(failure) = once(cluster, arguments, output).await {
@@ -68,38 +57,85 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Ou
     }
 }
 
-async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<(), Failure> {
-    if moving(cluster).await? > 0 {
-        eprintln!("waiting for earlier moves");
-        wait_for_moves(cluster).await?;
+async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+    check_drained(cluster, &arguments.drain).await?;
+    if !end_earlier_moves(cluster, arguments).await? {
+        return Ok(ExitCode::SUCCESS);
     }
     let overview = sample(cluster).await?;
     let moves = checked_plan(&overview, arguments)?;
-    let marks = nodes::topic_setting(cluster, &overview, REPLICAS[0]).await?;
-    let mut throttled: BTreeSet<&str> =
-        marks.iter().filter(|(_, value)| *value == ALL).map(|(topic, _)| &**topic).collect();
+    let mut throttled =
+        throttle::throttled_topics(cluster, overview.partitions.keys().map(|(topic, _)| topic.as_str())).await?;
     let has_other_leaders = overview.partitions.values().any(|one| one.replicas.first() != Some(&one.leader));
     if !moves.is_empty() || output.is_json() {
         output.print(&table(&moves))?;
     }
     if moves.is_empty() && throttled.is_empty() && !has_other_leaders {
         eprintln!("nothing to move");
-        return Ok(());
+        return Ok(ExitCode::SUCCESS);
     }
     if !arguments.confirmation.confirm(&cost(&overview, &moves, arguments.throttle), "Rebalance the cluster?")? {
+        return Ok(ExitCode::SUCCESS);
+    }
+    throttled.extend(moves.iter().filter(|one| one.bytes > 0).map(|one| one.partition.0.clone()));
+    throttle::set(cluster, &throttled, Some(arguments.throttle)).await?;
+    moves::start(cluster, &moves).await?;
+    moves::wait(cluster).await?;
+    throttle::set(cluster, &throttled, None).await?;
+    elect_preferred_leaders(cluster, &overview.partitions.keys().collect::<Vec<_>>()).await?;
+    if let count @ 1.. = moves::count_abandoned(cluster, &moves).await? {
+        eprintln!("klamm: another command has cancelled or replaced {}", plural(count, "move"));
+        return Ok(ExitCode::from(FAILED));
+    }
+    eprintln!("done; `klamm cluster` shows the result");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Checks that the brokers to drain are registered or have replicas, so that a mistyped ID does not look like an empty broker.
+async fn check_drained(cluster: &mut Cluster, drained: &[i32]) -> Result<(), Failure> {
+    if drained.is_empty() {
         return Ok(());
     }
-    throttled.extend(moves.iter().filter(|one| one.bytes > 0).map(|one| one.partition.0.as_str()));
-    set_throttle(cluster, &throttled, Some(arguments.throttle)).await?;
-    for some in moves.chunks(CHANGES_PER_REQUEST) {
-        start_moves(cluster, some).await?;
+    let partitions = nodes::partition_states(cluster.metadata(None).await?.topics);
+    let mut known: BTreeSet<i32> = partitions.into_values().flat_map(|one| one.replicas).collect();
+    known.extend(cluster.brokers());
+    let with_fenced = |version| DescribeClusterRequest::default().with_include_fenced_brokers(version >= 2);
+    match cluster.ask(Destination::AnyBroker, with_fenced).await {
+        Ok(described) => known.extend(described.brokers.iter().map(|broker| broker.broker_id.0)),
+        Err(Error::Unsupported { .. }) => {}
+        Err(error) => return Err(error.into()),
     }
-    wait_for_moves(cluster).await?;
-    set_throttle(cluster, &throttled, None).await?;
-    let elected =
-        cluster.ask(Destination::AnyBroker, |_| ElectLeadersRequest::default().with_topic_partitions(None)).await?;
-    check(elected.error_code, None, "could not elect the preferred leaders")?;
-    eprintln!("done; `klamm cluster` shows the result");
+    match drained.iter().find(|id| !known.contains(id)) {
+        Some(id) => Err(usage(format!("the cluster has no broker {id}; `klamm cluster` lists its nodes"))),
+        None => Ok(()),
+    }
+}
+
+/// Cancels the moves to drained brokers, which may never end, and waits for the others. Returns `false` if the user declines.
+async fn end_earlier_moves(cluster: &mut Cluster, arguments: &Arguments) -> Result<bool, Failure> {
+    let is_unwanted = |one: &moves::Ongoing| one.adding.iter().any(|id| arguments.drain.contains(id));
+    let (unwanted, others): (Vec<_>, Vec<_>) = moves::list(cluster).await?.into_iter().partition(is_unwanted);
+    if !unwanted.is_empty() && !moves::cancel(cluster, &unwanted, arguments.confirmation).await? {
+        return Ok(false);
+    }
+    if !others.is_empty() {
+        eprintln!("waiting for earlier moves");
+        moves::wait(cluster).await?;
+    }
+    Ok(true)
+}
+
+/// Partitions whose preferred replica cannot lead now keep their leader.
+async fn elect_preferred_leaders(cluster: &mut Cluster, partitions: &[&Partition]) -> Result<(), Failure> {
+    for some in partitions.chunks(CHANGES_PER_REQUEST) {
+        let topics = some.chunk_by(|one, two| one.0 == two.0).map(|of_topic| {
+            let indexes = of_topic.iter().map(|partition| partition.1).collect();
+            TopicPartitions::default().with_topic(topic_name(&of_topic[0].0)).with_partitions(indexes)
+        });
+        let request = ElectLeadersRequest::default().with_topic_partitions(Some(topics.collect()));
+        let elected = cluster.ask(Destination::AnyBroker, |_| request).await?;
+        check(elected.error_code, None, "could not elect the preferred leaders")?;
+    }
     Ok(())
 }
 
@@ -116,10 +152,6 @@ async fn sample(cluster: &mut Cluster) -> Result<Overview, Failure> {
 }
 
 fn checked_plan(overview: &Overview, arguments: &Arguments) -> Result<Vec<Move>, Failure> {
-    let nodes = overview.nodes();
-    if let Some(id) = arguments.drain.iter().find(|id| nodes.iter().all(|node| node.id != **id)) {
-        return Err(usage(format!("the cluster has no broker {id}; `klamm cluster` lists its nodes")));
-    }
     let (drained, replicas_min) = (arguments.drain.iter().copied().collect(), arguments.replicas.unwrap_or(0).into());
     let goals = Goals { drained, replicas_min, bytes_max: arguments.max_bytes.map(|size| size.0) };
     let moves = plan(overview, &goals).map_err(usage)?;
@@ -157,84 +189,4 @@ fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> String {
         throttle.display().si(),
         humantime::format_duration(Duration::from_secs(seconds))
     )
-}
-
-/// Sets or removes the throttle of all brokers for these topics.
-async fn set_throttle(cluster: &mut Cluster, topics: &BTreeSet<&str>, rate: Option<ByteSize>) -> Result<(), Failure> {
-    let resource = |kind: i8, name: &str, settings: [&str; 2], value: Option<String>| {
-        let change = AlterableConfig::default().with_config_operation(value.is_none().into());
-        let changes = settings.map(|name| change.clone().with_name(text(name)).with_value(value.as_deref().map(text)));
-        AlterConfigsResource::default()
-            .with_resource_type(kind)
-            .with_resource_name(text(name))
-            .with_configs(changes.into())
-    };
-    // A broker of Apache Kafka accepts only changes of its own settings.
-    let of_brokers = cluster.brokers().into_iter().filter(|_| !topics.is_empty()).map(|id| {
-        (Destination::Broker(id), vec![resource(BROKER, &id.to_string(), RATES, rate.map(|rate| rate.0.to_string()))])
-    });
-    let of_topics: Vec<_> =
-        topics.iter().map(|topic| resource(TOPIC, topic, REPLICAS, rate.map(|_| ALL.into()))).collect();
-    let of_topics = of_topics.chunks(CHANGES_PER_REQUEST).map(|some| (Destination::AnyBroker, some.to_vec()));
-    for (broker, resources) in of_brokers.chain(of_topics) {
-        let request = |_| IncrementalAlterConfigsRequest::default().with_resources(resources.clone());
-        let response = match cluster.ask(broker, request).await {
-            // The connection may be as old as the moves.
-            Err(Error::Unreachable { .. }) => cluster.ask(broker, request).await?,
-            response => response?,
-        };
-        for result in response.responses {
-            check(result.error_code, result.error_message.as_deref(), format!("throttle of {}", result.resource_name))?;
-        }
-    }
-    Ok(())
-}
-
-async fn start_moves(cluster: &mut Cluster, moves: &[Move]) -> Result<(), Failure> {
-    let topics = moves.chunk_by(|one, two| one.partition.0 == two.partition.0).map(|of_topic| {
-        let partitions = of_topic.iter().map(|one| {
-            let replicas = one.to.iter().map(|id| (*id).into()).collect();
-            ReassignablePartition::default().with_partition_index(one.partition.1).with_replicas(Some(replicas))
-        });
-        ReassignableTopic::default()
-            .with_name(topic_name(&of_topic[0].partition.0))
-            .with_partitions(partitions.collect())
-    });
-    let request = AlterPartitionReassignmentsRequest::default().with_topics(topics.collect());
-    let response = cluster.ask(Destination::AnyBroker, |_| request).await?;
-    check(response.error_code, response.error_message.as_deref(), "could not move partitions")?;
-    for topic in response.responses {
-        for result in topic.partitions {
-            let what = format!("could not move {}-{}", topic.name.as_str(), result.partition_index);
-            check(result.error_code, result.error_message.as_deref(), what)?;
-        }
-    }
-    Ok(())
-}
-
-/// The number of partitions that are moving.
-async fn moving(cluster: &mut Cluster) -> Result<usize, Error> {
-    let request = |_| ListPartitionReassignmentsRequest::default().with_topics(None);
-    let response = cluster.ask(Destination::AnyBroker, request).await?;
-    check(response.error_code, response.error_message.as_deref(), "could not list the moving partitions")?;
-    Ok(response.topics.iter().map(|topic| topic.partitions.len()).sum())
-}
-
-/// Waits for all moves, also across the restart of a node.
-async fn wait_for_moves(cluster: &mut Cluster) -> Result<(), Failure> {
-    let (mut reported, mut last_response) = (0, Instant::now());
-    loop {
-        match moving(cluster).await {
-            Ok(0) => return Ok(()),
-            Ok(count) => {
-                if std::mem::replace(&mut reported, count) != count {
-                    eprintln!("partitions still moving: {count}");
-                }
-                last_response = Instant::now();
-            }
-            Err(error) if last_response.elapsed() > cluster.settings().timeout * 2 => return Err(error.into()),
-            Err(_) => {}
-        }
-        sleep(POLL_INTERVAL).await;
-    }
 }

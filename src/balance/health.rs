@@ -1,0 +1,240 @@
+//! What is wrong with a cluster, from what its brokers and controllers have answered.
+//!
+//! Invariant: a broker counts as working only if it has said so itself. The metadata of another broker may be old.
+
+use super::overview::{PartitionState, is_caught_up};
+use kafka_protocol::messages::describe_quorum_response::PartitionData;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the nodes of a cluster have answered.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// The registered brokers, each with its fault if it has one.
+    pub brokers: BTreeMap<i32, Option<BrokerFault>>,
+    /// The partitions, by topic and number. Sizes and rates are not needed.
+    pub partitions: BTreeMap<(String, i32), PartitionState>,
+    /// The metadata quorum.
+    pub quorum: QuorumAnswer,
+}
+
+/// The answer to a request for the active controller.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum QuorumAnswer {
+    /// The active controller has described the quorum.
+    Described(Box<PartitionData>),
+    /// A controller is active, but the client may not see the quorum, or the cluster has none.
+    Hidden,
+    /// No controller has answered.
+    #[default]
+    Missing,
+}
+
+/// What is wrong with a broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BrokerFault {
+    /// It does not respond, for this reason.
+    Down(String),
+    /// Its address belongs to a broker of the cluster with this id.
+    OtherCluster(String),
+    /// It responds, but the controllers have fenced it.
+    Fenced,
+    /// It cannot use a data directory or a log, or its disk does not respond.
+    DiskFailed,
+    /// It has no space for records.
+    DiskFull,
+    /// It does not reach the active controller, although other brokers do.
+    CutOff,
+    /// It works, but some of its replicas are not in sync.
+    Behind,
+}
+
+/// A reason why a cluster is not healthy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// A broker has a fault.
+    Broker(i32, BrokerFault),
+    /// No controller is active.
+    NoController,
+    /// This voter does not follow the active controller.
+    Voter(i32),
+}
+
+/// What clients notice of a partition's problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Impact {
+    /// It has no leader.
+    NoLeader,
+    /// Its leader does not serve clients, and has not been replaced.
+    LeaderDown,
+    /// It rejects writes, at least those with `acks=all`.
+    NoWrites,
+    /// None, but it has fewer copies than it should.
+    UnderReplicated,
+}
+
+/// A partition with a problem.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IllPartition {
+    /// The topic and the number.
+    pub partition: (String, i32),
+    /// The effect on clients.
+    pub impact: Impact,
+    /// The replicas that are not in sync, or whose brokers are down.
+    pub missing: Vec<i32>,
+    /// The brokers whose faults may be the cause.
+    pub suspects: Vec<i32>,
+}
+
+/// Everything that is wrong with a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Diagnosis {
+    /// The faults of brokers by id, then those of controllers.
+    pub causes: Vec<Cause>,
+    /// The partitions with problems, by topic and number.
+    pub partitions: Vec<IllPartition>,
+}
+
+impl Diagnosis {
+    /// Whether nothing is wrong.
+    pub fn is_healthy(&self) -> bool {
+        self.causes.is_empty() && self.partitions.is_empty()
+    }
+}
+
+impl Survey {
+    /// Finds the problems and their causes.
+    pub fn diagnose(&self) -> Diagnosis {
+        let faulty = self.brokers.iter().filter_map(|(id, fault)| Some((*id, fault.clone()?)));
+        let mut faults: BTreeMap<i32, BrokerFault> = faulty.collect();
+        let mut partitions = Vec::new();
+        for (name, state) in &self.partitions {
+            let Some(ill) = self.examine(name, state) else { continue };
+            for id in &ill.missing {
+                if !self.brokers.contains_key(id) {
+                    faults.entry(*id).or_insert_with(|| BrokerFault::Down("the cluster does not list it".into()));
+                } else if self.is_serving(state.leader) {
+                    // Without a leader, a follower cannot catch up, and is not to blame.
+                    faults.entry(*id).or_insert(BrokerFault::Behind);
+                }
+            }
+            partitions.push(ill);
+        }
+        let mut causes: Vec<Cause> = faults.into_iter().map(|(id, fault)| Cause::Broker(id, fault)).collect();
+        causes.extend(self.quorum_causes());
+        Diagnosis { causes, partitions }
+    }
+
+    fn examine(&self, name: &(String, i32), state: &PartitionState) -> Option<IllPartition> {
+        let is_missing = |id: &i32| !state.isr.contains(id) || !self.is_serving(*id);
+        let missing: Vec<i32> = state.replicas.iter().copied().filter(is_missing).collect();
+        let is_full = self.brokers.get(&state.leader) == Some(&Some(BrokerFault::DiskFull));
+        let impact = if state.leader < 0 {
+            Impact::NoLeader
+        } else if !self.is_serving(state.leader) {
+            Impact::LeaderDown
+        } else if is_full || state.replicas.len() - missing.len() < state.min_isr.min(state.replicas.len()) {
+            Impact::NoWrites
+        } else if !missing.is_empty() {
+            Impact::UnderReplicated
+        } else {
+            return None;
+        };
+        let is_suspect = |id: &i32| match impact {
+            Impact::NoLeader => self.brokers.get(id) != Some(&None),
+            Impact::LeaderDown => !self.is_serving(*id),
+            Impact::NoWrites | Impact::UnderReplicated => missing.contains(id) || (is_full && *id == state.leader),
+        };
+        let suspects = state.replicas.iter().copied().filter(is_suspect).collect();
+        Some(IllPartition { partition: name.clone(), impact, missing, suspects })
+    }
+
+    fn is_serving(&self, broker: i32) -> bool {
+        use BrokerFault::{Behind, CutOff, DiskFailed, DiskFull, Down, Fenced, OtherCluster};
+        self.brokers.get(&broker).is_some_and(|fault| match fault {
+            None | Some(DiskFailed | DiskFull | CutOff | Behind) => true,
+            Some(Down(_) | OtherCluster(_) | Fenced) => false,
+        })
+    }
+
+    fn quorum_causes(&self) -> Vec<Cause> {
+        let quorum = match &self.quorum {
+            QuorumAnswer::Described(quorum) => quorum,
+            QuorumAnswer::Hidden => return Vec::new(),
+            QuorumAnswer::Missing => return vec![Cause::NoController],
+        };
+        let behind = quorum.current_voters.iter().filter(|voter| !is_caught_up(quorum, voter));
+        let behind: BTreeSet<i32> = behind.map(|voter| voter.replica_id.0).collect();
+        // A node with both roles that is down is one cause.
+        let is_down = |id: &i32| matches!(self.brokers.get(id), Some(Some(BrokerFault::Down(_))));
+        behind.into_iter().filter(|id| !is_down(id)).map(Cause::Voter).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kafka_protocol::messages::describe_quorum_response::ReplicaState;
+
+    /// Three working brokers, and partitions with these leaders and ISRs on all of them.
+    fn survey(partitions: &[(i32, &[i32])]) -> Survey {
+        let partitions = (0..).zip(partitions).map(|(index, (leader, isr))| {
+            let replicas = vec![1, 2, 3];
+            let state =
+                PartitionState { leader: *leader, replicas, isr: isr.to_vec(), min_isr: 2, ..Default::default() };
+            (("t".into(), index), state)
+        });
+        let brokers = (1..=3).map(|id| (id, None)).collect();
+        Survey { brokers, partitions: partitions.collect(), quorum: QuorumAnswer::Hidden }
+    }
+
+    fn impacts(survey: &Survey) -> Vec<Impact> {
+        survey.diagnose().partitions.iter().map(|ill| ill.impact).collect()
+    }
+
+    fn down() -> BrokerFault {
+        BrokerFault::Down("no response".into())
+    }
+
+    #[test]
+    fn brokers_that_do_not_respond_count_even_if_the_metadata_has_them_in_sync() {
+        let mut survey = survey(&[(1, &[1, 2, 3]), (2, &[1, 2, 3])]);
+        assert!(survey.diagnose().is_healthy());
+        survey.brokers.insert(2, Some(down()));
+        assert_eq!(survey.diagnose().causes, [Cause::Broker(2, down())]);
+        assert_eq!(impacts(&survey), [Impact::UnderReplicated, Impact::LeaderDown]);
+        survey.brokers.insert(3, Some(BrokerFault::Fenced));
+        assert_eq!(impacts(&survey), [Impact::NoWrites, Impact::LeaderDown]);
+    }
+
+    #[test]
+    fn a_follower_is_blamed_only_if_it_has_a_leader() {
+        assert_eq!(survey(&[(1, &[1, 2])]).diagnose().causes, [Cause::Broker(3, BrokerFault::Behind)]);
+        let mut leaderless = survey(&[(-1, &[1])]);
+        leaderless.brokers.remove(&1);
+        let diagnosis = leaderless.diagnose();
+        assert!(matches!(diagnosis.causes[..], [Cause::Broker(1, BrokerFault::Down(_))]), "{diagnosis:?}");
+        let ill = &diagnosis.partitions[0];
+        assert_eq!((ill.impact, &ill.missing[..], &ill.suspects[..]), (Impact::NoLeader, &[1, 2, 3][..], &[1][..]));
+    }
+
+    #[test]
+    fn a_leader_with_a_full_disk_takes_no_writes_and_few_replicas_need_not_reach_the_minimum() {
+        let mut survey = survey(&[(1, &[1, 2, 3]), (2, &[1, 2, 3])]);
+        survey.partitions.values_mut().for_each(|partition| partition.min_isr = 5);
+        assert!(survey.diagnose().is_healthy());
+        survey.brokers.insert(1, Some(BrokerFault::DiskFull));
+        assert_eq!(impacts(&survey), [Impact::NoWrites]);
+    }
+
+    #[test]
+    fn faults_of_nodes_count_without_any_partition() {
+        let mut survey = Survey { quorum: QuorumAnswer::Missing, ..survey(&[]) };
+        assert_eq!(survey.diagnose().causes, [Cause::NoController]);
+        let voter =
+            |(id, at): (i32, i64)| ReplicaState::default().with_replica_id(id.into()).with_last_caught_up_timestamp(at);
+        let voters = [(1, 60_000), (2, 59_500), (3, 1_000), (100, -1)].map(voter);
+        survey.quorum = QuorumAnswer::Described(Box::new(PartitionData::default().with_current_voters(voters.into())));
+        survey.brokers.insert(3, Some(down()));
+        assert_eq!(survey.diagnose().causes, [Cause::Broker(3, down()), Cause::Voter(100)]);
+    }
+}

@@ -1,0 +1,235 @@
+//! Moves of partitions between brokers: starts them, waits for them, and cancels them (`klamm cluster cancel-moves`).
+
+use super::nodes::partition_states;
+use super::output::{Output, Table};
+use super::{Confirmation, Failure, throttle};
+use crate::balance::{Move, PartitionState};
+use crate::cli::units::plural;
+use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
+use crate::wire::ErrorCode;
+use clap::Args;
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Controllers limit the size of a change.
+pub(super) const CHANGES_PER_REQUEST: usize = 1000;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a broker may take to apply what the controllers have decided.
+const METADATA_DELAY_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Args, Clone, Debug)]
+pub(in crate::cli) struct CancelArguments {
+    /// Cancel only moves that add a replica on this broker.
+    #[arg(long, value_name = "ID")]
+    to: Option<i32>,
+    /// Cancel only moves of this topic.
+    #[arg(short, long, value_name = "TOPIC")]
+    topic: Option<String>,
+    /// Cancel only the move of this partition.
+    #[arg(short, long, value_name = "NUMBER", requires = "topic")]
+    partition: Option<i32>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+/// A move in progress.
+#[derive(Clone, Debug)]
+pub(super) struct Ongoing {
+    pub(super) partition: Partition,
+    /// The old and the new replicas.
+    replicas: Vec<i32>,
+    pub(super) adding: Vec<i32>,
+    removing: Vec<i32>,
+}
+
+impl Ongoing {
+    fn replicas_without(&self, others: &[i32]) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !others.contains(id)).collect()
+    }
+
+    /// The brokers that must catch up, or return with a leader, before the move can end.
+    fn awaited(&self, state: &PartitionState, running: &BTreeSet<i32>) -> Vec<i32> {
+        let is_awaited = |id: &i32| {
+            if state.leader < 0 {
+                !running.contains(id)
+            } else {
+                !state.isr.contains(id) && !self.removing.contains(id)
+            }
+        };
+        self.replicas.iter().copied().filter(is_awaited).collect()
+    }
+}
+
+/// `klamm cluster cancel-moves`.
+pub(super) async fn run_cancel(
+    cluster: &mut Cluster,
+    arguments: &CancelArguments,
+    output: Output,
+) -> Result<ExitCode, Failure> {
+    let mut selected = list(cluster).await?;
+    selected.retain(|one| {
+        arguments.to.is_none_or(|id| one.adding.contains(&id))
+            && arguments.topic.as_ref().is_none_or(|topic| *topic == one.partition.0)
+            && arguments.partition.is_none_or(|index| index == one.partition.1)
+    });
+    if !selected.is_empty() || output.is_json() {
+        let mut table = Table::new(&["topic", "partition", "from", "to"]);
+        for one in &selected {
+            let (topic, index) = one.partition.clone();
+            let from = one.replicas_without(&one.adding);
+            table.row([topic.into(), index.into(), from.into(), one.replicas_without(&one.removing).into()]);
+        }
+        output.print(&table)?;
+    }
+    if selected.is_empty() {
+        eprintln!("no move to cancel");
+        return Ok(ExitCode::SUCCESS);
+    }
+    if !cancel(cluster, &selected, arguments.confirmation).await? {
+        return Ok(ExitCode::SUCCESS);
+    }
+    // The other moves keep their throttle. The next rebalance removes it.
+    if list(cluster).await?.is_empty() {
+        let topics = partition_states(cluster.metadata(None).await?.topics);
+        let throttled = throttle::throttled_topics(cluster, topics.keys().map(|(topic, _)| topic.as_str())).await?;
+        throttle::set(cluster, &throttled, None).await?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns partitions to their earlier replicas, if the user confirms that. Returns whether the user did.
+pub(super) async fn cancel(
+    cluster: &mut Cluster,
+    moves: &[Ongoing],
+    confirmation: Confirmation,
+) -> Result<bool, Failure> {
+    let (count, targets) = (plural(moves.len(), "move"), moves.iter().flat_map(|one| &one.adding).copied().collect());
+    let preview = format!("This cancels {count}, and deletes the new replicas on {}.", brokers(&targets));
+    if !confirmation.confirm(&preview, "Cancel these moves?")? {
+        return Ok(false);
+    }
+    let changes: Vec<_> = moves.iter().map(|one| (&one.partition, None)).collect();
+    reassign(cluster, &changes, "cancel the move of").await?;
+    eprintln!("cancelled {count}");
+    Ok(true)
+}
+
+/// Starts moves, which are sorted by topic.
+pub(super) async fn start(cluster: &mut Cluster, moves: &[Move]) -> Result<(), Failure> {
+    let changes: Vec<_> = moves.iter().map(|one| (&one.partition, Some(one.to.as_slice()))).collect();
+    reassign(cluster, &changes, "move").await
+}
+
+/// Sets the target replicas of partitions. `None` cancels a move.
+async fn reassign(cluster: &mut Cluster, changes: &[(&Partition, Option<&[i32]>)], verb: &str) -> Result<(), Failure> {
+    for some in changes.chunks(CHANGES_PER_REQUEST) {
+        let topics = some.chunk_by(|one, two| one.0.0 == two.0.0).map(|of_topic| {
+            let partitions = of_topic.iter().map(|((_, index), target)| {
+                let replicas = target.map(|ids| ids.iter().copied().map(BrokerId).collect());
+                ReassignablePartition::default().with_partition_index(*index).with_replicas(replicas)
+            });
+            ReassignableTopic::default().with_name(topic_name(&of_topic[0].0.0)).with_partitions(partitions.collect())
+        });
+        let request = AlterPartitionReassignmentsRequest::default().with_topics(topics.collect());
+        let response = cluster.ask(Destination::AnyBroker, |_| request).await?;
+        check(response.error_code, response.error_message.as_deref(), format!("could not {verb} partitions"))?;
+        for topic in response.responses {
+            // A move may end before it is cancelled.
+            let has_ended = ErrorCode::NoReassignmentInProgress.code();
+            for result in topic.partitions.iter().filter(|result| result.error_code != has_ended) {
+                let what = format!("could not {verb} {}-{}", topic.name.as_str(), result.partition_index);
+                check(result.error_code, result.error_message.as_deref(), what)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The moves in progress.
+pub(super) async fn list(cluster: &mut Cluster) -> Result<Vec<Ongoing>, Error> {
+    let request = |_| ListPartitionReassignmentsRequest::default().with_topics(None);
+    let response = cluster.ask(Destination::AnyBroker, request).await?;
+    check(response.error_code, response.error_message.as_deref(), "could not list the moving partitions")?;
+    let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect();
+    let moves = response.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(move |one| Ongoing {
+            partition: (topic.name.to_string(), one.partition_index),
+            replicas: ids(&one.replicas),
+            adding: ids(&one.adding_replicas),
+            removing: ids(&one.removing_replicas),
+        })
+    });
+    Ok(moves.collect())
+}
+
+/// Waits for all moves, also across the restart of a node, and reports what they wait for.
+pub(super) async fn wait(cluster: &mut Cluster) -> Result<(), Failure> {
+    let mut reported = String::new();
+    let mut last_response = Instant::now();
+    loop {
+        match progress(cluster).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(line)) => {
+                if line != reported {
+                    eprintln!("{line}");
+                    reported = line;
+                }
+                last_response = Instant::now();
+            }
+            Err(error) if last_response.elapsed() > cluster.settings().timeout * 2 => return Err(error.into()),
+            Err(_) => {}
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A line about the moves in progress; `None` if there are none.
+async fn progress(cluster: &mut Cluster) -> Result<Option<String>, Error> {
+    let moves = list(cluster).await?;
+    if moves.is_empty() {
+        return Ok(None);
+    }
+    let topics: BTreeSet<&str> = moves.iter().map(|one| one.partition.0.as_str()).collect();
+    let states = partition_states(cluster.metadata(Some(topics.into_iter().collect())).await?.topics);
+    let running: BTreeSet<i32> = cluster.brokers().into_iter().collect();
+    let known = moves.iter().filter_map(|one| Some(one.awaited(states.get(&one.partition)?, &running)));
+    let awaited: BTreeSet<i32> = known.flatten().collect();
+    let mut line = format!("partitions still moving: {}", moves.len());
+    if !awaited.is_empty() {
+        line += &format!("; waiting for {}", brokers(&awaited));
+    }
+    for id in awaited.difference(&running) {
+        let filter =
+            if moves.iter().any(|one| one.adding.contains(id)) { format!(" --to {id}") } else { String::new() };
+        line += &format!("; broker {id} is down: start it, or run `klamm cluster cancel-moves{filter}`");
+    }
+    Ok(Some(line))
+}
+
+/// How many of these moves have ended without their new replicas, because they were cancelled or replaced.
+pub(super) async fn count_abandoned(cluster: &mut Cluster, moves: &[Move]) -> Result<usize, Error> {
+    let deadline = Instant::now() + METADATA_DELAY_MAX;
+    loop {
+        let states = partition_states(cluster.metadata(None).await?.topics);
+        let is_abandoned = |one: &&Move| states.get(&one.partition).is_some_and(|state| state.replicas != one.to);
+        let count = moves.iter().filter(is_abandoned).count();
+        if count == 0 || Instant::now() >= deadline {
+            return Ok(count);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// `broker 4`, or `brokers 4, 5`.
+fn brokers(ids: &BTreeSet<i32>) -> String {
+    let list = ids.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
+    match ids.len() {
+        0 => "no broker".into(),
+        1 => format!("broker {list}"),
+        _ => format!("brokers {list}"),
+    }
+}
