@@ -2,12 +2,19 @@
 //!
 //! Invariants:
 //! * a request never waits behind another one: each uses a connection of its own;
-//! * a connection that the other side has closed is not reused.
+//! * a connection that the other side has closed is not reused;
+//! * a name may lead to the wrong node for a while. Such a connection is closed, so that the name is resolved again.
 
 use super::OwnController;
-use crate::client::{Connection, Error, Settings};
+use crate::client::{Connection, Error, Settings, text};
+use crate::metadata::records::resource_type;
+use crate::types::BrokerId;
+use crate::wire::{ApiKey, ErrorCode};
+use kafka_protocol::messages::DescribeConfigsRequest;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// How many idle connections are kept. Beyond that, the oldest is closed.
@@ -36,13 +43,41 @@ impl Connections {
     ///
     /// # Errors
     /// The node is unreachable, or authentication failed.
-    pub(super) async fn open(&self, address: &str, timeout: Duration) -> Result<Connection, Error> {
+    async fn open(&self, address: &str, timeout: Duration) -> Result<Connection, Error> {
         let settings = Settings { timeout, ..self.settings.clone() };
         let mut connection = match self.own.as_ref().filter(|_| address == OwnController::ADDRESS) {
             None => Connection::open(address, &settings).await?,
             Some(own) => Connection::over(own.connect(address)?, address, &settings).await?,
         };
         connection.use_topic_ids();
+        Ok(connection)
+    }
+
+    /// Opens a connection to a broker. If its address has a name, checks that no other broker is there.
+    ///
+    /// # Errors
+    /// The broker is unreachable, or authentication failed.
+    pub(super) async fn open_to(
+        &self,
+        broker: BrokerId,
+        address: &str,
+        timeout: Duration,
+    ) -> Result<Connection, Error> {
+        let mut connection = self.open(address, timeout).await?;
+        if address.parse::<SocketAddr>().is_ok() || !connection.versions().contains_key(&ApiKey::DescribeConfigs.code())
+        {
+            return Ok(connection);
+        }
+        // A broker describes only its own settings. Without the permission for that, the connection stays unchecked.
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(resource_type::BROKER)
+            .with_resource_name(text(&broker.to_string()))
+            .with_configuration_keys(Some(vec![text("node.id")]));
+        let response = connection.ask(|_| DescribeConfigsRequest::default().with_resources(vec![resource])).await?;
+        if response.results.iter().any(|result| result.error_code == ErrorCode::InvalidRequest.code()) {
+            let reason = format!("another node than broker {broker} is there");
+            return Err(Error::Unreachable { address: address.into(), reason });
+        }
         Ok(connection)
     }
 
@@ -56,10 +91,38 @@ impl Connections {
         timeout: Duration,
         make: impl FnOnce(i16) -> R,
     ) -> Result<R::Response, Error> {
-        let mut connection = match self.take(address) {
+        let connection = match self.take(address) {
             Some(connection) => connection,
             None => self.open(address, timeout).await?,
         };
+        self.ask(connection, timeout, make).await
+    }
+
+    /// As [`send`](Connections::send), to the broker at this address.
+    pub(super) async fn send_to<R: Request>(
+        &self,
+        (broker, address): (BrokerId, &str),
+        timeout: Duration,
+        make: impl FnOnce(i16) -> R,
+    ) -> Result<R::Response, Error> {
+        let connection = match self.take(address) {
+            Some(connection) => connection,
+            None => self.open_to(broker, address, timeout).await?,
+        };
+        self.ask(connection, timeout, make).await
+    }
+
+    /// Closes the idle connections to an address.
+    pub fn disconnect(&self, address: &str) {
+        self.idle.lock().retain(|connection| connection.address() != address);
+    }
+
+    async fn ask<R: Request>(
+        &self,
+        mut connection: Connection,
+        timeout: Duration,
+        make: impl FnOnce(i16) -> R,
+    ) -> Result<R::Response, Error> {
         connection.set_timeout(timeout);
         let response = connection.ask(make).await?;
         let mut idle = self.idle.lock();

@@ -131,7 +131,11 @@ impl ControllerChannel {
                 };
                 match result {
                     Ok(response) if response.code() != ErrorCode::NotController.code() => return response,
-                    Ok(_) => last = format!("{address} is no longer active"),
+                    Ok(_) => {
+                        // Its name may have led to another controller.
+                        self.connections.disconnect(&address);
+                        last = format!("{address} is no longer active");
+                    }
                     Err(error) => last = error.to_string(),
                 }
                 // The observer soon finds the new one.

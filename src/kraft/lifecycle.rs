@@ -76,7 +76,10 @@ impl Lifecycle {
     pub(super) fn serve_alone(&self) {
         let MembershipConfig { node_id, may_lack_records, .. } = *self.membership;
         let image = self.published.image();
-        if let Some(registered) = image.brokers.get(&node_id).filter(|_| !may_lack_records) {
+        // On another host, this may be a copy, which must not send clients to the original.
+        let has_host = |host: &str| self.membership.endpoints.iter().any(|endpoint| endpoint.host == host);
+        let registered = image.brokers.get(&node_id).filter(|own| own.endpoints.iter().any(|at| has_host(&at.host)));
+        if let Some(registered) = registered.filter(|_| !may_lack_records) {
             warn!("no controller is available; serving with the stored metadata of the cluster");
             self.epoch.send_replace(Some(registered.epoch));
             self.state.send_replace(BrokerState::Alone);

@@ -15,9 +15,15 @@ impl ClusterMembership {
     /// The address of another broker, on the listener for connections between brokers.
     ///
     /// # Errors
-    /// The broker is not registered, or does not have this listener.
+    /// The broker is not registered, or does not have this listener. Or this broker has moved, and may be a copy whose metadata has
+    /// the addresses of the original cluster.
     fn address_of(&self, broker: BrokerId) -> Result<String, Error> {
         let (image, listener) = (self.image(), &self.membership().listener);
+        let own = image.brokers.get(&self.membership().node_id);
+        if own.is_some_and(|own| self.membership().endpoints.iter().all(|endpoint| !own.endpoints.contains(endpoint))) {
+            let reason = "the controllers have not registered the new address of this broker yet".into();
+            return Err(Error::Unreachable { address: format!("broker {broker}"), reason });
+        }
         let endpoints = image.brokers.get(&broker).into_iter().flat_map(|known| &known.endpoints);
         let endpoint = endpoints.into_iter().find(|endpoint| endpoint.name == *listener);
         let endpoint = endpoint.ok_or_else(|| Error::Unreachable {
@@ -34,7 +40,7 @@ impl ClusterMembership {
     /// # Errors
     /// The broker is unreachable.
     pub async fn connect(&self, broker: BrokerId, timeout: Duration) -> Result<Connection, Error> {
-        self.0.brokers.open(&self.address_of(broker)?, timeout).await
+        self.0.brokers.open_to(broker, &self.address_of(broker)?, timeout).await
     }
 
     /// Sends the request that `make` builds for the negotiated version to another broker.
@@ -48,7 +54,7 @@ impl ClusterMembership {
         make: impl FnOnce(i16) -> R,
     ) -> Result<R::Response, Error> {
         // Boxed to keep the tasks of all connections small.
-        Box::pin(self.0.brokers.send(&self.address_of(broker)?, timeout, make)).await
+        Box::pin(self.0.brokers.send_to((broker, &self.address_of(broker)?), timeout, make)).await
     }
 
     /// Sends a batch to the leader of a partition, with `acks=all`. Returns the offset of its first record.
