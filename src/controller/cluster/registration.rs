@@ -72,6 +72,22 @@ pub(super) fn decide_broker(
     Ok(changes.with_reply(epoch))
 }
 
+/// Lets a broker with new addresses wait until each other one has sent a heartbeat or is fenced. In a copy of a cluster, it would otherwise
+/// fetch from the brokers of the original, and send clients there.
+pub(super) fn check_move(
+    image: &ClusterImage,
+    request: &BrokerRegistrationRequest,
+    has_heartbeat: impl Fn(&Broker) -> bool,
+) -> Result<(), Refusal> {
+    let id = BrokerId(request.broker_id.0);
+    let is_kept = |old: &Endpoint| request.listeners.iter().any(|new| *new.host == *old.host && new.port == old.port);
+    let has_moved = image.brokers.get(&id).is_some_and(|broker| !broker.endpoints.iter().all(is_kept));
+    let is_doubtful = |other: &&Broker| has_moved && other.id != id && !other.fenced && !has_heartbeat(other);
+    let Some(other) = image.brokers.values().find(is_doubtful) else { return Ok(()) };
+    let text = format!("The broker has new addresses, and broker {} has not confirmed its own yet.", other.id);
+    Err(Refusal::new(ErrorCode::DuplicateBrokerRegistration, text))
+}
+
 /// Removes the previous process of a broker from ISRs, and from the eligible leader replicas where it may have lost records.
 fn remove_replicas(changes: &mut Changes<'_>, previous: Option<&Broker>, request: &BrokerRegistrationRequest) {
     let id = BrokerId(request.broker_id.0);

@@ -105,6 +105,11 @@ impl Sessions {
         session.and_then(|session| session.last_heartbeat).is_some_and(|last| now.0 - last.0 <= self.timeout_ms)
     }
 
+    /// Whether this controller has received a heartbeat of this registration since it became active.
+    pub(super) fn has_heartbeat(&self, broker: &Broker) -> bool {
+        self.brokers.get(&broker.id).is_some_and(|session| session.epoch == broker.epoch && session.applied.0 >= 0)
+    }
+
     /// The offset of the broker's registration, or a later one.
     pub(super) fn registered_at(&mut self, image: &ClusterImage, broker: &Broker) -> Offset {
         self.session(image, broker).registered_at
