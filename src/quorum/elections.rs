@@ -94,7 +94,10 @@ impl Node {
     }
 
     fn may_lead(&self, members: &Membership) -> bool {
-        self.has_vote(members) && !self.role.is_stopping.load(Ordering::Relaxed) && !self.peers.log.state().is_full
+        self.has_vote(members)
+            && !self.failure.has_failed()
+            && !self.role.is_stopping.load(Ordering::Relaxed)
+            && !self.peers.log.state().is_full
     }
 
     /// A pause that differs between the voters, so that they do not split the vote. A simulation can repeat it.
@@ -109,7 +112,7 @@ impl Node {
         let others = members.nodes().filter(|(id, _)| **id != self.id && is_voter(members, **id));
         let mut responses = FuturesUnordered::new();
         for (id, voter) in others {
-            responses.push(async move { (*id, self.peers.send::<Status>(voter, Request::Status, &[]).await) });
+            responses.push(async move { (*id, self.peers.send::<Status>((*id, voter), Request::Status, &[]).await) });
         }
         let (mut granted, mut patience) = (BTreeSet::from([self.id]), self.peers.settings.timeout);
         while let Ok(Some((id, status))) = timeout(patience, responses.next()).await {
@@ -147,7 +150,7 @@ impl Node {
         let successor = || {
             let is_fit = |id: u64| id != self.id && is_voter(members, id) && self.is_responding(members, id);
             let fit = members.nodes().filter(|(id, _)| is_fit(**id));
-            let progress = fit.map(|(_, voter)| (voter, self.peers.contact(voter, term)));
+            let progress = fit.map(|(id, voter)| ((*id, voter), self.peers.contact(voter, term)));
             progress.max_by_key(|(_, contact)| (contact.matched, contact.responded_at))
         };
         if !self.has_won(vote) || successor().is_none() {
@@ -164,8 +167,8 @@ impl Node {
         let successor = successor();
         let succession = async {
             self.resign(vote).await;
-            if let Some((voter, _)) = successor
-                && self.peers.send::<()>(voter, Request::Succeed { term }, &[]).await.is_ok()
+            if let Some((member, _)) = successor
+                && self.peers.send::<()>(member, Request::Succeed { term }, &[]).await.is_ok()
             {
                 // The successor may need the vote of this node.
                 self.wait_until(|| self.leader().is_some()).await;

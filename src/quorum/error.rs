@@ -53,16 +53,35 @@ pub enum Error {
     NoListener(String),
     /// A voter among others has lost its vote, so it could vote twice in one election.
     #[error(
-        "{}: quorum-state is missing or damaged. If the other nodes are healthy, start this one with an empty data directory",
+        "{}: quorum-state is missing or damaged, so this voter needs the metadata log of the other controllers",
         path.display()
     )]
     VoteLost {
         /// The folder of the log.
         path: PathBuf,
     },
+    /// There is no quorum to recover.
+    #[error("{}: this node has never joined a quorum, or has handed its cluster over to Apache Kafka", path.display())]
+    NoQuorum {
+        /// The folder of the log.
+        path: PathBuf,
+    },
     /// openraft failed before this node could lead.
     #[error("the metadata quorum failed to start: {0}")]
     Engine(String),
+}
+
+impl Error {
+    /// Whether the files of the log are damaged, so that only a copy from another controller helps.
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Error::Storage(storage::Error::MetadataDamaged { .. })
+                | Error::Replay(ReplayError::Damaged { .. })
+                | Error::NoEntry { .. }
+                | Error::VoteLost { .. }
+        )
+    }
 }
 
 /// Why a change was not made, or has an unknown result.
@@ -113,7 +132,9 @@ pub enum VoterError {
     #[error("cannot remove node {0}: too few of the other voters respond; start or remove those first")]
     NoMajority(BrokerId),
     /// A running node has the id.
-    #[error("another node with node.id {0} is running, or has only just stopped")]
+    #[error(
+        "another node with node.id {0} is running, or has only just stopped. If this lasts, give each node its own node.id"
+    )]
     IdInUse(BrokerId),
     /// The id belongs to a voter with another directory.
     #[error("voter {0} has another data directory; if that is lost, run `klamm cluster remove-controller {0}`")]

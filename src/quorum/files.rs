@@ -23,6 +23,8 @@ pub(super) struct OpenedFiles {
     pub(super) leaders: TermLeaders,
     pub(super) stored: StoredMetadata,
     pub(super) state: QuorumStateFile,
+    /// Whether `quorum-state` is missing or damaged.
+    is_state_lost: bool,
     pub(super) vote: Option<Vote>,
     pub(super) voters: Vec<BrokerId>,
     pub(super) snapshot: State,
@@ -31,6 +33,15 @@ pub(super) struct OpenedFiles {
 
 /// Reads the files of a quorum, and checks that they belong together.
 pub(super) fn read_files(path: &Path, config: &QuorumConfig) -> Result<OpenedFiles, Error> {
+    let files = read_files_unchecked(path, config)?;
+    if files.is_state_lost && files.voters.len() > 1 {
+        return Err(Error::VoteLost { path: path.to_owned() });
+    }
+    Ok(files)
+}
+
+/// As [`read_files`], also for one of several voters that has lost its vote.
+pub(super) fn read_files_unchecked(path: &Path, config: &QuorumConfig) -> Result<OpenedFiles, Error> {
     let state = read_state(path)?;
     let stored = StoredMetadata::read(path)?;
     let owner = state.as_ref().and_then(|state| state.klamm.as_ref());
@@ -51,13 +62,11 @@ pub(super) fn read_files(path: &Path, config: &QuorumConfig) -> Result<OpenedFil
     let last = entries.last_key_value().map(|(_, stored)| stored.entry.log_id).or(snapshot.applied);
     let members = entries.values().rev().find_map(|stored| stored.entry.get_membership());
     let voters: Vec<_> = members.unwrap_or(snapshot.membership.membership()).voter_ids().map(node_id).collect();
-    if state.is_none() && voters.len() > 1 {
-        return Err(Error::VoteLost { path: path.to_owned() });
-    }
+    let is_state_lost = state.is_none();
     let vote = vote(state.as_ref(), last);
     let owner = MetadataOwner::new(config.cluster_id.clone(), config.node_id, true);
     let state = state.unwrap_or_else(|| QuorumStateFile::new(owner));
-    Ok(OpenedFiles { leaders, stored, state, vote, voters, snapshot, entries })
+    Ok(OpenedFiles { leaders, stored, state, is_state_lost, vote, voters, snapshot, entries })
 }
 
 /// The state in the folder; `None` also if it is damaged, because the log has the epoch of the last election.
@@ -86,7 +95,7 @@ pub(super) fn open_files(
     (retention, peers): (Retention, &PeerSettings),
     failure: &Failure,
 ) -> Result<(StateMachine, LogStore, Arc<AtomicU64>), Error> {
-    let OpenedFiles { leaders, stored, state, vote, voters, snapshot, entries } = read_files(path, config)?;
+    let OpenedFiles { leaders, stored, state, vote, voters, snapshot, entries, .. } = read_files(path, config)?;
     let has_others = voters.iter().any(|id| *id != config.node_id);
     if has_others && peers.endpoints.is_empty() {
         return Err(Error::NoListener(voters.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")));

@@ -2,70 +2,22 @@
 //!
 //! Invariants:
 //! * only the initial voter with the lowest id founds a cluster, and only after *all* others have reported an empty log. Nodes that have
-//!   lost their disks therefore never found a second one;
+//!   lost their disks therefore never found a second one. A single initial voter first asks its bootstrap servers;
 //! * a process asks for a vote only until it has had one, so that a running voter can be removed.
 
+use super::discovery::{NO_FOUNDER, Waiting, ask_all, check_node_id};
 use super::engine::{Voter, node_id};
-use super::messages::{Header, Joined, Request, Status};
+use super::messages::{Joined, Request, Status};
 use super::node::Node;
-use super::settings::PeerSettings;
-use crate::types::{BrokerId, ClusterId};
+use crate::types::BrokerId;
 use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use std::collections::{BTreeMap, BTreeSet};
-use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
-
-/// Logs why a node is waiting, once for each reason. Short waits are normal when a cluster starts.
-struct Waiting {
-    quiet_until: Instant,
-    logged: BTreeSet<String>,
-}
-
-impl Waiting {
-    fn new(settings: &PeerSettings) -> Waiting {
-        Waiting { quiet_until: Instant::now() + settings.timeout, logged: BTreeSet::new() }
-    }
-
-    fn report(&mut self, error: String) {
-        if Instant::now() >= self.quiet_until && self.logged.insert(error.clone()) {
-            warn!(error, "waiting for other controllers");
-        }
-    }
-}
-
-/// Asks the other controllers for the cluster ID, for a new data directory. `None`: this node has to choose one.
-pub async fn find_cluster_id(id: BrokerId, settings: &PeerSettings) -> Option<ClusterId> {
-    let mut waiting = Waiting::new(settings);
-    loop {
-        let mut responses = ask_all(settings, settings.other_addresses(id).cloned().collect());
-        let mut found = None;
-        while let Some(response) = responses.next().await {
-            match response {
-                Ok(status) if !status.is_new => return Some(status.cluster),
-                Ok(status) => found = Some(status.cluster),
-                Err(error) => waiting.report(error),
-            }
-        }
-        if found.is_some() || settings.is_founder(id) {
-            return found;
-        }
-        sleep(settings.retry_pause()).await;
-    }
-}
-
-fn ask_all(
-    settings: &PeerSettings,
-    addresses: BTreeSet<String>,
-) -> FuturesUnordered<impl Future<Output = Result<Status, String>>> {
-    let ask = move |address: String| async move {
-        settings.send(&address, &Header { cluster: None, directory: None, request: Request::Status }, &[]).await
-    };
-    addresses.into_iter().map(ask).collect()
-}
+use std::collections::BTreeMap;
+use tokio::time::sleep;
+use tracing::info;
 
 impl Node {
-    /// Joins the quorum, and again whenever no leader sends the log: this node may have been removed, or have another address.
+    /// Joins the quorum, and again whenever no leader sends the log: this node may have been removed. Also joins again if the
+    /// log lacks its address.
     pub(super) async fn stay_joined(&self) {
         let settings = &self.peers.settings;
         loop {
@@ -76,13 +28,18 @@ impl Node {
             }
             self.role.has_joined.send_replace(true);
             loop {
-                self.wait_until(|| self.leader().is_none() && !self.is_only_voter()).await;
+                self.wait_until(|| self.must_join()).await;
                 sleep(settings.timeout).await;
-                if self.leader().is_none() {
+                if self.must_join() {
                     break;
                 }
             }
         }
+    }
+
+    fn must_join(&self) -> bool {
+        !self.is_only_voter()
+            && (self.leader().is_none() || self.peers.addresses.has_moved(self.members().membership()))
     }
 
     /// Returns whether this node has the role that it wants.
@@ -96,12 +53,14 @@ impl Node {
         let Some(leader) = found.filter(|_| !self.is_active()) else { return self.is_active() };
         let has_log = self.peers.log.state().last.is_some();
         let wants_vote = settings.joins_as_voter && !*self.role.has_joined.borrow();
-        let request = Request::Join { id: node_id(self.id), voter: self.voter.clone(), wants_vote, has_log };
-        let header = Header { cluster: Some(self.peers.cluster_id.clone()), directory: None, request };
-        match settings.send::<Joined>(&leader, &header, &[]).await {
+        let stored = self.members().membership().get_node(&self.id).map(|stored| stored.directory_id);
+        let was_member = Some(stored == Some(self.voter.directory_id));
+        let request =
+            Request::Join { id: node_id(self.id), voter: self.voter.clone(), wants_vote, has_log, was_member };
+        match self.peers.send_to::<Joined>(&leader, &self.peers.header(request), &[]).await {
             Ok(joined) => joined == Joined::Voter || !wants_vote,
             Err(error) => {
-                waiting.report(error);
+                waiting.report(format!("could not join through {leader}: {error}"));
                 false
             }
         }
@@ -110,19 +69,38 @@ impl Node {
     /// Asks all known controllers for the address of the leader. Founds the cluster if they show that it is new.
     async fn find_leader(&self, waiting: &mut Waiting) -> Option<String> {
         let (settings, members) = (&self.peers.settings, self.members());
-        let known = members.nodes().filter(|(id, _)| **id != self.id).map(|(_, voter)| voter.address());
-        let addresses = settings.other_addresses(node_id(self.id)).cloned().chain(known).collect();
-        let (mut responses, mut new) = (ask_all(settings, addresses), BTreeMap::new());
-        while let Some(response) = responses.next().await {
-            match response {
-                Ok(status) if status.cluster != self.peers.cluster_id => self.report_other_cluster(&status, waiting),
-                Ok(Status { leader: Some(leader), .. }) => return Some(leader),
-                Ok(Status { id, voter, is_new: true, .. }) => drop(new.insert(id, voter)),
-                Ok(_) => {}
-                Err(error) => waiting.report(error),
+        let own = node_id(self.id);
+        let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != self.id);
+        let known = others.flat_map(|id| self.peers.addresses.candidates(id));
+        let mut responses = ask_all(settings, settings.other_addresses(own).cloned().chain(known).collect());
+        let (mut new, mut has_cluster) = (BTreeMap::new(), false);
+        while let Some((address, response)) = responses.next().await {
+            let status = match response {
+                Ok(status) => status,
+                Err(failure) => {
+                    waiting.report(failure.reason);
+                    continue;
+                }
+            };
+            check_node_id(settings, &address, &status, waiting);
+            has_cluster |= !status.is_new;
+            if status.cluster != self.peers.cluster_id {
+                settings.disconnect(&address);
+                self.report_other_cluster(&status, waiting);
+                continue;
+            }
+            self.record_address(address, &status);
+            match status {
+                Status { leader: Some(leader), .. } => return Some(leader),
+                Status { id, voter, is_new: true, .. } => drop(new.insert(id, voter)),
+                Status { .. } => {}
             }
         }
-        if let Err(missing) = self.found_cluster(new).await {
+        if self.status().is_new && has_cluster {
+            waiting.report("this node has no metadata yet, and needs an active controller. See docs/recovery.md if the majority is lost".into());
+        } else if self.status().is_new && settings.initial_voters.is_empty() {
+            waiting.report(NO_FOUNDER.into());
+        } else if let Err(missing) = self.found_cluster(new).await {
             waiting.report(format!(
                 "this node has no metadata yet. It needs an active controller, or, in a new cluster, all initial voters; node \
                  {missing} has not reported an empty log"
@@ -131,11 +109,29 @@ impl Node {
         None
     }
 
+    /// Stores where a controller of this cluster was found, unless the log has another directory for its id.
+    fn record_address(&self, address: String, status: &Status) {
+        let (addresses, members) = (&self.peers.addresses, self.members());
+        let is_member = |id: &u64| {
+            let stored = members.membership().get_node(id);
+            *id != self.id && stored.is_none_or(|stored| stored.directory_id == status.voter.directory_id)
+        };
+        let Some(id) = u64::try_from(status.id.0).ok().filter(is_member) else {
+            // A name for several controllers may lead to another one next time.
+            return self.peers.settings.disconnect(&address);
+        };
+        addresses.record_report(id, status.voter.clone());
+        let is_candidate = addresses.candidates(id).contains(&address);
+        addresses.prefer(id, if is_candidate { address } else { status.voter.address() });
+    }
+
     fn report_other_cluster(&self, status: &Status, waiting: &mut Waiting) {
         let (Status { id, cluster, .. }, own) = (status, &self.peers.cluster_id);
         let problem = format!("controller {id} belongs to cluster {cluster}, but this node to cluster {own}");
-        if self.status().is_new && !status.is_new {
-            let hint = "This node has no data yet: to join that cluster, delete its data directory and start it again";
+        let is_founder = *id != node_id(self.id) && self.peers.settings.is_first_voter(*id);
+        if self.status().is_new && (!status.is_new || is_founder) {
+            let hint = "This node has no data yet, and joins that cluster at its next start. If CLUSTER_ID or `klamm format` has set \
+                        its ID, correct that and delete its data directory first";
             self.failure.report(format!("{problem}. {hint}"));
         } else {
             waiting.report(problem);

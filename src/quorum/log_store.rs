@@ -54,6 +54,8 @@ pub(super) struct DurableState {
     pub(super) end: Offset,
     /// Whether a write is waiting for disk space.
     pub(super) is_full: bool,
+    /// When `klamm cluster recover` last continued this log; 0 if never.
+    pub(super) recovered_at: i64,
 }
 
 /// An entry with the offset of its batch.
@@ -118,11 +120,30 @@ impl LogStore {
 impl LogHandle {
     pub(super) fn state(&self) -> DurableState {
         let Some(log) = self.0.upgrade() else {
-            return DurableState { vote: Vote::default(), last: None, end: Offset::ZERO, is_full: false };
+            return DurableState {
+                vote: Vote::default(),
+                last: None,
+                end: Offset::ZERO,
+                is_full: false,
+                recovered_at: 0,
+            };
         };
         let log = log.lock();
         let (vote, last) = (log.vote.unwrap_or_default(), log.log_state().last_log_id);
-        DurableState { vote, last, end: log.stored.end().offset, is_full: log.is_full }
+        let recovered_at = log.state.klamm.as_ref().map_or(0, |owner| owner.recovered_at);
+        DurableState { vote, last, end: log.stored.end().offset, is_full: log.is_full, recovered_at }
+    }
+
+    /// Stores the last recovery of the log that this empty one is about to copy.
+    pub(super) async fn save_recovered_at(&self, time: i64) -> io::Result<()> {
+        let save = |log: &mut Log| {
+            let mut state = log.state.clone();
+            state.klamm.iter_mut().for_each(|owner| owner.recovered_at = time);
+            state.write(log.stored.disk(), log.stored.folder()).map_err(to_io)?;
+            log.state = state;
+            Ok(())
+        };
+        self.write(save).await
     }
 
     /// From now on, writes wait on a full disk instead of failing.

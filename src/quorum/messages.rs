@@ -31,20 +31,34 @@ pub(super) struct Header {
     /// The recipient's log directory. A node that has lost its disk must not respond in place of the voter that it was.
     pub(super) directory: Option<TopicId>,
     pub(super) request: Request,
+    /// Earlier versions do not name themselves.
+    #[serde(default)]
+    pub(super) sender: Option<Sender>,
+    /// When `klamm cluster recover` last continued the sender's log; 0 if never.
+    #[serde(default)]
+    pub(super) recovered_at: i64,
+}
+
+/// The controller that sends a request.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Sender {
+    pub(super) id: BrokerId,
+    pub(super) voter: Voter,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Appends the batches after the header. The response is [`Appended`].
-    Append { vote: Ballot, previous: Option<Position>, committed: Option<Position> },
+    /// Appends the batches after the header. The recipient has `acknowledged` this index before. The response is [`Appended`].
+    Append { vote: Ballot, previous: Option<Position>, committed: Option<Position>, acknowledged: Option<u64> },
     /// Asks for a vote. The response is [`Voted`].
     Vote { vote: Ballot, last: Option<Position> },
     /// A part of a snapshot follows the header. The response is a [`Ballot`].
     Snapshot { vote: Ballot, id: String, position: usize, size: usize },
     /// Asks for the [`Status`].
     Status,
-    /// Asks the leader for the log, and perhaps for a vote. The response is [`Joined`].
-    Join { id: BrokerId, voter: Voter, wants_vote: bool, has_log: bool },
+    /// Asks the leader for the log, and perhaps for a vote. `was_member`: its own log has its directory among the members. The response
+    /// is [`Joined`].
+    Join { id: BrokerId, voter: Voter, wants_vote: bool, has_log: bool, was_member: Option<bool> },
     /// The leader of this term has resigned, and the recipient should succeed it.
     Succeed { term: u64 },
     /// A former leader asks its successor to remove it from the voters.
@@ -157,20 +171,23 @@ pub(super) fn encode_entries(entries: &[Entry], leaders: &TermLeaders) -> Vec<u8
     body
 }
 
-/// The entries after `previous`. Adds the leaders that they announce.
-pub(super) fn decode_entries(
-    mut body: &[u8],
-    previous: Option<LogId>,
-    leaders: &TermLeaders,
-) -> Result<Vec<Entry>, String> {
+/// The entries after `previous`.
+pub(super) fn decode_entries(mut body: &[u8], previous: Option<LogId>) -> Result<Vec<Entry>, String> {
     let (first, mut entries) = (previous.map_or(0, |previous| previous.index + 1), Vec::new());
     while !body.is_empty() {
         let batch = BatchView::parse(body).ok().filter(BatchView::verify_crc);
         let batch = batch.ok_or("a message between controllers has a damaged batch")?;
         let entry = to_entry(&batch, first + entries.len() as u64);
         entries.push(entry.ok_or("a message between controllers has an unknown batch")?);
-        leaders.insert_announced(&batch);
         body = &body[batch.bytes().len()..];
     }
     Ok(entries)
+}
+
+/// Adds the leaders that the batches of a valid message announce.
+pub(super) fn insert_leaders(mut body: &[u8], leaders: &TermLeaders) {
+    while let Ok(batch) = BatchView::parse(body) {
+        leaders.insert_announced(&batch);
+        body = &body[batch.bytes().len()..];
+    }
 }

@@ -11,14 +11,18 @@
 //! The log has Kafka's format (`storage`). `batches.rs` describes how openraft's entries fit into it. The controller proposes changes, and
 //! the broker watches for failures.
 
+mod addresses;
 mod batches;
 mod committed_log;
+mod consistency;
 mod creation;
+mod discovery;
 mod elections;
 mod engine;
 mod engine_runtime;
 mod error;
 mod files;
+mod identity;
 mod joining;
 mod json_log;
 mod leaders;
@@ -26,6 +30,7 @@ mod log_store;
 mod messages;
 mod network;
 mod node;
+mod recovery;
 mod requests;
 mod settings;
 mod start;
@@ -38,11 +43,12 @@ mod voters;
 mod tests;
 
 pub use committed_log::Fetched;
+pub use discovery::{ask_cluster_id, find_cluster_id, wait_for_leader};
 pub use engine::{Voter, VoterEndpoint};
 pub use error::{Error, ProposeError, VoterError};
-pub use joining::find_cluster_id;
 pub use node::{Leader, QuorumMember};
-pub use settings::{PeerSettings, Transport};
+pub use recovery::{Losses, Recovery};
+pub use settings::{PeerSettings, Transport, without_cluster};
 
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, Published};

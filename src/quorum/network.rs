@@ -4,11 +4,14 @@
 //! * each message names the log directory of its recipient, so only that copy of the log can vote or acknowledge;
 //! * a node sends entries only while it has the vote that they are sent with.
 
+use super::addresses::Addresses;
+use super::consistency::{self, Contradiction};
 use super::engine::{Engine, Snapshot, Vote, Voter, node_id};
 use super::leaders::TermLeaders;
 use super::log_store::LogHandle;
-use super::messages::{self, Appended, Ballot, Header, Request, Voted};
-use super::settings::PeerSettings;
+use super::messages::{self, Appended, Ballot, Header, Request, Sender, Voted};
+use super::settings::{FailureKind, PeerSettings};
+use super::supervision::Failure;
 use crate::types::{ClusterId, Offset, TopicId};
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
@@ -29,6 +32,10 @@ const SNAPSHOT_PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
 pub(super) struct Peers {
     pub(super) settings: PeerSettings,
     pub(super) cluster_id: ClusterId,
+    /// This node.
+    pub(super) sender: Sender,
+    pub(super) addresses: Addresses,
+    pub(super) failure: Failure,
     pub(super) leaders: TermLeaders,
     pub(super) log: LogHandle,
     /// By log directory.
@@ -66,16 +73,49 @@ impl Peers {
     /// Sends a request to a member of the quorum.
     pub(super) async fn send<T: DeserializeOwned>(
         &self,
-        to: &Voter,
+        (id, member): (u64, &Voter),
         request: Request,
         body: &[u8],
     ) -> Result<T, String> {
-        let (cluster, directory) = (Some(self.cluster_id.clone()), Some(TopicId(to.directory_id)));
-        self.settings.send(&to.address(), &Header { cluster, directory, request }, body).await
+        let unknown = || format!("the address of controller {id} is unknown until it starts and joins");
+        let address = self.addresses.current(id).ok_or_else(unknown)?;
+        let header = Header { directory: Some(TopicId(member.directory_id)), ..self.header(request) };
+        self.send_to(&address, &header, body).await.inspect_err(|_| self.addresses.record_failure(id, &address))
+    }
+
+    /// The header of a request for any controller of this cluster.
+    pub(super) fn header(&self, request: Request) -> Header {
+        let (cluster, sender) = (Some(self.cluster_id.clone()), Some(self.sender.clone()));
+        Header { cluster, directory: None, request, sender, recovered_at: self.log.state().recovered_at }
+    }
+
+    /// Sends a request to an address. Stops this node if the response shows that it does not belong to the quorum.
+    pub(super) async fn send_to<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        header: &Header,
+        body: &[u8],
+    ) -> Result<T, String> {
+        self.settings.send(address, header, body).await.map_err(|failure| {
+            if failure.kind == FailureKind::Dismissed {
+                self.failure.report(failure.reason.as_str());
+            }
+            failure.reason
+        })
     }
 }
 
 impl Peer {
+    fn member(&self) -> (u64, &Voter) {
+        (self.id, &self.voter)
+    }
+
+    fn check_response(&self, sent: Vote, received: Ballot) -> Result<Vote, String> {
+        let own = self.peers.sender.id.0.unsigned_abs().into();
+        consistency::check_response(own, sent, received.into()).map_err(|error| error.to_string())?;
+        Ok(received.into())
+    }
+
     fn update_contact(&self, vote: &Vote, update: impl FnOnce(&mut Contact)) {
         let (term, mut contacts) = (vote.leader_id.term, self.peers.contacts.lock());
         let contact = contacts.entry(self.voter.directory_id).or_default();
@@ -110,8 +150,8 @@ impl Peer {
         let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
         let acknowledged = self.peers.contact(&self.voter, vote.leader_id.term).matched;
         let (previous, committed) = (prev_log_id.map(Into::into), leader_commit.map(Into::into));
-        let append = Request::Append { vote: (*vote).into(), previous, committed };
-        match self.peers.send(&self.voter, append, &messages::encode_entries(entries, &self.peers.leaders)).await? {
+        let append = Request::Append { vote: (*vote).into(), previous, committed, acknowledged };
+        match self.peers.send(self.member(), append, &messages::encode_entries(entries, &self.peers.leaders)).await? {
             Appended::Success(log_end) => {
                 let last = entries.last().map(|entry| entry.log_id).or(*prev_log_id);
                 self.update_contact(vote, |contact| {
@@ -124,25 +164,37 @@ impl Peer {
                 Ok(AppendEntriesResponse::Success)
             }
             // openraft cannot continue with a follower whose log has become shorter.
-            Appended::Conflict if prev_log_id.map(|previous| previous.index) <= acknowledged => {
-                Err("it has lost metadata that it had acknowledged: start it with an empty data directory".into())
-            }
+            Appended::Conflict if prev_log_id.map(|previous| previous.index) <= acknowledged => Err(
+                "it has lost metadata that it had acknowledged: remove __cluster_metadata-0 from its data directory"
+                    .into(),
+            ),
             Appended::Conflict => Ok(AppendEntriesResponse::Conflict),
-            Appended::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(vote.into())),
+            Appended::HigherVote(higher) => {
+                let higher = self.check_response(*vote, higher)?;
+                let is_higher = higher > *vote;
+                is_higher
+                    .then_some(AppendEntriesResponse::HigherVote(higher))
+                    .ok_or_else(|| Contradiction::Vote.to_string())
+            }
         }
     }
 
     async fn send_snapshot(&self, vote: Vote, snapshot: &Snapshot) -> Result<SnapshotResponse<u64>, Unreachable> {
-        let (size, mut response) = (snapshot.snapshot.len(), vote);
+        let size = snapshot.snapshot.len();
         for (number, part) in snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES).enumerate() {
             let (id, position) = (snapshot.meta.snapshot_id.clone(), number * SNAPSHOT_PART_BYTES);
             let request = Request::Snapshot { vote: vote.into(), id, position, size };
-            response = self.record(&vote, self.peers.send::<Ballot>(&self.voter, request, part).await)?.into();
-            if response != vote {
-                break;
+            let received = self.peers.send(self.member(), request, part).await;
+            let received = self.record(&vote, received.and_then(|received| self.check_response(vote, received)))?;
+            if received > vote {
+                return Ok(SnapshotResponse { vote: received });
+            } else if received != vote {
+                return Err(unreachable(Contradiction::Vote));
             }
         }
-        Ok(SnapshotResponse { vote: response })
+        let last = snapshot.meta.last_log_id.map(|last| last.index);
+        self.update_contact(&vote, |contact| contact.matched = contact.matched.max(last));
+        Ok(SnapshotResponse { vote })
     }
 }
 
@@ -176,9 +228,12 @@ impl RaftNetwork<Engine> for Peer {
         request: VoteRequest<u64>,
         _: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, Voter, RaftError<u64>>> {
-        let request = Request::Vote { vote: request.vote.into(), last: request.last_log_id.map(Into::into) };
-        let Voted { vote, is_granted, last } = self.peers.send(&self.voter, request, &[]).await.map_err(unreachable)?;
-        Ok(VoteResponse { vote: vote.into(), vote_granted: is_granted, last_log_id: last.map(Into::into) })
+        let sent = request.vote;
+        let request = Request::Vote { vote: sent.into(), last: request.last_log_id.map(Into::into) };
+        let Voted { vote, is_granted, last } =
+            self.peers.send(self.member(), request, &[]).await.map_err(unreachable)?;
+        let vote = self.check_response(sent, vote).map_err(unreachable)?;
+        Ok(VoteResponse { vote, vote_granted: is_granted, last_log_id: last.map(Into::into) })
     }
 
     async fn full_snapshot(

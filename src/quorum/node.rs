@@ -88,6 +88,8 @@ pub(super) struct Role {
     pub(super) has_joined: watch::Sender<bool>,
     /// Held during a change of the members.
     pub(super) changing_members: tokio::sync::Mutex<()>,
+    /// Held from the check of a leader's entries until openraft has them.
+    pub(super) appending: tokio::sync::Mutex<()>,
     /// The id and the received part of a snapshot.
     pub(super) snapshot: Mutex<(String, Vec<u8>)>,
 }
@@ -120,8 +122,7 @@ impl Node {
 
     /// Whether the log names no other node. Its directory id may then be outdated, if `meta.properties` was lost.
     fn is_only_member(&self, members: &Membership) -> bool {
-        let is_alone = self.peers.settings.other_addresses(node_id(self.id)).next().is_none();
-        is_alone && members.nodes().all(|(id, _)| *id == self.id)
+        !self.peers.settings.has_others(node_id(self.id)) && members.nodes().all(|(id, _)| *id == self.id)
     }
 
     /// Whether this node needs no other one to commit.
@@ -165,8 +166,9 @@ impl Node {
         } else {
             self.is_recent(self.followed_at(vote))
         };
-        let voter = members.membership().get_node(&id).filter(|_| is_active)?.clone();
-        Some(Leader { id: node_id(id), epoch, voter })
+        let member = members.membership().get_node(&id).filter(|_| is_active)?;
+        let voter = self.peers.addresses.describe(members.membership(), id, member);
+        (id == self.id || !voter.endpoints.is_empty()).then(|| Leader { id: node_id(id), epoch, voter })
     }
 
     pub(super) fn is_active(&self) -> bool {
@@ -238,7 +240,7 @@ impl Node {
             let since = |time: Option<Instant>| if is_this { Some(Duration::ZERO) } else { Some(time?.elapsed()) };
             QuorumMember {
                 id: node_id(*id),
-                voter: voter.clone(),
+                voter: self.peers.addresses.describe(members.membership(), *id, voter),
                 is_voter: is_voter(members.membership(), *id),
                 is_responding: self.is_responding(members.membership(), *id),
                 log_end: if is_this { Some(self.published.image().position.offset) } else { contact.log_end },

@@ -1,13 +1,19 @@
 //! Handles the messages of other controllers.
 //!
-//! Invariant: only a message for this cluster and this log directory changes the vote or the log.
+//! Invariants:
+//! * only a message for this cluster and this log directory changes the vote or the log (`identity.rs`);
+//! * openraft gets only messages that a correct member can have sent (`consistency.rs`).
 
+use super::consistency::{Contradiction, check_entries, check_members, check_one_leader, check_vote};
 use super::engine::{LogId, Vote};
 use super::error::VoterError;
+use super::identity::Rejection;
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
 use super::node::Node;
+use super::settings::DISMISSED;
 use super::state_machine::snapshot_of;
 use bytes::Bytes;
+use openraft::entry::RaftPayload;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use serde::Serialize;
 use std::fmt::Display;
@@ -18,31 +24,34 @@ pub(super) fn response<T: Serialize>(result: Result<T, impl Display>) -> Bytes {
     messages::encode(&result.map_err(|error| error.to_string()), &[])
 }
 
+fn rejected(rejection: &Rejection) -> Bytes {
+    messages::encode(&Err::<(), _>(rejection.to_string()), if rejection.is_final() { DISMISSED } else { &[] })
+}
+
 impl Node {
     /// Handles a message, and returns the response.
     pub(super) async fn receive(&self, message: &[u8]) -> Bytes {
-        let checked = messages::decode(message).and_then(|(header, body)| Ok((self.check(header)?, body)));
-        let (request, body) = match checked {
-            Ok(checked) => checked,
+        let (header, body) = match messages::decode::<Header>(message) {
+            Ok(decoded) => decoded,
             Err(reason) => return response::<()>(Err(reason)),
         };
-        match request {
-            Request::Append { vote, previous, committed } => {
-                response(self.append(vote.into(), previous.map(Into::into), committed.map(Into::into), body).await)
+        if let Err(rejection) = self.check_header(&header).await {
+            return rejected(&rejection);
+        }
+        match header.request {
+            Request::Append { vote, previous, committed, acknowledged } => {
+                let positions = (previous.map(Into::into), committed.map(Into::into));
+                response(self.append(vote.into(), positions, acknowledged, body).await)
             }
-            Request::Vote { vote, last } => {
-                let voted = self.raft.vote(VoteRequest::new(vote.into(), last.map(Into::into))).await;
-                response(voted.map(|voted| Voted {
-                    vote: voted.vote.into(),
-                    is_granted: voted.vote_granted,
-                    last: voted.last_log_id.map(Into::into),
-                }))
-            }
+            Request::Vote { vote, last } => response(self.vote_for(vote.into(), last.map(Into::into)).await),
             Request::Snapshot { vote, id, position, size } => {
                 response(self.receive_snapshot(vote.into(), id, (position, size), body).await)
             }
             Request::Status => response(Ok::<_, String>(self.status())),
-            Request::Join { id, voter, wants_vote, has_log } => {
+            Request::Join { id, voter, wants_vote, has_log, was_member } => {
+                if let Err(rejection) = self.check_joiner(id, &voter, was_member.unwrap_or(has_log)).await {
+                    return rejected(&rejection);
+                }
                 if !has_log && let Err(error) = self.reset_observer(id, &voter).await {
                     return response::<()>(Err(error));
                 }
@@ -57,32 +66,51 @@ impl Node {
         }
     }
 
-    fn check(&self, Header { cluster, directory, request }: Header) -> Result<Request, String> {
-        let (id, own) = (self.id, &self.peers.cluster_id);
-        if cluster.map_or(!matches!(request, Request::Status), |cluster| cluster != *own) {
-            return Err(format!("node {id} belongs to another cluster, {own}"));
+    async fn vote_for(&self, vote: Vote, last: Option<LogId>) -> Result<Voted, String> {
+        if vote.committed || vote.leader_id.voted_for.is_none() {
+            return Err(Contradiction::Vote.to_string());
         }
-        let is_for_any = matches!(request, Request::Status | Request::Join { .. });
-        if directory.map_or(!is_for_any, |directory| directory.0 != self.voter.directory_id) {
-            return Err(format!("node {id} has another data directory than the expected controller"));
+        check_vote(self.id, vote).and_then(|()| check_entries(vote, last)).map_err(|error| error.to_string())?;
+        let voted = self.raft.vote(VoteRequest::new(vote, last)).await.map_err(|error| error.to_string())?;
+        Ok(Voted { vote: voted.vote.into(), is_granted: voted.vote_granted, last: voted.last_log_id.map(Into::into) })
+    }
+
+    /// Checks that the sender may lead this node, and that its log has these entries together with those that are committed here.
+    /// `acknowledged` is an index that this node has acknowledged to it.
+    async fn check_leader(&self, vote: Vote, entries: Vec<LogId>, acknowledged: Option<u64>) -> Result<(), String> {
+        if !vote.committed {
+            return Err("the sender is not the leader".into());
         }
-        if self.peers.log.state().is_full {
-            return Err(format!("the disk of node {id} is full"));
+        check_vote(self.id, vote).map_err(|error| error.to_string())?;
+        let state = self.raft.with_raft_state(|state| (*state.vote_ref(), state.committed)).await;
+        let (own_vote, committed) = state.map_err(|error| error.to_string())?;
+        if vote.leader_id.term < own_vote.leader_id.term {
+            // openraft responds with the higher vote.
+            return Ok(());
         }
-        Ok(request)
+        check_one_leader(vote, own_vote).map_err(|error| error.to_string())?;
+        let last = self.peers.log.state().last.max(committed);
+        if last.is_some_and(|last| Some(last.index) < acknowledged) && self.has_vote(self.members().membership()) {
+            self.failure.report(Rejection::LostLog.to_string());
+        }
+        check_entries(vote, entries.into_iter().chain(committed)).map_err(|error| error.to_string())
     }
 
     async fn append(
         &self,
         vote: Vote,
-        prev_log_id: Option<LogId>,
-        leader_commit: Option<LogId>,
+        (prev_log_id, leader_commit): (Option<LogId>, Option<LogId>),
+        acknowledged: Option<u64>,
         body: &[u8],
     ) -> Result<Appended, String> {
-        if !vote.committed || self.has_won(vote) {
-            return Err("the sender is not the leader".into());
+        let entries = messages::decode_entries(body, prev_log_id)?;
+        for members in entries.iter().filter_map(|entry| entry.get_membership()) {
+            check_members(members).map_err(|error| error.to_string())?;
         }
-        let entries = messages::decode_entries(body, prev_log_id, &self.peers.leaders)?;
+        let positions = entries.iter().map(|entry| entry.log_id).chain(prev_log_id).chain(leader_commit).collect();
+        let _appending = self.role.appending.lock().await;
+        self.check_leader(vote, positions, acknowledged).await?;
+        messages::insert_leaders(body, &self.peers.leaders);
         let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
         let appended = match self.raft.append_entries(request).await.map_err(|error| error.to_string())? {
             AppendEntriesResponse::HigherVote(higher) => return Ok(Appended::HigherVote(higher.into())),
@@ -104,7 +132,7 @@ impl Node {
         part: &[u8],
     ) -> Result<Ballot, String> {
         // Each part counts as a heartbeat, because the leader sends no other messages meanwhile.
-        if let Appended::HigherVote(higher) = self.append(vote, None, None, &[]).await? {
+        if let Appended::HigherVote(higher) = self.append(vote, (None, None), None, &[]).await? {
             return Ok(higher);
         }
         let (id, whole) = {
@@ -121,6 +149,13 @@ impl Node {
             std::mem::take(&mut *received)
         };
         let snapshot = snapshot_of(id, whole).ok_or("the metadata snapshot is damaged")?;
+        let members = &snapshot.meta.last_membership;
+        check_members(members.membership()).map_err(|error| error.to_string())?;
+        if members.log_id().map(|id| id.index) > snapshot.meta.last_log_id.map(|id| id.index) {
+            return Err(Contradiction::Log.to_string());
+        }
+        let _appending = self.role.appending.lock().await;
+        self.check_leader(vote, snapshot.meta.last_log_id.into_iter().chain(*members.log_id()).collect(), None).await?;
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
         installed.map(|installed| installed.vote.into()).map_err(|error| error.to_string())
     }

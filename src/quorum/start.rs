@@ -1,8 +1,10 @@
 //! Starts and stops openraft and the tasks of the quorum.
 
+use super::addresses::Addresses;
 use super::engine::{self, Raft, Retention, Voter};
 use super::error::Error;
 use super::files::open_files;
+use super::messages::Sender;
 use super::network::Peers;
 use super::node::{Node, Role};
 use super::settings::PeerSettings;
@@ -87,6 +89,9 @@ impl Start {
         let peers = Arc::new(Peers {
             settings: peers.clone(),
             cluster_id: config.cluster_id.clone(),
+            sender: Sender { id: config.node_id, voter: voter.clone() },
+            addresses: Addresses::new(id, voter.clone(), peers.initial_voters.clone()),
+            failure: failure.clone(),
             leaders: machine.leaders.clone(),
             log: log.handle(),
             contacts: Default::default(),
@@ -96,6 +101,7 @@ impl Start {
         let ending = machine.ending.clone();
         let raft = Raft::new(id, Arc::new(engine::settings(*retention)), peers.clone(), log, machine).await;
         let raft = raft.map_err(|error| Error::Engine(error.to_string()))?;
+        peers.addresses.follow_members(raft.server_metrics());
         // After its first response, openraft has published the vote and the members.
         raft.is_initialized().await.map_err(|error| Error::Engine(error.to_string()))?;
         let (snapshot_bytes, failure, role) = (retention.snapshot_bytes, failure.clone(), Role::default());
@@ -113,8 +119,10 @@ impl Start {
             failure,
             role,
         };
-        // This fails if there are other initial voters, which `stay_joined` asks.
-        let _ = node.found_cluster(BTreeMap::new()).await;
+        // Otherwise `stay_joined` asks the others first.
+        if !self.peers.has_others(config.node_id) {
+            let _ = node.found_cluster(BTreeMap::new()).await;
+        }
         Ok(node)
     }
 

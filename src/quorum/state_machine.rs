@@ -180,8 +180,9 @@ impl RaftStateMachine<Engine> for StateMachine {
     }
 }
 
-/// A snapshot with its id. `None` if it has no position of openraft.
+/// A snapshot with its id. `None` if it has no position of openraft, or the id is no position in the log.
 pub(super) fn snapshot_of(snapshot_id: String, snapshot: Vec<u8>) -> Option<Snapshot> {
+    parse_id(&snapshot_id)?;
     let (last_log_id, last_membership, _) = snapshot_position(&snapshot)?;
     let meta = SnapshotMeta { last_log_id: Some(last_log_id), last_membership, snapshot_id };
     Some(Snapshot { meta, snapshot: Box::new(snapshot) })

@@ -1,6 +1,9 @@
 mod cluster;
 mod conversion;
 mod folder;
+mod identity;
+mod messages;
+mod network;
 
 use super::engine::{Engine, StorageIOError};
 use super::files::open_files;

@@ -31,6 +31,10 @@ impl Node {
         let _changing = self.begin_change().await?;
         let (id, members) = (u64::try_from(node.0).map_err(|_| VoterError::NotFound(node))?, self.members());
         let members = members.membership();
+        // The addresses from before a move must be gone before another member trusts its log.
+        if self.peers.addresses.has_moved(members) {
+            return Err(VoterError::Busy);
+        }
         let known = members.get_node(&id);
         match known {
             Some(known) if known.directory_id == voter.directory_id => {}
@@ -40,7 +44,9 @@ impl Node {
                 self.peers.contacts.lock().remove(&voter.directory_id);
             }
         }
+        self.peers.addresses.record_report(id, voter.clone());
         if known != Some(&voter) {
+            self.peers.addresses.prefer(id, voter.address());
             self.commit(Change::SetNodes(BTreeMap::from([(id, voter.clone())]))).await?;
             info!(controller = %node, peer = voter.address(), "a controller follows the metadata log");
         }
@@ -117,7 +123,7 @@ impl Node {
         let is_due = || Instant::now() < deadline && self.members().log_id() == decided_on;
         while let Some(leader) = self.leader().filter(|leader| leader.id != node && is_due()) {
             let request = Request::Leave { id: node, directory: TopicId(directory) };
-            if self.peers.send::<()>(&leader.voter, request, &[]).await.is_ok() {
+            if self.peers.send::<()>((leader.id.0.unsigned_abs().into(), &leader.voter), request, &[]).await.is_ok() {
                 return Ok(());
             }
             sleep(self.peers.settings.retry_pause()).await;
@@ -150,7 +156,7 @@ impl Node {
         }
         // A single broker has no endpoints, and leaves those of a controller as they are.
         if !self.voter.endpoints.is_empty() && (is_unannounced || members.get_node(&self.id) != Some(&self.voter)) {
-            return Some(Change::SetNodes(BTreeMap::from([(self.id, self.voter.clone())])));
+            return Some(Change::SetNodes(self.peers.addresses.relocated(members)));
         }
         let is_expired = |id: &u64| {
             let responded_at = members.get_node(id).and_then(|voter| self.peers.contact(voter, term).responded_at);

@@ -71,6 +71,15 @@ pub struct MetadataOwner {
     /// The controllers of Apache Kafka with whose metadata the log begins, if `klamm format` has named them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub predecessors: Vec<String>,
+    /// Whether the data directory had its cluster ID before the first start, so that the node takes no other one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub was_formatted: bool,
+    /// The directory id of the voter, if this log has replaced a lost one. The broker keeps the id in `meta.properties`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voter_directory: Option<TopicId>,
+    /// When `klamm cluster recover` last continued the log, in milliseconds since 1970; 0 if never.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub recovered_at: i64,
 }
 
 impl QuorumStateFile {
@@ -135,8 +144,15 @@ impl MetadataOwner {
             log_end: Offset::ZERO,
             initial_voters: BTreeMap::new(),
             predecessors: Vec::new(),
+            was_formatted: false,
+            voter_directory: None,
+            recovered_at: 0,
         }
     }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 fn none() -> i32 {

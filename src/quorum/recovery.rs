@@ -1,0 +1,152 @@
+//! Makes a stopped controller the only voter of its quorum, after the majority was lost.
+//!
+//! Invariants:
+//! * the log is only extended, and all its entries take effect: the lost majority may have committed any of them;
+//! * the new entries have an epoch that the former voters have not reached, so brokers with newer metadata detect its loss;
+//! * voters are removed one at a time, because brokers of Apache Kafka accept no other change;
+//! * `quorum-state` has the time of the recovery before the log changes. It keeps the former voters out (`identity.rs`);
+//! * an interrupted recovery can be repeated.
+
+use super::QuorumConfig;
+use super::batches::{log_id, to_batch};
+use super::engine::{Entry, Membership, Proposal, Voter, node_id};
+use super::error::Error;
+use super::files::{OpenedFiles, read_files_unchecked};
+use crate::metadata::records::{MetadataRecord, ProducerIdsRecord};
+use crate::metadata::{ClusterImage, PartitionRegistration};
+use crate::record::{BatchBuilder, BatchView};
+use crate::storage;
+use crate::types::{BrokerEpoch, BrokerId, Offset, OffsetAndEpoch, ProducerId, TimestampMs};
+use openraft::EntryPayload;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// More elections than the lost voters can have had without this one.
+const SKIPPED_EPOCHS: i32 = 10_000;
+/// More producer ids than they can have allocated. Brokers would take the batches of two producers with one id for duplicates.
+const SKIPPED_PRODUCER_IDS: i64 = 100_000_000;
+
+/// The metadata log of a stopped controller, which can become the only voter.
+pub struct Recovery {
+    folder: PathBuf,
+    config: QuorumConfig,
+    /// Its state has all entries applied.
+    files: OpenedFiles,
+}
+
+/// What a recovery may lose if the other voters never return.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Losses {
+    /// The end of this node's metadata log.
+    pub log_end: Offset,
+    /// The partitions whose replicas are all on other voters, as TOPIC-INDEX.
+    pub without_replica: Vec<String>,
+    /// The partitions whose other replicas were not in sync.
+    pub behind: Vec<String>,
+    /// The brokers that are not voters.
+    pub other_brokers: Vec<BrokerId>,
+}
+
+impl Recovery {
+    /// Reads the log in a folder. Changes nothing.
+    ///
+    /// # Errors
+    /// The log is damaged or empty, or its cluster was handed over to Apache Kafka.
+    pub fn read(folder: &Path, mut config: QuorumConfig) -> Result<Recovery, Error> {
+        let mut files = read_files_unchecked(folder, &config)?;
+        for stored in files.entries.values() {
+            files.snapshot.apply(&stored.entry, files.leaders.of(&stored.entry.log_id))?;
+        }
+        if files.voters.is_empty() || files.snapshot.ending.is_some() {
+            return Err(Error::NoQuorum { path: folder.to_owned() });
+        }
+        if let Some(directory) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
+            config.directory_id = directory.0;
+        }
+        Ok(Recovery { folder: folder.to_owned(), config, files })
+    }
+
+    /// The voters that the recovery removes.
+    pub fn other_voters(&self) -> Vec<BrokerId> {
+        self.files.voters.iter().copied().filter(|id| *id != self.config.node_id).collect()
+    }
+
+    /// What is lost with the other voters.
+    pub fn losses(&self) -> Losses {
+        let (image, lost) = (self.image(), self.other_voters());
+        let remains = |id: &BrokerId| !lost.contains(id);
+        let is_complete = |partition: &PartitionRegistration| {
+            partition.isr.iter().chain(partition.placement.eligible.iter()).any(remains)
+        };
+        let other_brokers =
+            image.brokers.keys().copied().filter(|id| remains(id) && *id != self.config.node_id).collect();
+        let mut losses =
+            Losses { log_end: image.position.offset, without_replica: Vec::new(), behind: Vec::new(), other_brokers };
+        for topic in image.topics() {
+            for (index, partition) in topic.partitions.iter().enumerate().filter(|(_, one)| !is_complete(one)) {
+                let has_replica = partition.replicas.iter().any(remains);
+                let list = if has_replica { &mut losses.behind } else { &mut losses.without_replica };
+                list.push(format!("{}-{index}", topic.name));
+            }
+        }
+        losses
+    }
+
+    /// Makes this node the only voter.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn apply(self, now: TimestampMs) -> Result<(), Error> {
+        let changes = self.voter_changes()?;
+        let (image, own) = (self.image().clone(), self.config.node_id);
+        let OpenedFiles { stored, mut state, .. } = self.files;
+        let epoch = state.leader_epoch.max(image.position.epoch.0).saturating_add(SKIPPED_EPOCHS);
+        state.vote(epoch, Some(own));
+        if let Some(owner) = &mut state.klamm {
+            owner.recovered_at = now.0.max(owner.recovered_at.saturating_add(1));
+        }
+        state.write(&self.config.disk, &self.folder)?;
+        let (mut log, _) = stored.open(self.config.disk.clone())?;
+        let mut append = |payload| {
+            // A batch does not contain the index of its entry.
+            let entry = Entry { log_id: log_id(0, epoch.unsigned_abs().into()), payload };
+            let batch = to_batch(&entry, log.end().offset, own);
+            let info = *BatchView::parse(&batch).expect("the batch was just built").info();
+            let end = OffsetAndEpoch { offset: info.next_offset(), epoch: info.leader_epoch };
+            let appended = log.append(&batch, end).map(|()| end.offset);
+            appended.map_err(|source| storage::Error::Io { operation: "write", path: self.folder.clone(), source })
+        };
+        let end = append(EntryPayload::Blank)?;
+        append(EntryPayload::Normal(skip_producer_ids(&image, own, end, now)))?;
+        for members in changes {
+            append(EntryPayload::Membership(members))?;
+        }
+        Ok(())
+    }
+
+    fn image(&self) -> &ClusterImage {
+        self.files.snapshot.replay.image()
+    }
+
+    /// The voters with this node, and then without one other after the other.
+    fn voter_changes(&self) -> Result<Vec<Membership>, Error> {
+        let (id, members) = (self.config.voter_id()?, self.files.snapshot.membership.membership());
+        let voters = members.nodes().filter(|(id, _)| self.files.voters.contains(&node_id(**id)));
+        let mut nodes: BTreeMap<u64, Voter> = voters.map(|(id, voter)| (*id, voter.clone())).collect();
+        nodes.entry(id).or_default().directory_id = self.config.directory_id;
+        let mut changes = Vec::new();
+        loop {
+            changes.push(Membership::new(vec![nodes.keys().copied().collect()], nodes.clone()));
+            let Some(other) = nodes.keys().copied().find(|other| *other != id) else { return Ok(changes) };
+            nodes.remove(&other);
+        }
+    }
+}
+
+fn skip_producer_ids(image: &ClusterImage, broker_id: BrokerId, at: Offset, now: TimestampMs) -> Proposal {
+    let next_producer_id = ProducerId(image.next_producer_id.0.saturating_add(SKIPPED_PRODUCER_IDS));
+    let record = MetadataRecord::from(ProducerIdsRecord { broker_id, broker_epoch: BrokerEpoch(-1), next_producer_id });
+    let mut batch = BatchBuilder::new(at);
+    batch.append(now, None, Some(&record.encode(image.metadata_version())), &[]);
+    Proposal { decided_on: at, batch: batch.build() }
+}
