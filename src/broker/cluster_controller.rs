@@ -1,24 +1,24 @@
 //! Starts a controller, which decides for brokers of Klamm and of Apache Kafka. It is a node without partitions
 //! (`process.roles=controller`), or also a broker.
 //!
-//! Invariants:
-//! * a node that is only a controller does not change the directory of a broker;
-//! * a new metadata log gets a new directory id, so a voter that has lost its log cannot pass for the one that it was.
+//! Invariant: a node that is only a controller does not change the directory of a broker.
 //!
 //! Source: `ControllerServer`, `ControllerRegistrationManager`.
 
+use super::controller_addresses::{advertise_voter_address, peer_settings};
+use super::controller_identity::{Identity, Starting, formatted};
 use super::listeners::{Opened, registration};
 use super::other_controllers::OtherControllers;
 use super::supervisor::Supervisor;
-use super::{Error, controller, initial_metadata, new_cluster_id, open_directory, takeover, users};
+use super::{Error, controller, initial_metadata, takeover, users};
 use crate::client::text;
-use crate::config::{BrokerConfig, ControllerConfig, Password};
+use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
-use crate::quorum::{self, Found, Leader, PeerSettings, Quorum, QuorumConfig, VoterEndpoint};
+use crate::quorum::{Leader, Quorum};
 use crate::runtime::{Clock, Disk};
-use crate::storage::{DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata};
-use crate::types::{ClusterId, Offset, TopicId};
+use crate::storage::DataDirectory;
+use crate::types::{ClusterId, Offset};
 use crate::wire::api::QUORUM_MESSAGE;
 use crate::wire::name_of;
 use kafka_protocol::messages::ControllerRegistrationRequest;
@@ -45,32 +45,14 @@ pub(super) async fn open(
     listeners: &[Opened],
 ) -> Result<(DataDirectory, ClusterId, ClusterController), Error> {
     let settings = config.controller.as_ref().expect("the node is a controller");
-    let (mut directory, known) = open_directory(config, &disk)?;
     let (folder, node_id) = (config.metadata_folder(), config.node_id);
-    let (registration, others) =
-        (registration(config, listeners), Arc::new(OtherControllers::new(node_id, settings, QUORUM_MESSAGE)));
-    let mut peers = peer_settings(config, settings, &registration, &others);
-    let cluster_id = match known {
-        Some(known) => known,
-        None if config.cluster_id.is_some() => new_cluster_id(config),
-        None => tokio::select! {
-            found = quorum::find_cluster_id(node_id, &peers) => found.unwrap_or_else(|| new_cluster_id(config)),
-            never = refuse_connections(listeners) => match never {},
-        },
-    };
-    match Quorum::find(&folder)? {
-        Found::Nothing if settings.has_others() => directory.format_as(&cluster_id, TopicId::random())?,
-        Found::OfCluster => {
-            // A broker gets the role controller. Its copy of the metadata lacks the positions of the quorum.
-            StoredMetadata::replace(&disk, &folder)?;
-            disk.create_folders(&folder).map_err(|error| Error::Cluster(error.to_string()))?;
-            QuorumStateFile::new(MetadataOwner::new(cluster_id.clone(), node_id, true)).write(&disk, &folder)?;
-        }
-        Found::Nothing | Found::Log(_) | Found::Remains => {}
-    }
-    let directory_id = directory.directory_id().unwrap_or_else(TopicId::random).0;
-    let quorum_config = QuorumConfig { node_id, cluster_id: cluster_id.clone(), directory_id, disk };
-    let stored = Quorum::read(&folder, &quorum_config)?;
+    let mut registration = registration(config, listeners);
+    advertise_voter_address(config, settings, &mut registration.endpoints);
+    let others = Arc::new(OtherControllers::new(node_id, settings, QUORUM_MESSAGE));
+    let mut peers = peer_settings(config, &registration.endpoints, others.clone(), listeners).await;
+    let Identity { mut directory, quorum_config, stored } =
+        Starting { config, disk: &disk, peers: &peers, listeners }.identify().await?;
+    let cluster_id = quorum_config.cluster_id.clone();
     if config.cluster.is_none() && stored.brokers.contains_key(&node_id) {
         return Err(Error::OfBroker { path: config.data_dir.clone() });
     }
@@ -99,46 +81,6 @@ pub(super) async fn open(
     let controller = controller(config, quorum.clone(), clock).with_cluster_settings(settings).with_takeover(takeover);
     let controller = Arc::new(controller.with_initial_metadata(initial_metadata::read(config, &directory)?));
     Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration }))
-}
-
-/// What `klamm format` has stored. The quorum reports a damaged file.
-pub(super) fn formatted(config: &BrokerConfig) -> Option<MetadataOwner> {
-    QuorumStateFile::read(&config.metadata_folder()).ok()??.klamm
-}
-
-fn peer_settings(
-    config: &BrokerConfig,
-    settings: &ControllerConfig,
-    registration: &BrokerRegistration,
-    others: &Arc<OtherControllers>,
-) -> PeerSettings {
-    let endpoints = registration.endpoints.iter().cloned();
-    let mut endpoints: Vec<_> = endpoints.map(VoterEndpoint::from).collect();
-    endpoints.sort_by_key(|endpoint| endpoint.name != settings.to_controllers.listener);
-    let formatted = formatted(config).map(|owner| owner.initial_voters).filter(|voters| !voters.is_empty());
-    PeerSettings {
-        endpoints,
-        initial_voters: formatted.unwrap_or_else(|| settings.voters.clone()),
-        bootstrap: settings.bootstrap.clone(),
-        joins_as_voter: settings.joins_as_voter || settings.voters.contains_key(&config.node_id),
-        has_earlier_cluster: false,
-        timeout: settings.quorum_timeout,
-        transport: Some(others.clone()),
-    }
-}
-
-/// Closes new connections, so that nodes which ask each other for the cluster ID do not wait for a response.
-async fn refuse_connections(listeners: &[Opened]) -> std::convert::Infallible {
-    let mut loops = Vec::new();
-    for listener in listeners {
-        loops.push(async {
-            loop {
-                drop(listener.socket.accept().await);
-            }
-        });
-    }
-    let _: Vec<()> = futures_util::future::join_all(loops).await;
-    std::future::pending().await
 }
 
 /// Checks that no other broker needs this node, which none of them could reach.

@@ -20,6 +20,8 @@ mod builder;
 mod certificates;
 mod cluster_controller;
 mod cluster_warnings;
+mod controller_addresses;
+mod controller_identity;
 mod error;
 mod housekeeping;
 pub(crate) mod initial_metadata;
@@ -35,6 +37,7 @@ mod temporary;
 #[cfg(test)]
 mod tests;
 mod threads;
+mod unopened_controller;
 mod users;
 
 use crate::admin::{Admin, Parts};

@@ -3,7 +3,7 @@
 use crate::client::{Settings, check};
 use crate::config::ControllerConfig;
 use crate::kraft::Connections;
-use crate::quorum::Transport;
+use crate::quorum::{Transport, without_cluster};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use bytes::Bytes;
@@ -34,7 +34,10 @@ impl OtherControllers {
 
     /// Sends one of Kafka's requests.
     pub(super) async fn ask<R: Request>(&self, address: &str, request: R) -> Result<R::Response, String> {
-        self.connections.send(address, REQUEST_TIMEOUT, |_| request).await.map_err(|error| error.to_string())
+        let response = self.connections.send(address, REQUEST_TIMEOUT, |_| request).await;
+        // Such requests are rare, and a repeated one must not reach the same wrong node.
+        self.connections.disconnect(address);
+        response.map_err(|error| error.to_string())
     }
 }
 
@@ -42,15 +45,23 @@ impl Transport for OtherControllers {
     fn send<'a>(&'a self, address: &'a str, message: Bytes) -> BoxFuture<'a, Result<Bytes, String>> {
         Box::pin(async move {
             let request = EnvelopeRequest::default().with_request_data([self.prefix, &message].concat().into());
-            let response = self
-                .connections
-                .send(address, MESSAGE_TIMEOUT, |_| request)
-                .await
-                .map_err(|error| error.to_string())?;
+            let response = match self.connections.send(address, MESSAGE_TIMEOUT, |_| request).await {
+                Err(error) if error.code() == Some(ErrorCode::BrokerNotAvailable.code()) => {
+                    return Ok(without_cluster(address));
+                }
+                response => response.map_err(|error| error.to_string())?,
+            };
             let hint = (response.error_code == ErrorCode::ClusterAuthorizationFailed.code())
                 .then_some("add the user of the controllers to super.users on all of them");
-            check(response.error_code, hint, format!("controller at {address}")).map_err(|error| error.to_string())?;
+            if let Err(error) = check(response.error_code, hint, format!("controller at {address}")) {
+                self.disconnect(address);
+                return Err(error.to_string());
+            }
             Ok(response.response_data.unwrap_or_default())
         })
+    }
+
+    fn disconnect(&self, address: &str) {
+        self.connections.disconnect(address);
     }
 }

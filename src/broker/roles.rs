@@ -5,6 +5,7 @@
 //! * if the metadata log cannot be opened, the data directory has not changed;
 //! * a node whose controller has other brokers does not start unless they can reach it.
 
+use super::controller_identity::formatted;
 use super::listeners::{Opened, registration};
 use super::own_controller::OwnController;
 use super::supervisor::Supervisor;
@@ -109,7 +110,7 @@ impl Node<'_> {
         let Node { config, clock, disk, .. } = &self;
         let (mut directory, cluster_id) = open_directory(config, disk)?;
         let is_for_cluster = |owner: MetadataOwner| !owner.predecessors.is_empty() || owner.initial_voters.len() > 1;
-        if cluster_controller::formatted(config).is_some_and(is_for_cluster) {
+        if formatted(config).is_some_and(is_for_cluster) {
             return Err(Error::OfController { path: config.data_dir.clone() });
         }
         let cluster_id = cluster_id.unwrap_or_else(|| new_cluster_id(config));

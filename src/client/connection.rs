@@ -11,6 +11,7 @@ use super::{Error, Settings, check, scram, text, tls};
 use crate::wire::{ApiKey, ErrorCode};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::FutureExt;
+use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes};
 use std::collections::HashMap;
@@ -127,7 +128,19 @@ impl Connection {
             connection.versions.insert(ApiKey::ApiVersions.code(), 0..=0);
             known = connection.exchange(api_versions).await;
         }
-        let known = known?.api_keys;
+        let known = known?;
+        // A controller of Klamm responds like this before it has opened its metadata log.
+        let state = match known.error_code.err() {
+            Some(ErrorCode::BrokerNotAvailable) => Some("it is waiting for its cluster ID"),
+            Some(ErrorCode::KafkaStorageError) => {
+                Some("its metadata log is damaged, and it is waiting for the other controllers")
+            }
+            _ => None,
+        };
+        if state.is_some() {
+            check(known.error_code, state, format!("controller at {address}"))?;
+        }
+        let known = known.api_keys;
         connection.versions = known.iter().map(|api| (api.api_key, api.min_version..=api.max_version)).collect();
         connection.log_in().await?;
         Ok(connection)

@@ -1,7 +1,8 @@
 //! The controllers that a node is configured with, and the settings that follow from them.
 //!
 //! Invariant: a node with the role controller has other controllers only if `controller.quorum.voters` names another node, or
-//! `controller.quorum.bootstrap.servers` has several addresses. Kafka's own file names the node itself, and starts a standalone broker.
+//! `controller.quorum.bootstrap.servers` has several addresses, or one that it shall join. Kafka's own file names the node itself, and
+//! starts a standalone broker.
 
 use super::assignment::Assignment;
 use super::broker_table::setting;
@@ -35,7 +36,8 @@ pub(super) fn voters(settings: &Settings) -> Result<BTreeMap<BrokerId, String>, 
 
 /// The addresses of other controllers in `controller.quorum.bootstrap.servers`, for a controller.
 pub(super) fn bootstrap(settings: &Settings) -> Vec<String> {
-    Some(settings.list("controller.quorum.bootstrap.servers")).filter(|list| list.len() > 1).unwrap_or_default()
+    let list = settings.list("controller.quorum.bootstrap.servers");
+    if list.len() > 1 || settings.boolean("controller.quorum.auto.join.enable") { list } else { Vec::new() }
 }
 
 pub(super) fn node_id(settings: &Settings) -> BrokerId {

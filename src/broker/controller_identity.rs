@@ -1,0 +1,163 @@
+//! Finds the cluster and the directory id of a starting controller.
+//!
+//! Invariants:
+//! * a new metadata log gets a new directory id, so a voter that has lost its log cannot pass for the one that it was. A broker with
+//!   partitions keeps its own directory id;
+//! * a node without metadata and partitions takes the cluster ID of the others, unless the operator has set its own;
+//! * a damaged log is set aside, and only when the other controllers work without it.
+
+use super::listeners::Opened;
+use super::unopened_controller::{Delay, respond_during};
+use super::{Error, METADATA_FOLDER, new_cluster_id, open_directory};
+use crate::config::BrokerConfig;
+use crate::metadata::ClusterImage;
+use crate::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
+use crate::runtime::Disk;
+use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata, Tuning};
+use crate::types::{ClusterId, Offset, TopicId};
+use tracing::warn;
+
+/// A controller that has not opened its metadata log.
+pub(super) struct Starting<'a> {
+    pub(super) config: &'a BrokerConfig,
+    pub(super) disk: &'a Disk,
+    pub(super) peers: &'a PeerSettings,
+    pub(super) listeners: &'a [Opened],
+}
+
+/// A controller with a usable metadata log, which may be empty.
+pub(super) struct Identity {
+    pub(super) directory: DataDirectory,
+    pub(super) quorum_config: QuorumConfig,
+    /// The metadata in the log.
+    pub(super) stored: ClusterImage,
+}
+
+/// The `quorum-state` of a node. The quorum reports a damaged file.
+pub(super) fn stored_state(config: &BrokerConfig) -> Option<QuorumStateFile> {
+    QuorumStateFile::read(&config.metadata_folder()).ok()?
+}
+
+/// What `klamm format` has stored.
+pub(super) fn formatted(config: &BrokerConfig) -> Option<MetadataOwner> {
+    stored_state(config)?.klamm
+}
+
+impl Starting<'_> {
+    /// Locks the data directory and reads the metadata log. Waits for other controllers if that is new or damaged.
+    pub(super) async fn identify(&self) -> Result<Identity, Error> {
+        match self.read().await {
+            Err(error) if is_loss_of_log(&error) && self.has_others() => {
+                self.replace_log(error).await?;
+                self.read().await
+            }
+            read => read,
+        }
+    }
+
+    fn has_others(&self) -> bool {
+        self.peers.has_others(self.config.node_id)
+    }
+
+    async fn read(&self) -> Result<Identity, Error> {
+        let (config, folder) = (self.config, self.config.metadata_folder());
+        let (mut directory, known) = open_directory(config, self.disk)?;
+        let was_formatted = known.is_some();
+        let cluster_id = match known {
+            Some(known) => known,
+            None if config.cluster_id.is_some() => new_cluster_id(config),
+            None => {
+                let found = quorum::find_cluster_id(config.node_id, self.peers);
+                let found = respond_during(self.listeners, Delay::NoClusterId, found).await;
+                found.unwrap_or_else(|| new_cluster_id(config))
+            }
+        };
+        match Quorum::find(&folder)? {
+            Found::Nothing if self.has_others() => {
+                directory.format_as(&cluster_id, TopicId::random())?;
+                let mut owner = self.owner(&cluster_id);
+                owner.was_formatted = was_formatted;
+                self.begin_log(owner)?;
+            }
+            // A broker gets the role controller. Its copy of the metadata lacks the positions of the quorum.
+            Found::OfCluster => self.begin_log(self.owner(&cluster_id))?,
+            Found::Nothing | Found::Log(_) | Found::Remains => {}
+        }
+        let voter_directory = formatted(config).and_then(|owner| owner.voter_directory);
+        let directory_id = voter_directory.or(directory.directory_id()).unwrap_or_else(TopicId::random).0;
+        let quorum_config = QuorumConfig { node_id: config.node_id, cluster_id, directory_id, disk: self.disk.clone() };
+        let stored = Quorum::read(&folder, &quorum_config)?;
+        let mut identity = Identity { directory, quorum_config, stored };
+        if was_formatted && self.may_change_cluster(&identity)? {
+            self.take_cluster_of_others(&mut identity).await?;
+        }
+        Ok(identity)
+    }
+
+    /// Whether the node has only got its cluster ID at an earlier start, and has never joined.
+    fn may_change_cluster(&self, Identity { directory, stored, .. }: &Identity) -> Result<bool, Error> {
+        let is_plain = |owner: MetadataOwner| owner == self.owner(&stored.cluster_id);
+        Ok(self.has_others()
+            && stored.position.offset == Offset::ZERO
+            && self.config.cluster_id.as_ref() != Some(&stored.cluster_id)
+            && stored_state(self.config)
+                .is_some_and(|state| state.leader_epoch == 0 && state.klamm.is_some_and(is_plain))
+            && directory.partitions()?.is_empty())
+    }
+
+    async fn take_cluster_of_others(&self, identity: &mut Identity) -> Result<(), Error> {
+        let found = quorum::ask_cluster_id(self.config.node_id, self.peers);
+        let found = respond_during(self.listeners, Delay::Asking, found).await;
+        let Some(cluster_id) = found.filter(|found| *found != identity.stored.cluster_id) else { return Ok(()) };
+        warn!(%cluster_id, "this node has never joined a cluster; taking the ID of the other controllers");
+        let directory_id = TopicId::random();
+        // The two files must never name different clusters.
+        StoredMetadata::replace(self.disk, &self.config.metadata_folder())?;
+        identity.directory.format_as(&cluster_id, directory_id)?;
+        self.begin_log(self.owner(&cluster_id))?;
+        identity.quorum_config.directory_id = directory_id.0;
+        identity.quorum_config.cluster_id = cluster_id.clone();
+        identity.stored = ClusterImage::new(cluster_id);
+        Ok(())
+    }
+
+    /// Begins an empty log in place of one that is damaged or missing, for a new voter.
+    async fn replace_log(&self, loss: Error) -> Result<(), Error> {
+        let (config, folder) = (self.config, self.config.metadata_folder());
+        let directory = DataDirectory::inspect(self.disk.clone(), &config.data_dir, config.node_id, Tuning::default())?;
+        let Some(cluster_id) = directory.cluster_id() else { return Err(loss) };
+        let error = match loss {
+            Error::MetadataMissing { .. } => format!("{} is missing or incomplete", folder.display()),
+            other => other.to_string(),
+        };
+        warn!(error, "cannot use the metadata log; waiting for an active controller to copy it from");
+        let found = quorum::wait_for_leader(config.node_id, cluster_id, self.peers);
+        respond_during(self.listeners, Delay::Damaged, found).await;
+        let voter_directory = TopicId::random();
+        if folder.exists() {
+            let aside = folder.with_file_name(format!("{METADATA_FOLDER}.{}-stray", voter_directory.0.simple()));
+            let renamed = self.disk.rename(&folder, &aside);
+            renamed.map_err(|source| storage::Error::Io { operation: "rename", path: folder, source })?;
+            warn!(path = %aside.display(), "set the damaged metadata log aside; remove it when this node is ready");
+        }
+        let mut owner = self.owner(cluster_id);
+        owner.voter_directory = Some(voter_directory);
+        self.begin_log(owner)
+    }
+
+    fn owner(&self, cluster_id: &ClusterId) -> MetadataOwner {
+        MetadataOwner::new(cluster_id.clone(), self.config.node_id, true)
+    }
+
+    fn begin_log(&self, owner: MetadataOwner) -> Result<(), Error> {
+        let folder = self.config.metadata_folder();
+        StoredMetadata::replace(self.disk, &folder)?;
+        let created = self.disk.create_folders(&folder);
+        created.map_err(|source| storage::Error::Io { operation: "create", path: folder.clone(), source })?;
+        Ok(QuorumStateFile::new(owner).write(self.disk, &folder)?)
+    }
+}
+
+fn is_loss_of_log(error: &Error) -> bool {
+    matches!(error, Error::MetadataMissing { .. }) || matches!(error, Error::Quorum(error) if error.is_damage())
+}
