@@ -88,7 +88,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         "cli",
         &[
             &["types", "runtime", "config", "record", "wire", "net", "filter", "schema", "client", "balance"],
-            &["redrive", "storage", "adoption", "broker"],
+            &["redrive", "storage", "quorum", "adoption", "broker"],
         ],
     ),
 ];

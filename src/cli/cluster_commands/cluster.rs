@@ -3,7 +3,8 @@
 use super::controllers::{self, describe_quorum};
 use super::output::{Output, Table};
 use super::{
-    ConnectionOptions, Failure, elect, health, migration, moves, nodes, rebalance, run_to_end, unregister, with_cluster,
+    ConnectionOptions, Failure, elect, health, migration, moves, nodes, rebalance, recover, run_to_end, unregister,
+    with_cluster,
 };
 use crate::client::{Cluster, Destination, check, text};
 use clap::{Args, Subcommand};
@@ -70,6 +71,8 @@ enum Command {
         /// Its node ID.
         id: i32,
     },
+    /// Make a stopped controller the only voter, after the majority was lost permanently.
+    Recover(recover::Arguments),
 }
 
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
@@ -80,7 +83,11 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     if let Command::Health = command {
         return run_to_end(health::run(&arguments.connection, output));
     }
+    if let Command::Recover(options) = &command {
+        return run_to_end(async { recover::run(options) });
+    }
     with_cluster(&arguments.connection, async |cluster| match command {
+        Command::Recover(_) => unreachable!("it needs no connection"),
         Command::Nodes => nodes::list(cluster, output).await,
         Command::Rebalance(options) => rebalance::run(cluster, &options, output).await,
         Command::Elect(options) => elect::run(cluster, &options, output).await,

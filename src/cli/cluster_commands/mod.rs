@@ -40,6 +40,7 @@ pub(super) mod profile;
 mod profile_files;
 pub(super) mod quota;
 mod rebalance;
+mod recover;
 pub(super) mod redrive;
 mod renderer;
 mod secrets;
