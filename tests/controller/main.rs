@@ -10,6 +10,7 @@ mod operating;
 mod outages;
 mod own_controller;
 mod queues;
+mod recovery;
 mod replicas;
 mod requests_of_nodes;
 mod secured;
