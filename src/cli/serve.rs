@@ -93,7 +93,9 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
         warn!("{}", printable(warning));
     }
     raise_descriptor_limit();
-    match run_to_end(serve(config, arguments, started)) {
+    let is_member = config.cluster.is_some() || config.controller.is_some();
+    let spare = if is_member { SpareThreads::OF_CLUSTER_NODE } else { SpareThreads::default() };
+    match run_with(spare, serve(config, arguments, started)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             report_exit(&error);
@@ -233,7 +235,24 @@ pub(super) fn catch_signals() -> io::Result<oneshot::Receiver<&'static str>> {
 
 /// Runs a broker to its end on a new runtime.
 pub(super) fn run_to_end(serving: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = runtime()?;
+    run_with(SpareThreads::default(), serving)
+}
+
+/// Threads beyond those of a single broker.
+#[derive(Clone, Copy, Default)]
+struct SpareThreads {
+    workers: usize,
+    blocking: usize,
+}
+
+impl SpareThreads {
+    /// A node of a cluster must respond while its disk hangs. Appends leave one worker free, and each request that waits for them takes a
+    /// blocking thread. Those are started on demand.
+    const OF_CLUSTER_NODE: SpareThreads = SpareThreads { workers: 1, blocking: 1000 };
+}
+
+fn run_with(spare: SpareThreads, serving: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let runtime = runtime(spare)?;
     let served = runtime.block_on(serving);
     // After the broker's shutdown, nothing waits for tasks that are still on the blocking pool.
     runtime.shutdown_background();
@@ -244,11 +263,11 @@ pub(super) fn run_to_end(serving: impl Future<Output = Result<(), Failure>>) -> 
 ///
 /// The blocking pool must also have room for connections that hand their worker over to another thread: at most one per processor while
 /// recompressing, four while reading from disk, and four while appending to a slow disk.
-fn runtime() -> io::Result<Runtime> {
+fn runtime(spare: SpareThreads) -> io::Result<Runtime> {
     let processors = std::thread::available_parallelism().map_or(2, usize::from);
     Builder::new_multi_thread()
-        .worker_threads(processors.max(2))
-        .max_blocking_threads(BLOCKING_THREADS_MAX + processors)
+        .worker_threads(processors.max(2) + spare.workers)
+        .max_blocking_threads(BLOCKING_THREADS_MAX + processors + spare.blocking)
         .thread_name("klamm-worker")
         .enable_all()
         .build()

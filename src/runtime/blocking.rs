@@ -46,10 +46,15 @@ impl BlockingPermits {
 impl BlockingPermit<'_> {
     /// Runs `work` on this thread after moving the worker's other tasks to another one.
     pub fn run_blocking<T>(&self, work: impl FnOnce() -> T) -> T {
-        match Handle::current().runtime_flavor() {
-            RuntimeFlavor::MultiThread => block_in_place(work),
-            // A runtime with a single thread has no other thread for the tasks.
-            _ => work(),
-        }
+        leave_worker(work)
+    }
+}
+
+/// Runs `work` on this thread. If that is a worker, its other tasks move to another thread first.
+pub(super) fn leave_worker<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => block_in_place(work),
+        // A runtime with a single thread has no other thread for the tasks.
+        _ => work(),
     }
 }

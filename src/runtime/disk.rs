@@ -2,7 +2,7 @@
 //! process.
 //!
 //! Invariants:
-//! * without a [`DiskWatcher`], an operation costs one branch more than the system call;
+//! * without a [`DiskWatcher`] and a [monitor](Disk::monitored), an operation costs two branches more than the system call;
 //! * a rejected change does not happen, and a change that was reported as done has happened. Replaying the reported changes in order
 //!   therefore reproduces the files;
 //! * a sync covers all changes that were reported as done before the sync was announced.
@@ -10,6 +10,7 @@
 //! Reads change nothing, and tests damage files directly. Reads that may wait for the disk are reported nevertheless
 //! ([`FileReader`](super::FileReader)).
 
+use super::disk_monitor::{DiskCondition, DiskMonitor, Operation};
 use rustix::fs::FallocateFlags;
 use rustix::io::{Errno, retry_on_intr};
 use std::fmt::Debug;
@@ -18,6 +19,8 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// How far a read may go.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +34,8 @@ pub enum Reach {
 
 /// `IOV_MAX` on Linux: the maximum number of slices per call.
 const SLICES_MAX: usize = 1024;
+/// A file that shows whether a disk responds. It loses its name at once.
+const PROBE: &str = "klamm.probe";
 
 /// A change of the disk, or a sync.
 #[derive(Debug)]
@@ -127,21 +132,81 @@ pub struct Space {
 
 /// Changes files, optionally observed by a [`DiskWatcher`]. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Disk(Option<Arc<dyn DiskWatcher>>);
+pub struct Disk {
+    watcher: Option<Arc<dyn DiskWatcher>>,
+    monitor: Option<Arc<DiskMonitor>>,
+}
 
 impl Disk {
     /// The system's disk, without a watcher.
     pub fn system() -> Disk {
-        Disk(None)
+        Disk::default()
     }
 
     /// The system's disk, observed by `watcher`.
     pub fn watched(watcher: Arc<dyn DiskWatcher>) -> Disk {
-        Disk(Some(watcher))
+        Disk { watcher: Some(watcher), monitor: None }
+    }
+
+    /// The same disk, whose operations are timed until `stop` is cancelled. `folder` is a directory on it.
+    ///
+    /// # Errors
+    /// The thread of the monitor cannot be started.
+    pub fn monitored(self, folder: &Path, stop: CancellationToken) -> io::Result<Disk> {
+        let (watcher, path) = (self.watcher.clone(), folder.join(PROBE));
+        // Only the time counts. Errors show in the operations of the logs.
+        let probe = move |monitor| drop(Disk { watcher: watcher.clone(), monitor: Some(monitor) }.probe(&path));
+        Ok(Disk { monitor: Some(DiskMonitor::start(probe, stop)?), ..self })
+    }
+
+    fn probe(&self, path: &Path) -> io::Result<()> {
+        let file = self.create(path)?;
+        self.remove_file(path)?;
+        self.write_at(&file, b"klamm", 0)?;
+        self.sync_data(&file)
+    }
+
+    /// How the disk responds. Without a monitor, it always does in time.
+    pub fn condition(&self) -> DiskCondition {
+        *self.subscribe_condition().borrow()
+    }
+
+    /// Subscribes to the [condition](Disk::condition). Without a monitor, the channel is closed.
+    pub fn subscribe_condition(&self) -> watch::Receiver<DiskCondition> {
+        self.monitor.as_ref().map_or_else(|| watch::channel(DiskCondition::Responsive).1, |monitor| monitor.subscribe())
+    }
+
+    /// Whether the condition is [`DiskCondition::Stuck`]. Takes no lock.
+    #[inline]
+    pub fn is_stuck(&self) -> bool {
+        self.monitor.as_ref().is_some_and(|monitor| monitor.is_stuck())
+    }
+
+    /// Whether a write has lately run for more than a tenth of a second, or still does.
+    #[inline]
+    pub fn has_late_writes(&self) -> bool {
+        self.monitor.as_ref().is_some_and(|monitor| monitor.has_late_writes())
+    }
+
+    /// Runs an append on this thread. With a monitor, a worker remains for other tasks even if the append never ends.
+    #[inline]
+    pub fn run_append<T>(&self, append: impl FnOnce() -> T) -> T {
+        match &self.monitor {
+            Some(monitor) => monitor.run_append(append),
+            None => append(),
+        }
+    }
+
+    fn begin_write(&self) -> Option<Operation<'_>> {
+        self.monitor.as_ref().map(|monitor| monitor.begin_write())
     }
 
     fn change<T>(&self, change: Change<'_>, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-        let Some(watcher) = &self.0 else { return act() };
+        let _running = match change {
+            Change::SyncFile(_) | Change::SyncFolder(_) => self.monitor.as_ref().map(|monitor| monitor.begin_sync()),
+            _ => self.begin_write(),
+        };
+        let Some(watcher) = &self.watcher else { return act() };
         watcher.before(&change)?;
         let done = act()?;
         watcher.after(&change);
@@ -149,7 +214,7 @@ impl Disk {
     }
 
     pub(super) fn reads(&self, file: &File, range: Range<u64>, reach: Reach) -> io::Result<()> {
-        self.0.as_ref().map_or(Ok(()), |watcher| watcher.reads(file, range, reach))
+        self.watcher.as_ref().map_or(Ok(()), |watcher| watcher.reads(file, range, reach))
     }
 
     /// Creates an empty file for reading and writing. Truncates an existing one.
@@ -212,7 +277,8 @@ impl Disk {
     /// # Errors
     /// Errors of the system. Some of the bytes may have been written.
     pub fn write_slices_at(&self, file: &File, slices: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
-        let Some(watcher) = &self.0 else { return write_slices(file, slices, position) };
+        let _running = self.begin_write();
+        let Some(watcher) = &self.watcher else { return write_slices(file, slices, position) };
         // Copied, because writing advances `slices`.
         let pieces = slices.to_vec();
         let change = Change::Write { file, position, pieces: &pieces };
@@ -240,7 +306,8 @@ impl Disk {
                 at += piece.len() as u64;
             }
         };
-        let Some(watcher) = &self.0 else {
+        let _running = self.begin_write();
+        let Some(watcher) = &self.watcher else {
             store_all(&mut { pieces });
             return Ok(());
         };
@@ -327,9 +394,13 @@ impl Disk {
     /// The space of the file system that contains `path`.
     ///
     /// # Errors
-    /// Errors of the system.
+    /// Errors of the system, or the disk is stuck.
     pub fn space(&self, path: &Path) -> io::Result<Space> {
-        if let Some(space) = self.0.as_ref().and_then(|watcher| watcher.space()) {
+        if self.is_stuck() {
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "the disk does not respond"));
+        }
+        let _running = self.begin_write();
+        if let Some(space) = self.watcher.as_ref().and_then(|watcher| watcher.space()) {
             return Ok(space);
         }
         let found = rustix::fs::statvfs(path)?;

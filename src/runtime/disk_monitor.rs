@@ -1,0 +1,289 @@
+//! Measures how long the running operations of a disk take, so that a node of a cluster can give way when its disk hangs.
+//!
+//! Invariants:
+//! * an operation costs two atomic additions, and reads no clock. A thread that never touches the disk counts the ticks for which it runs,
+//!   so a pause of the whole process makes no operation look old;
+//! * a write, or a sync that a request waits for, is stuck after five seconds. A background sync may have gigabytes to write, so a probe
+//!   with a small file decides instead;
+//! * appends never occupy the last worker thread, and no further one while a write is late.
+
+use super::blocking::leave_worker;
+use std::cell::Cell;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tracing::{error, info};
+
+/// The unit of the times below.
+const TICK: Duration = Duration::from_millis(100);
+const SLOW_TICKS: u32 = 10;
+const STUCK_TICKS: u32 = 50;
+/// A background sync is stuck after this time even if probes succeed.
+const BACKGROUND_STUCK_TICKS: u32 = 1200;
+/// How long a late write, or a stuck one, still counts after its end.
+const RECOVERY_TICKS: u32 = 30;
+/// How long a disk counts as slow after its last slow operation.
+const SLOW_RECOVERY_TICKS: u32 = 100;
+
+thread_local! {
+    /// Whether a request or a probe waits for the syncs of this thread.
+    static ARE_SYNCS_AWAITED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// How a disk responds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DiskCondition {
+    /// In time.
+    #[default]
+    Responsive,
+    /// An operation has lately taken more than a second.
+    Slow,
+    /// An operation has not ended for five seconds.
+    Stuck,
+}
+
+/// The running operations of a disk.
+#[derive(Debug)]
+pub(super) struct DiskMonitor {
+    writes: Operations,
+    background_syncs: Operations,
+    /// The appends that run on worker threads, and their limit.
+    on_workers: AtomicUsize,
+    on_workers_max: usize,
+    has_late_writes: AtomicBool,
+    is_stuck: AtomicBool,
+    condition: watch::Sender<DiskCondition>,
+}
+
+/// Counts operations in two groups. New ones join the current group, and the groups swap when the other one is empty.
+#[derive(Debug, Default)]
+struct Operations {
+    current: AtomicUsize,
+    running: [AtomicUsize; 2],
+}
+
+/// Leaves a count when it is dropped.
+pub(super) struct Operation<'a>(&'a AtomicUsize);
+
+/// The state of the monitor's thread, in ticks.
+#[derive(Debug, Default)]
+struct Timers {
+    write_age: u32,
+    sync_age: u32,
+    late_for: u32,
+    slow_for: u32,
+    stuck_for: u32,
+}
+
+/// Runs work whose syncs somebody waits for.
+pub fn with_awaited_syncs<T>(work: impl FnOnce() -> T) -> T {
+    let before = ARE_SYNCS_AWAITED.replace(true);
+    let done = work();
+    ARE_SYNCS_AWAITED.set(before);
+    done
+}
+
+impl DiskMonitor {
+    /// Monitors a disk for the current runtime until `stop` is cancelled. `probe` writes and syncs a small file.
+    pub(super) fn start(
+        probe: impl Fn(Arc<DiskMonitor>) + Clone + Send + 'static,
+        stop: CancellationToken,
+    ) -> io::Result<Arc<DiskMonitor>> {
+        let runtime = Handle::current();
+        let monitor = Arc::new(DiskMonitor::new(runtime.metrics().num_workers()));
+        let shared = monitor.clone();
+        thread::Builder::new().name("disk-monitor".into()).spawn(move || shared.run(&runtime, &probe, &stop))?;
+        Ok(monitor)
+    }
+
+    fn new(workers: usize) -> DiskMonitor {
+        DiskMonitor {
+            writes: Operations::default(),
+            background_syncs: Operations::default(),
+            on_workers: AtomicUsize::new(0),
+            on_workers_max: workers.saturating_sub(1),
+            has_late_writes: AtomicBool::new(false),
+            is_stuck: AtomicBool::new(false),
+            condition: watch::Sender::default(),
+        }
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<DiskCondition> {
+        self.condition.subscribe()
+    }
+
+    pub(super) fn is_stuck(&self) -> bool {
+        self.is_stuck.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn has_late_writes(&self) -> bool {
+        self.has_late_writes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn begin_write(&self) -> Operation<'_> {
+        self.writes.begin()
+    }
+
+    pub(super) fn begin_sync(&self) -> Operation<'_> {
+        if ARE_SYNCS_AWAITED.get() { self.writes.begin() } else { self.background_syncs.begin() }
+    }
+
+    /// Permits an append on this worker thread; `None` if the worker's tasks must move first.
+    fn occupy_worker(&self) -> Option<Operation<'_>> {
+        let others = self.on_workers.fetch_add(1, Ordering::Relaxed);
+        let place = Operation(&self.on_workers);
+        (others < self.on_workers_max && !self.has_late_writes()).then_some(place)
+    }
+
+    #[inline]
+    pub(super) fn run_append<T>(&self, append: impl FnOnce() -> T) -> T {
+        match self.occupy_worker() {
+            Some(_place) => append(),
+            None => leave_worker(append),
+        }
+    }
+
+    fn run(
+        self: Arc<Self>,
+        runtime: &Handle,
+        probe: &(impl Fn(Arc<DiskMonitor>) + Clone + Send + 'static),
+        stop: &CancellationToken,
+    ) {
+        let mut timers = Timers::default();
+        let mut probing: Option<JoinHandle<()>> = None;
+        while !stop.is_cancelled() {
+            thread::sleep(TICK);
+            self.tick(&mut timers);
+            if timers.write_age > 0 {
+                // The blocked worker may be the one that polls sockets and timers. An idle one takes that over when it wakes up.
+                drop(runtime.spawn(async {}));
+            }
+            let is_probe_due = timers.sync_age > 0 && timers.sync_age.is_multiple_of(SLOW_TICKS);
+            if is_probe_due && probing.as_ref().is_none_or(JoinHandle::is_finished) {
+                let (probe, monitor) = (probe.clone(), self.clone());
+                let work = move || with_awaited_syncs(|| probe(monitor));
+                // Without a thread, the next attempt follows in a second.
+                probing = thread::Builder::new().name("disk-probe".into()).spawn(work).ok();
+            }
+        }
+    }
+
+    fn tick(&self, timers: &mut Timers) {
+        timers.write_age = self.writes.age(timers.write_age);
+        timers.sync_age = self.background_syncs.age(timers.sync_age);
+        let is_slow = timers.write_age.max(timers.sync_age) >= SLOW_TICKS;
+        let is_stuck = timers.write_age >= STUCK_TICKS || timers.sync_age >= BACKGROUND_STUCK_TICKS;
+        // A disk that gets stuck again and again must not return between two writes.
+        let is_still_stuck = timers.stuck_for > 0 && timers.write_age >= SLOW_TICKS;
+        timers.late_for = if timers.write_age > 0 { RECOVERY_TICKS } else { timers.late_for.saturating_sub(1) };
+        timers.slow_for = if is_slow { SLOW_RECOVERY_TICKS } else { timers.slow_for.saturating_sub(1) };
+        timers.stuck_for = if is_stuck || is_still_stuck { RECOVERY_TICKS } else { timers.stuck_for.saturating_sub(1) };
+        let condition = match timers {
+            Timers { stuck_for: 1.., .. } => DiskCondition::Stuck,
+            Timers { slow_for: 1.., .. } => DiskCondition::Slow,
+            _ => DiskCondition::Responsive,
+        };
+        self.has_late_writes.store(timers.late_for > 0, Ordering::Relaxed);
+        let was_stuck = self.is_stuck.swap(condition == DiskCondition::Stuck, Ordering::Relaxed);
+        // Before the log line, which may go to the same disk.
+        self.condition.send_if_modified(|known| std::mem::replace(known, condition) != condition);
+        if self.is_stuck() && !was_stuck {
+            error!("disk does not respond; this node takes no records, and gives way to other nodes until it does");
+        } else if was_stuck && !self.is_stuck() {
+            info!("disk responds again");
+        }
+    }
+}
+
+impl Operations {
+    fn begin(&self) -> Operation<'_> {
+        let running = &self.running[self.current.load(Ordering::Relaxed)];
+        running.fetch_add(1, Ordering::Relaxed);
+        Operation(running)
+    }
+
+    /// A lower bound for the age of the oldest operation, one tick after it was `before`.
+    fn age(&self, before: u32) -> u32 {
+        let other = 1 - self.current.load(Ordering::Relaxed);
+        if self.running[other].load(Ordering::Relaxed) > 0 {
+            return before.saturating_add(1);
+        }
+        self.current.store(other, Ordering::Relaxed);
+        0
+    }
+}
+
+impl Drop for Operation<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::DiskCondition::{Responsive, Slow, Stuck};
+    use super::*;
+
+    fn after(monitor: &DiskMonitor, timers: &mut Timers, ticks: u32) -> DiskCondition {
+        (0..ticks).for_each(|_| monitor.tick(timers));
+        *monitor.condition.borrow()
+    }
+
+    #[test]
+    fn overlapping_writes_of_two_seconds_are_slow_but_never_stuck() {
+        let (monitor, timers) = (DiskMonitor::new(2), &mut Timers::default());
+        let mut running = std::collections::VecDeque::from([monitor.begin_write()]);
+        for _ in 0..30 {
+            running.push_back(monitor.begin_write());
+            assert_ne!(after(&monitor, timers, 10), Stuck);
+            running.pop_front();
+        }
+        assert_eq!(after(&monitor, timers, 0), Slow);
+        running.clear();
+        assert_eq!(after(&monitor, timers, SLOW_RECOVERY_TICKS), Responsive);
+    }
+
+    #[test]
+    fn one_write_is_stuck_after_five_seconds_although_others_end() {
+        let (monitor, timers) = (DiskMonitor::new(2), &mut Timers::default());
+        let stuck = monitor.begin_write();
+        for _ in 0..STUCK_TICKS {
+            let _other = monitor.begin_write();
+            assert_ne!(after(&monitor, timers, 1), Stuck);
+        }
+        assert_eq!(after(&monitor, timers, 1), Stuck);
+        drop(stuck);
+        let next = monitor.begin_write();
+        assert_eq!(after(&monitor, timers, STUCK_TICKS - 1), Stuck, "the next write hangs, too");
+        drop(next);
+        assert_eq!(after(&monitor, timers, RECOVERY_TICKS), Slow);
+    }
+
+    #[test]
+    fn a_long_sync_is_stuck_only_if_it_is_awaited() {
+        let (monitor, timers) = (DiskMonitor::new(2), &mut Timers::default());
+        let _background = monitor.begin_sync();
+        assert_eq!(after(&monitor, timers, 10 * STUCK_TICKS), Slow);
+        let _awaited = with_awaited_syncs(|| monitor.begin_sync());
+        assert_eq!(after(&monitor, timers, STUCK_TICKS + 1), Stuck);
+    }
+
+    #[test]
+    fn appends_leave_one_worker_free_and_all_of_them_while_a_write_is_late() {
+        let (monitor, timers) = (DiskMonitor::new(3), &mut Timers::default());
+        let places = [(); 3].map(|()| monitor.occupy_worker());
+        assert_eq!(places.each_ref().map(Option::is_some), [true, true, false]);
+        drop(places);
+        let late = monitor.begin_write();
+        after(&monitor, timers, 2);
+        assert!(monitor.occupy_worker().is_none());
+        drop(late);
+        after(&monitor, timers, RECOVERY_TICKS);
+        assert!(monitor.occupy_worker().is_some());
+    }
+}
