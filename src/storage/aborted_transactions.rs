@@ -8,12 +8,12 @@
 //!
 //! Source: Kafka's `AbortedTxn`, `TransactionIndex`.
 
-use crate::runtime::Disk;
+use crate::runtime::{Disk, DiskRwLock};
 use crate::storage::durability::Durability;
 use crate::storage::segment_list::SegmentList;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::{Offset, ProducerId};
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::RwLockReadGuard;
 use std::fs::{self, File};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -86,14 +86,14 @@ pub(super) fn write_index(
 #[derive(Debug)]
 pub(super) struct AbortedTransactions {
     /// In the order of their markers.
-    entries: RwLock<Vec<AbortedTransaction>>,
+    entries: DiskRwLock<Vec<AbortedTransaction>>,
     /// An index file is incomplete because the disk was full.
     has_unsaved: AtomicBool,
 }
 
 impl AbortedTransactions {
     pub(super) fn new(entries: Vec<AbortedTransaction>, has_unsaved: bool) -> AbortedTransactions {
-        AbortedTransactions { entries: RwLock::new(entries), has_unsaved: AtomicBool::new(has_unsaved) }
+        AbortedTransactions { entries: DiskRwLock::new(entries), has_unsaved: AtomicBool::new(has_unsaved) }
     }
 
     /// The transactions in the order of their markers.

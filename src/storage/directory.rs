@@ -167,7 +167,7 @@ impl DataDirectory {
             checkpoints: Mutex::new(checkpoints),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
-                disk_reserve: DiskReserve::new(disk.clone(), path, tuning.reserve_bytes),
+                disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
                 files: FileCache::new(tuning.open_segments_max),
                 disk,
                 tuning,
@@ -215,6 +215,11 @@ impl DataDirectory {
     /// The disk through which the directory is changed.
     pub fn disk(&self) -> &Disk {
         &self.shared.disk
+    }
+
+    /// The free space of the disk.
+    pub(crate) fn disk_reserve(&self) -> Arc<DiskReserve> {
+        self.shared.disk_reserve.clone()
     }
 
     /// Changes when a log in the directory fails.

@@ -10,9 +10,8 @@
 //!
 //! Called under the append lock of a log. No other lock is taken under the one here.
 
-use crate::runtime::{Disk, Space, is_disk_full};
+use crate::runtime::{Disk, DiskMutex, Space, is_disk_full};
 use crate::types::TimestampMs;
-use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
 use tracing::{debug, error, info};
@@ -26,11 +25,11 @@ const RESERVE_PART_MAX: u64 = 8;
 
 /// The free space of a data directory's file system.
 #[derive(Debug)]
-pub(super) struct DiskReserve {
+pub(crate) struct DiskReserve {
     disk: Disk,
     path: PathBuf,
     reserve_bytes: u64,
-    known: Mutex<SpaceState>,
+    known: DiskMutex<SpaceState>,
 }
 
 #[derive(Debug, Default)]
@@ -63,7 +62,7 @@ pub(super) struct Grant {
 
 impl DiskReserve {
     pub(super) fn new(disk: Disk, path: &Path, reserve_bytes: u64) -> DiskReserve {
-        DiskReserve { disk, path: path.to_owned(), reserve_bytes, known: Mutex::default() }
+        DiskReserve { disk, path: path.to_owned(), reserve_bytes, known: DiskMutex::default() }
     }
 
     /// Grants as much space as there is, between `needed` and `wanted` bytes.
@@ -96,6 +95,25 @@ impl DiskReserve {
         let bytes = wanted.min(known.free_bytes).max(needed);
         known.free_bytes = known.free_bytes.saturating_sub(bytes);
         Ok(Grant { bytes, ends_shortage: known.shortage.is_some() })
+    }
+
+    /// Whether there is a shortage. Begins and ends one without an append, because a replica on a full disk gets none.
+    pub(crate) fn is_short(&self, now: TimestampMs) -> bool {
+        let space = self.space();
+        let mut known = self.known.lock();
+        let Some(free) = space.map(|space| self.beyond_reserve(space)) else { return known.shortage.is_some() };
+        match known.shortage {
+            None if free == 0 => {
+                known.space = space;
+                self.begin_shortage(&mut known, 0, now, LOOK_INTERVAL_MS);
+            }
+            Some(Shortage { resume_bytes, until }) if is_past(until, now) && free >= resume_bytes => {
+                (known.shortage, known.asked) = (None, None);
+                info!(path = %self.path.display(), "disk space available again; accepting records");
+            }
+            None | Some(_) => {}
+        }
+        known.shortage.is_some()
     }
 
     /// The granted space was allocated.
@@ -222,6 +240,20 @@ mod tests {
         assert_eq!(granted(&reserve, 100, 100, 301), None, "not asked again yet");
         assert_eq!(granted(&reserve, 100, 100, 600), Some(100));
         assert!(reserve.known.lock().shortage.is_none());
+    }
+
+    #[test]
+    fn a_check_begins_and_ends_a_shortage_without_appends() {
+        let (disk, reserve) = reserve(70 * MIB, 64 * MIB);
+        let is_short = |free: u64, now: i64| {
+            disk.free.store(free, Ordering::Relaxed);
+            reserve.is_short(TimestampMs(now))
+        };
+        assert!(!is_short(70 * MIB, 0));
+        assert!(is_short(64 * MIB, 1000));
+        assert!(is_short(64 * MIB + 1000, 2000), "too little to end the shortage");
+        assert!(!is_short(70 * MIB, 3000));
+        assert_eq!(granted(&reserve, 100, 100, 3000), Some(100));
     }
 
     #[test]

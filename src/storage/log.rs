@@ -14,7 +14,7 @@
 //! Called by `partition`. Appends and reads run inline; [`Log::flush`] and maintenance run where blocking is allowed.
 
 use crate::config::LogConfig;
-use crate::runtime::Clock;
+use crate::runtime::{Clock, DiskMutex, DiskRwLock};
 use crate::storage::Error;
 use crate::storage::aborted_transactions::{AbortedTransaction, AbortedTransactions};
 use crate::storage::append_state::{AppendState, random_jitter};
@@ -32,7 +32,6 @@ use crate::storage::shared::Shared;
 use crate::storage::unstable_transactions::UnstableTransactions;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
-use parking_lot::{Mutex, RwLock};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -53,8 +52,8 @@ pub struct Log {
     pub(super) folder: ArcSwap<PathBuf>,
     pub(super) published: Published,
     pub(super) segments: SegmentList,
-    pub(super) epochs: RwLock<LeaderEpochs>,
-    pub(super) state: Mutex<AppendState>,
+    pub(super) epochs: DiskRwLock<LeaderEpochs>,
+    pub(super) state: DiskMutex<AppendState>,
     pub(super) durability: Durability,
     pub(super) aborted: AbortedTransactions,
     /// Files of segments that left the log.
@@ -150,8 +149,8 @@ impl Log {
             folder: ArcSwap::from_pointee(folder),
             published: Published::new(positions),
             segments: SegmentList::new(segments),
-            epochs: RwLock::new(recovered.epochs),
-            state: Mutex::new(state),
+            epochs: DiskRwLock::new(recovered.epochs),
+            state: DiskMutex::new(state),
             durability: Durability::new(recovery_point, saved_index, snapshots, opened),
             aborted: recovered.aborted,
             deletions: PendingDeletions::default(),

@@ -89,6 +89,7 @@ pub use appender::Appender;
 pub use backup::{Backup, back_up};
 pub use cleaner::{CompactionBacklog, CompactionResult};
 pub use directory::{DataDirectory, Truncated, Truncation};
+pub(crate) use disk_reserve::DiskReserve;
 pub use error::{AppendError, Error, LogReadError};
 pub use follower::FollowError;
 pub use foreign::KafkaDirectory;

@@ -9,7 +9,7 @@
 //!   opens its file and loads its index ([`Segment::keep_readable`]).
 
 use crate::record::BatchInfo;
-use crate::runtime::{FileReader, Reach, not_in_memory};
+use crate::runtime::{DiskRwLock, FileReader, Reach, not_in_memory};
 use crate::storage::Error;
 use crate::storage::file_cache::OpenSegment;
 use crate::storage::index::{self, Index, IndexProgress};
@@ -18,7 +18,7 @@ use crate::storage::shared::Shared;
 use crate::storage::valid_offset::is_valid_offset;
 use crate::types::{Offset, TimestampMs};
 use arc_swap::ArcSwapOption;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -69,7 +69,7 @@ pub(super) struct Segment {
     is_compacted: bool,
     file: ArcSwapOption<File>,
     map: ArcSwapOption<Map>,
-    index: RwLock<Option<Index>>,
+    index: DiskRwLock<Option<Index>>,
     largest_timestamp: AtomicI64,
     largest_timestamp_offset: AtomicI64,
     /// The batch after the last returned slice, and its position. A consumer usually continues there.
@@ -87,7 +87,7 @@ impl Segment {
             is_compacted: false,
             file: ArcSwapOption::empty(),
             map: ArcSwapOption::empty(),
-            index: RwLock::new(None),
+            index: DiskRwLock::new(None),
             largest_timestamp: AtomicI64::new(UNKNOWN),
             largest_timestamp_offset: AtomicI64::new(base_offset.0),
             next_batch: Mutex::new(None),
@@ -156,7 +156,7 @@ impl Segment {
     }
 
     /// The index in memory, which exists while the segment is active.
-    pub(super) fn index(&self) -> &RwLock<Option<Index>> {
+    pub(super) fn index(&self) -> &DiskRwLock<Option<Index>> {
         &self.index
     }
 

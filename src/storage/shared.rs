@@ -4,6 +4,7 @@ use crate::runtime::Disk;
 use crate::storage::Tuning;
 use crate::storage::disk_reserve::DiskReserve;
 use crate::storage::file_cache::FileCache;
+use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The disk, its limits, and the files that all logs of a data directory have open.
@@ -12,7 +13,7 @@ pub(super) struct Shared {
     pub(super) disk: Disk,
     pub(super) tuning: Tuning,
     pub(super) files: FileCache,
-    pub(super) disk_reserve: DiskReserve,
+    pub(super) disk_reserve: Arc<DiskReserve>,
     /// Changes when a log fails.
     pub(super) failures: watch::Sender<()>,
 }
