@@ -18,10 +18,10 @@ use super::result::CoordinatorResult;
 use super::shard::{JavaHash, Now, Shard, Unavailable};
 use crate::partition::{Acks, Partition, PartitionManager, Unacknowledged};
 use crate::record::EndMarker;
-use crate::runtime::Clock;
+use crate::runtime::{Clock, DiskMutex};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -33,7 +33,7 @@ use tracing::{error, info};
 pub(super) struct Slot<S> {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
-    content: Mutex<Content<S>>,
+    content: DiskMutex<Content<S>>,
 }
 
 #[derive(Debug)]
@@ -157,7 +157,7 @@ impl<S: Shard> Runtime<S> {
         let positions = partition.positions();
         let is_empty = positions.log_start == positions.log_end.offset;
         let content = if is_empty { Content::Ready(S::default()) } else { Content::Loading };
-        let slot = Arc::new(Slot { partition, epoch, content: Mutex::new(content) });
+        let slot = Arc::new(Slot { partition, epoch, content: DiskMutex::new(content) });
         if !is_empty {
             let (runtime, filled) = (self.clone(), slot.clone());
             loading.push((slot.clone(), tokio::task::spawn_blocking(move || runtime.fill(&filled))));
@@ -236,7 +236,7 @@ impl<S: Shard> Runtime<S> {
         id: Option<&S::Id>,
         operation: impl FnOnce(&mut S, &ShardLog<'_>, Now) -> T,
     ) -> Result<Done<T>, Unavailable> {
-        let mut content = slot.content.lock();
+        let mut content = slot.lock()?;
         let shard = content.ready()?;
         let now = self.now();
         let value = operation(shard, &ShardLog { partition: &slot.partition, now }, now);
@@ -338,9 +338,17 @@ impl<S: Shard> Runtime<S> {
 }
 
 impl<S> Slot<S> {
+    /// Locks the shard, unless another broker coordinates by now, or the holder of the lock is stuck in an append.
+    fn lock(&self) -> Result<MutexGuard<'_, Content<S>>, Unavailable> {
+        if self.partition.is_replaced() {
+            return Err(Unavailable::NotCoordinator);
+        }
+        self.content.lock_unless(|| self.partition.disk().is_stuck()).ok_or(Unavailable::NotCoordinator)
+    }
+
     /// Reads the shard without waiting. `read` also gets the high watermark of its log.
     pub(super) fn read<T>(&self, read: impl FnOnce(&S, Offset) -> T) -> Result<T, Unavailable> {
-        let mut content = self.content.lock();
+        let mut content = self.lock()?;
         let shard = content.ready()?;
         Ok(read(shard, self.partition.positions().high_watermark.offset))
     }

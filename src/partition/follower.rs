@@ -11,7 +11,7 @@ use super::full_copy::{self, FullCopy};
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use crate::record::BatchView;
-use crate::storage::{self, ActiveProducer, FollowError, Log, Positions, Truncation};
+use crate::storage::{self, ActiveProducer, AppendError, FollowError, Log, Positions, Truncation};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -163,6 +163,8 @@ impl Partition {
             }
             let before = log.positions();
             let appended = log.append_as_follower(fetched.records, now);
+            let is_refused = matches!(appended, Err(FollowError::Append(AppendError::DiskFull { .. })));
+            self.refused_in.set(if is_refused { epoch } else { LeaderEpoch::NONE });
             if self.move_durable_end(&log) == SyncNeed::Due {
                 self.request_sync();
             }

@@ -121,6 +121,15 @@ impl Followers {
         self.proposal = Proposal::None;
     }
 
+    /// Lets the high watermark pass the followers that have left the ISR. One whose disk is full leaves while it is caught up.
+    pub(super) fn reset_departed(&mut self, isr_before: &[BrokerId], isr: &[BrokerId]) {
+        for follower in &mut self.known {
+            if isr_before.contains(&follower.fetcher.id) && !isr.contains(&follower.fetcher.id) {
+                follower.caught_up = None;
+            }
+        }
+    }
+
     pub(super) fn find(&mut self, id: BrokerId) -> Option<&mut Follower> {
         self.known.iter_mut().find(|follower| follower.fetcher.id == id)
     }

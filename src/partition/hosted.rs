@@ -9,6 +9,7 @@
 
 mod reading;
 
+use super::availability::{AtomicEpoch, Availability};
 use super::durability::{ALL_SYNCED, Durability, SyncNeed};
 use super::flushes::{FlushQueue, FlushState, Flushable};
 use super::follower_state::Followers;
@@ -78,6 +79,10 @@ pub struct Partition {
     pub(super) leader_end: AtomicI64,
     /// Set if this follower began with an empty log.
     pub(super) full_copy: Mutex<Option<FullCopy>>,
+    /// The epoch of another leader that the applied metadata lacks.
+    pub(super) newer_epoch: AtomicEpoch,
+    /// The leader epoch in which an append found the disk full.
+    pub(super) refused_in: AtomicEpoch,
     pub(super) background: Background,
 }
 
@@ -91,6 +96,7 @@ pub(super) struct Background {
     pub(super) deletions: Arc<Notify>,
     /// The partitions whose ISR may have to change.
     pub(super) isr: Arc<IsrQueue<Partition>>,
+    pub(super) availability: Arc<Availability>,
 }
 
 impl Flushable for Partition {
@@ -124,6 +130,8 @@ impl Partition {
             usage: PerThread::default(),
             leader_end: AtomicI64::default(),
             full_copy: Mutex::default(),
+            newer_epoch: AtomicEpoch::default(),
+            refused_in: AtomicEpoch::default(),
             background,
         };
         // Sync before the first read: after a crash, records may exist only in the page cache.
@@ -158,6 +166,7 @@ impl Partition {
                     true => followers.start_epoch(&leadership, offsets, now),
                     false => followers.update(&leadership, now),
                 }
+                followers.reset_departed(&before.isr, &leadership.isr);
             }
             if leadership.is_local {
                 log.assign_epoch(leadership.epoch)?;
@@ -248,6 +257,18 @@ impl Partition {
         acks: Acks,
         now: TimestampMs,
     ) -> Result<(), AppendError> {
+        if self.refuses_records() {
+            return Err(AppendError::NotLeader);
+        }
+        self.disk().run_append(|| self.lock_and_append(batches, acks, now))
+    }
+
+    fn lock_and_append<'b>(
+        self: &Arc<Self>,
+        batches: &mut [impl AsMut<LeaderBatch<'b>>],
+        acks: Acks,
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
         let (before, after, appended, sync) = {
             let mut log = self.log.lock();
             let leadership = self.leadership.load();
@@ -261,6 +282,9 @@ impl Partition {
             }
             let before = log.positions();
             let appended = log.append(batches, now).map_err(AppendError::from);
+            if matches!(appended, Err(AppendError::DiskFull(_))) {
+                self.refused_in.set(leadership.epoch);
+            }
             // Even after an error: batches that were appended before it are acknowledged.
             let sync = self.move_durable_end(&log);
             if leadership.is_alone() {
@@ -341,7 +365,7 @@ impl Partition {
                 if self.is_acknowledged(end, acks) {
                     return Ok(());
                 }
-                if !self.leadership.load().is_local {
+                if !self.leadership.load().is_local || self.is_giving_way() {
                     return Err(Unacknowledged::NotLeader);
                 }
                 if self.log.is_offline() {
@@ -359,7 +383,7 @@ impl Partition {
     pub fn is_acknowledged(&self, end: Offset, acks: Acks) -> bool {
         match acks {
             Acks::None => true,
-            Acks::Leader => self.durability.end() >= end,
+            Acks::Leader => self.durability.end() >= end && !self.is_giving_way(),
             Acks::All => self.log.high_watermark() >= end,
         }
     }

@@ -90,7 +90,7 @@ impl HostedTopic {
     }
 
     /// Whether a partition is offline because the disk was full.
-    pub(super) fn has_full_disk(&self) -> bool {
+    pub fn has_full_disk(&self) -> bool {
         self.partitions.iter().any(|partition| matches!(partition, HostedPartition::DiskFull))
     }
 }

@@ -19,8 +19,12 @@ use crate::storage::{self, Bound, Position};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
+
+/// A follower outside the ISR that pauses for longer is not about to join it.
+const JOINING_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 impl Partition {
     /// Reads whole batches for a follower, and stores how far it has copied the log.
@@ -33,6 +37,10 @@ impl Partition {
         fetcher: Fetcher,
         log_start: Offset,
     ) -> Result<ReadOutcome, ReadError> {
+        if self.disk().is_stuck() {
+            // The fetch needs the append lock.
+            return Err(ReadError::NotLeader);
+        }
         let mut found = self.read(read)?;
         if let ReadOutcome::Records(records) = &mut found {
             let log_end = records.positions.log_end.offset;
@@ -118,7 +126,9 @@ impl Partition {
         }
         let is_about_to_join = |follower: &Follower| {
             let criteria = self.background.isr.criteria();
-            follower.was_caught_up_within(criteria.lag_max) && criteria.is_eligible(follower.fetcher)
+            follower.was_caught_up_within(criteria.lag_max)
+                && follower.has_fetched_within(JOINING_PAUSE_MAX)
+                && criteria.is_eligible(follower.fetcher)
         };
         let common = self.followers().lock().common_end(own.offset, &leadership.maximal_isr, is_about_to_join);
         let Some(common) = common else { return };
@@ -245,7 +255,6 @@ mod tests {
     use crate::runtime::{Clock, Reach};
     use crate::storage::{DataDirectory, LeaderBatch};
     use crate::types::{BrokerEpoch, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName};
-    use std::time::Duration;
 
     const EPOCH: BrokerEpoch = BrokerEpoch(70);
 
@@ -274,6 +283,7 @@ mod tests {
             recovery_points: Arc::default(),
             deletions: Arc::default(),
             isr: Arc::default(),
+            availability: Arc::default(),
         };
         let partition = Partition::new(name, id, log, background, &metadata(isr, 0), BrokerId(1)).unwrap();
         allow(&partition, &[2, 3], Duration::from_secs(30));
@@ -489,6 +499,46 @@ mod tests {
             fetch(&partition, 3, from).unwrap();
             assert_eq!(partition.full_copy_end(), kept.map(Offset), "after a fetch from {from}");
         }
+    }
+
+    #[test]
+    fn the_high_watermark_does_not_wait_for_a_follower_that_has_left_the_isr_while_caught_up() {
+        let (_root, _directory, partition) = led(&[1, 2, 3]);
+        fetch(&partition, 3, 0).unwrap();
+        append(&partition, Acks::All).unwrap();
+        fetch(&partition, 2, 1).unwrap();
+        partition.apply_metadata(&metadata(&[1, 2], 1), BrokerId(1)).unwrap();
+        assert_eq!(high_watermark(&partition), 1);
+    }
+
+    #[test]
+    fn a_replaced_leader_acknowledges_and_serves_nothing() {
+        let (_root, _directory, partition) = led(&[1, 2]);
+        append(&partition, Acks::Leader).unwrap();
+        assert!(partition.is_acknowledged(Offset(1), Acks::Leader));
+        partition.set_newer_epoch(Some(LeaderEpoch(5)));
+        assert!(!partition.is_acknowledged(Offset(1), Acks::Leader));
+        assert!(matches!(append(&partition, Acks::Leader), Err(crate::partition::AppendError::NotLeader)));
+        assert!(matches!(fetch(&partition, 2, 0), Err(ReadError::NotLeader)));
+        let elected_again = metadata::PartitionRegistration { leader_epoch: LeaderEpoch(6), ..metadata(&[1, 2], 2) };
+        partition.apply_metadata(&elected_again, BrokerId(1)).unwrap();
+        append(&partition, Acks::Leader).unwrap();
+    }
+
+    #[test]
+    fn on_a_full_disk_a_replica_that_the_minimum_needs_leaves_only_once_or_if_it_lacks_records() {
+        let (_root, _directory, partition) = led(&[1, 2, 3]);
+        let must_leave = |isr: &[i32], local: i32, first_epoch: i32| {
+            let leadership = Leadership::new(&metadata(isr, 0), BrokerId(local));
+            partition.must_leave_isr(&leadership, BrokerId(local), LeaderEpoch(first_epoch))
+        };
+        assert!(must_leave(&[1, 2, 3], 1, 3) && must_leave(&[1, 2, 3], 2, 3));
+        assert!(must_leave(&[1, 2], 1, 4));
+        assert!(!must_leave(&[1, 2], 1, 3), "the leadership has come back");
+        assert!(!must_leave(&[1], 1, 4), "consumers need the last one");
+        assert!(!must_leave(&[1, 2], 2, 4));
+        partition.refused_in.set(LeaderEpoch(4));
+        assert!(must_leave(&[1, 2], 2, 4));
     }
 
     #[test]

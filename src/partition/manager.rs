@@ -9,6 +9,7 @@
 //!
 //! Source: `kafka.server.ReplicaManager`, `BrokerMetadataPublisher`.
 
+use super::availability::Availability;
 use super::flushes::FlushQueue;
 use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
@@ -57,6 +58,7 @@ impl PartitionManager {
             recovery_points: Arc::default(),
             deletions: Arc::default(),
             isr: Arc::default(),
+            availability: Arc::new(Availability::new(directory.disk().clone(), directory.disk_reserve())),
         };
         PartitionManager {
             local: config.node_id,

@@ -9,6 +9,7 @@
 //!
 //! Handlers find partitions through [`PartitionManager`]. `broker` passes cluster images to it, and schedules [`Maintenance`].
 
+mod availability;
 mod compaction;
 mod compaction_state;
 mod deletion;

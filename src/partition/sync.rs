@@ -10,6 +10,7 @@
 use super::durability::{ALL_SYNCED, SyncNeed};
 use super::hosted::Partition;
 use crate::config::LogConfig;
+use crate::runtime::with_awaited_syncs;
 use crate::storage::{self, Appender, Position};
 use crate::types::TimestampMs;
 use std::sync::Arc;
@@ -45,7 +46,10 @@ impl Partition {
             return Ok(());
         }
         let recovery_point = self.log.recovery_point();
-        let flushed = self.log.flush();
+        let flushed = match self.awaited_sync() {
+            SyncNeed::Due => with_awaited_syncs(|| self.log.flush()),
+            SyncNeed::NotDue => self.log.flush(),
+        };
         if self.log.recovery_point() > recovery_point {
             self.background.recovery_points.notify_one();
         }

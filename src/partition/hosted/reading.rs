@@ -100,7 +100,7 @@ impl Partition {
         match known.map(|known| known.cmp(&leadership.epoch)) {
             Some(Ordering::Less) => Err(ReadError::FencedEpoch),
             Some(Ordering::Greater) => Err(ReadError::UnknownEpoch),
-            _ if !is_wanted => Err(ReadError::NotLeader),
+            _ if !is_wanted || self.is_outdated(&leadership) => Err(ReadError::NotLeader),
             _ => Ok(()),
         }
     }
