@@ -97,6 +97,7 @@ impl Node {
         self.has_vote(members)
             && !self.failure.has_failed()
             && !self.role.is_stopping.load(Ordering::Relaxed)
+            && !self.role.has_stuck_disk.load(Ordering::Relaxed)
             && !self.peers.log.state().is_full
     }
 

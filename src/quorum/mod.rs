@@ -35,6 +35,7 @@ mod requests;
 mod settings;
 mod start;
 mod state_machine;
+mod stuck_disk;
 mod succession;
 mod supervision;
 mod voters;

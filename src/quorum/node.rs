@@ -84,6 +84,8 @@ pub(super) struct Role {
     pub(super) resigned_term: AtomicU64,
     /// Whether the process is about to stop, so that it must not lead again.
     pub(super) is_stopping: AtomicBool,
+    /// Whether the disk hangs, so that this node must not lead.
+    pub(super) has_stuck_disk: AtomicBool,
     /// Whether this node has had the role that it asks for.
     pub(super) has_joined: watch::Sender<bool>,
     /// Held during a change of the members.

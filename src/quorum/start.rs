@@ -10,7 +10,7 @@ use super::node::{Node, Role};
 use super::settings::PeerSettings;
 use super::supervision::Failure;
 use super::{QuorumConfig, json_log};
-use crate::runtime::timeout_at;
+use crate::runtime::{timeout_at, with_awaited_syncs};
 use futures_util::future::join3;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -42,7 +42,7 @@ impl Start {
             runtime.enable_io();
         }
         match runtime.enable_time().build() {
-            Ok(runtime) => runtime.block_on(self.run(started, stopped)),
+            Ok(runtime) => with_awaited_syncs(|| runtime.block_on(self.run(started, stopped))),
             Err(error) => drop(started.send(Err(Error::Engine(error.to_string())))),
         }
     }
