@@ -129,7 +129,7 @@ pub(super) fn identity(
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),
         rack: registration.rack,
-        controllers: cluster.controllers.clone(),
+        controllers: controller_addresses(config, cluster),
         to_controllers: connection_settings(config, &cluster.to_controllers),
         to_brokers: connection_settings(config, &cluster.to_brokers),
         heartbeat_interval: cluster.heartbeat_interval,
@@ -142,6 +142,13 @@ pub(super) fn retained_records(directory: &DataDirectory) -> Option<RetainedReco
     let topics =
         if directory.may_lack_records() { RetainedTopics::Synced(previous.synced_topics) } else { RetainedTopics::All };
     Some(RetainedRecords { incarnation: previous.incarnation, topics })
+}
+
+/// The configured addresses of controllers in other processes.
+fn controller_addresses(config: &BrokerConfig, cluster: &ClusterConfig) -> Vec<String> {
+    let Some(own) = &config.controller else { return cluster.controllers.clone() };
+    let voters = own.voters.iter().filter(|(id, _)| **id != config.node_id).map(|(_, address)| address);
+    voters.chain(&own.bootstrap).cloned().collect()
 }
 
 /// Asks the controllers for the cluster ID, for a new data directory. Retries until one responds.

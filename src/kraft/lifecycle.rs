@@ -3,19 +3,21 @@
 //! Invariants:
 //! * all later requests to controllers and leaders carry the broker epoch of the registration (KIP-903);
 //! * the broker leads no partition and is in no ISR until it has asked to be unfenced and a controller has agreed;
-//! * without a controller, the broker continues to serve with the metadata that it has, and to send heartbeats.
+//! * without a controller, the broker continues to serve with the metadata that it has, and to send heartbeats;
+//! * a broker whose disk is stuck asks to be fenced until the disk responds again.
 //!
 //! Source: `BrokerLifecycleManager`, `ClusterControlManager` (KIP-631).
 
 use super::controllers::{ControllerChannel, ControllerUnavailable};
-use super::{MembershipConfig, RepeatedErrors, refusal};
+use super::heartbeats::Heartbeats;
+use super::{DiskReport, MembershipConfig, RepeatedErrors, refusal};
 use crate::client::text;
 use crate::metadata::{Broker, Published};
 use crate::metadata::{CLUSTER_FEATURES, LOG_REPORTS, RECORD_SELECTION};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of, replica_logs};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
-use kafka_protocol::messages::{self, BrokerHeartbeatRequest, BrokerRegistrationRequest};
+use kafka_protocol::messages::{self, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -66,13 +68,15 @@ pub(super) struct Lifecycle {
     pub(super) applied: watch::Receiver<Offset>,
     pub(super) published: Arc<Published>,
     pub(super) desired_state: watch::Receiver<DesiredState>,
+    pub(super) disk: watch::Receiver<DiskReport>,
+    pub(super) contact: watch::Sender<Option<Instant>>,
     pub(super) state: watch::Sender<BrokerState>,
     pub(super) epoch: watch::Sender<Option<BrokerEpoch>>,
 }
 
 impl Lifecycle {
-    /// Lets the broker serve with its stored metadata, as if it had not been restarted. Its epoch there protects against a newer leader: the
-    /// followers of such a leader do not fetch from this broker, so that it cannot commit records with `acks=all`.
+    /// Lets the broker serve with its stored metadata, as if it had not been restarted. Other brokers may have been elected meanwhile, so
+    /// partitions with other replicas take no records.
     pub(super) fn serve_alone(&self) {
         let MembershipConfig { node_id, may_lack_records, .. } = *self.membership;
         let image = self.published.image();
@@ -80,7 +84,9 @@ impl Lifecycle {
         let has_host = |host: &str| self.membership.endpoints.iter().any(|endpoint| endpoint.host == host);
         let registered = image.brokers.get(&node_id).filter(|own| own.endpoints.iter().any(|at| has_host(&at.host)));
         if let Some(registered) = registered.filter(|_| !may_lack_records) {
-            warn!("no controller is available; serving with the stored metadata of the cluster");
+            warn!(
+                "no controller is available; serving with the stored metadata of the cluster, and taking no records for replicated partitions"
+            );
             self.epoch.send_replace(Some(registered.epoch));
             self.state.send_replace(BrokerState::Alone);
         }
@@ -96,14 +102,32 @@ impl Lifecycle {
         self.state.send_replace(BrokerState::CatchingUp);
         let mut repeated_errors = RepeatedErrors::default();
         let (mut controllers, mut applied) = (self.controllers.subscribe(), self.applied.clone());
+        let mut heartbeats = Heartbeats::new(self.membership.clone(), self.controllers.clone());
+        let mut reports = self.disk.clone();
         loop {
             controllers.mark_unchanged();
             let reported = *applied.borrow_and_update();
-            let desired = *self.desired_state.borrow_and_update();
-            match self.heartbeat(epoch, desired).await {
+            let disk = reports.borrow_and_update().clone();
+            let desired = match *self.desired_state.borrow_and_update() {
+                DesiredState::Unfenced if heartbeats.wants_fence(&disk, &self.published.image()) => {
+                    DesiredState::Fenced
+                }
+                desired => desired,
+            };
+            let response = tokio::select! {
+                response = heartbeats.send(self.heartbeat(epoch, desired), &disk) => response,
+                // The disk may be the reason why there is no response.
+                true = async { reports.wait_for(|report| report.condition != disk.condition).await.is_ok() } => continue,
+            };
+            // The wait has marked the report as seen.
+            if *reports.borrow() != disk {
+                reports.mark_changed();
+            }
+            match response.map(|response| state_in(&response)) {
                 Ok(Ok(state)) => {
                     repeated_errors.end();
-                    self.set_state(state);
+                    self.contact.send_replace(Some(Instant::now()));
+                    self.set_state(state, desired);
                     if state == BrokerState::Free {
                         return None;
                     }
@@ -128,6 +152,9 @@ impl Lifecycle {
                 (*self.state.borrow(), desired),
                 (BrokerState::Serving, DesiredState::Unfenced) | (BrokerState::Fenced, DesiredState::Fenced)
             );
+            let wants_fence = *self.desired_state.borrow() == DesiredState::Fenced
+                || heartbeats.wants_fence(&disk, &self.published.image());
+            let is_settled = is_settled && wants_fence == (desired == DesiredState::Fenced);
             let pause = if is_settled { self.membership.heartbeat_interval } else { TRANSITION_INTERVAL };
             // A broker in controlled shutdown waits until all others have reported the new leaders.
             let is_stopping = |broker: &Broker| broker.in_controlled_shutdown && !broker.fenced;
@@ -137,6 +164,7 @@ impl Lifecycle {
                 () = sleep(pause) => {}
                 true = progress => {}
                 _ = controllers.changed() => {}
+                Ok(()) = reports.changed() => {}
                 // The sender is dropped with the broker.
                 changed = self.desired_state.changed() => if changed.is_err() { return None },
             }
@@ -150,11 +178,14 @@ impl Lifecycle {
         self.applied.borrow().0 >= epoch.0 && registered != Some(epoch)
     }
 
-    fn set_state(&self, state: BrokerState) {
+    fn set_state(&self, state: BrokerState, desired: DesiredState) {
         let before = self.state.send_replace(state);
         match (before, state) {
             _ if before == state => {}
             (_, BrokerState::Serving) => info!("the controllers unfenced this broker"),
+            (BrokerState::Serving, _) if desired == DesiredState::Fenced => {
+                warn!("the controllers fenced this broker at its request, because of its disk");
+            }
             (BrokerState::Serving, BrokerState::Fenced | BrokerState::CatchingUp) => {
                 warn!(
                     "the controllers fenced this broker because its heartbeats were late; it leads no partitions until it is unfenced"
@@ -234,33 +265,28 @@ impl Lifecycle {
             .with_previous_broker_epoch(previous_epoch.map_or(-1, |epoch| epoch.0))
     }
 
-    /// Sends a heartbeat. Returns the new state of the broker, or Kafka's error code.
-    async fn heartbeat(
-        &self,
-        epoch: BrokerEpoch,
-        desired: DesiredState,
-    ) -> Result<Result<BrokerState, i16>, ControllerUnavailable> {
-        let applied = self.applied.borrow().0;
+    fn heartbeat(&self, epoch: BrokerEpoch, desired: DesiredState) -> BrokerHeartbeatRequest {
         let offline =
             if desired == DesiredState::ShutdownAfterFailure { vec![self.membership.directory_id] } else { Vec::new() };
-        let request = |_| {
-            BrokerHeartbeatRequest::default()
-                .with_broker_id(messages::BrokerId(self.membership.node_id.0))
-                .with_broker_epoch(epoch.0)
-                .with_current_metadata_offset(applied)
-                .with_want_fence(desired == DesiredState::Fenced)
-                .with_want_shut_down(matches!(desired, DesiredState::Shutdown | DesiredState::ShutdownAfterFailure))
-                .with_offline_log_dirs(offline.clone())
-        };
-        let response = self.controllers.send(REQUEST_TIMEOUT, request).await?;
-        if response.error_code != 0 {
-            return Ok(Err(response.error_code));
-        }
-        Ok(Ok(match response.is_fenced {
-            _ if response.should_shut_down => BrokerState::Free,
-            false => BrokerState::Serving,
-            true if response.is_caught_up => BrokerState::Fenced,
-            true => BrokerState::CatchingUp,
-        }))
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(messages::BrokerId(self.membership.node_id.0))
+            .with_broker_epoch(epoch.0)
+            .with_current_metadata_offset(self.applied.borrow().0)
+            .with_want_fence(desired == DesiredState::Fenced)
+            .with_want_shut_down(matches!(desired, DesiredState::Shutdown | DesiredState::ShutdownAfterFailure))
+            .with_offline_log_dirs(offline)
     }
+}
+
+/// The state of the broker after a heartbeat, or Kafka's error code.
+fn state_in(response: &BrokerHeartbeatResponse) -> Result<BrokerState, i16> {
+    if response.error_code != 0 {
+        return Err(response.error_code);
+    }
+    Ok(match response.is_fenced {
+        _ if response.should_shut_down => BrokerState::Free,
+        false => BrokerState::Serving,
+        true if response.is_caught_up => BrokerState::Fenced,
+        true => BrokerState::CatchingUp,
+    })
 }

@@ -5,7 +5,8 @@
 //! * the published image has the same form as the one that `quorum` publishes for a single broker, so that its readers need not
 //!   distinguish them;
 //! * only this module follows Kafka's metadata log;
-//! * without controllers, the broker continues to serve with the metadata that it has, also after a restart.
+//! * without controllers, the broker continues to serve with the metadata that it has, also after a restart. It then takes records
+//!   only for partitions without other replicas.
 //!
 //! `broker` joins the cluster; handlers and coordinators send requests to controllers and other brokers.
 //!
@@ -15,8 +16,11 @@ mod active_controller;
 mod connections;
 mod controllers;
 mod decisions;
+mod disk_report;
+mod heartbeats;
 mod lifecycle;
 mod log_reader;
+mod newer_leaders;
 mod observer;
 mod own_controller;
 mod peers;
@@ -29,8 +33,10 @@ pub use active_controller::ActiveController;
 pub use connections::Connections;
 pub use controllers::{ControllerUnavailable, describe_controllers};
 pub use decisions::Requester;
+pub use disk_report::{DiskReport, IsrExit};
 pub use lifecycle::BrokerState;
 pub use log_reader::LogReader;
+pub use newer_leaders::{NewerLeader, NewerLeaders};
 pub use own_controller::OwnController;
 pub use refusal::{of_brokers as refusal_of_brokers, of_features as refusal_of_features};
 pub use repeated_errors::RepeatedErrors;
@@ -48,7 +54,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::warn;
 use uuid::Uuid;
 
@@ -84,7 +90,7 @@ pub struct MembershipConfig {
     pub listener: String,
     /// Its rack.
     pub rack: Option<String>,
-    /// The addresses of controllers, as HOST:PORT. Empty if the controller is in this process, and otherwise at least one.
+    /// The addresses of controllers, as HOST:PORT. At least one, unless a controller is in this process.
     pub controllers: Vec<String>,
     /// The settings for connections to controllers.
     pub to_controllers: Settings,
@@ -108,6 +114,10 @@ struct Inner {
     desired_state: watch::Sender<DesiredState>,
     state: watch::Receiver<BrokerState>,
     epoch: watch::Receiver<Option<BrokerEpoch>>,
+    /// When a controller last accepted a heartbeat.
+    contact: watch::Receiver<Option<Instant>>,
+    disk: watch::Sender<DiskReport>,
+    newer_leaders: ArcSwap<NewerLeaders>,
     failure: watch::Sender<Option<String>>,
     tasks: [AbortHandle; 2],
 }
@@ -176,14 +186,18 @@ impl ClusterMembership {
         let Following { published, controllers, applied, task } = source.follow(&membership, &failure);
         let (state, epoch) = (watch::Sender::new(BrokerState::Unknown), watch::Sender::new(None));
         let (seen_state, seen_epoch) = (state.subscribe(), epoch.subscribe());
+        let (contact, seen_contact) = watch::channel(None);
+        let disk = watch::Sender::new(DiskReport::default());
         let lifecycle = Lifecycle {
             membership: membership.clone(),
             controllers: controllers.clone(),
             applied: applied.clone(),
             published: published.clone(),
             desired_state: desired_state.subscribe(),
+            disk: disk.subscribe(),
             state,
             epoch,
+            contact,
         };
         let (mut first, images, failed) = (applied.clone(), published.clone(), failure.clone());
         let living = tokio::spawn(async move {
@@ -216,6 +230,9 @@ impl ClusterMembership {
             desired_state,
             state: seen_state,
             epoch: seen_epoch,
+            contact: seen_contact,
+            disk,
+            newer_leaders: ArcSwap::default(),
             failure,
             tasks: [task, living.abort_handle()],
         }));
@@ -264,6 +281,39 @@ impl ClusterMembership {
     pub fn report_failed_directory(&self, why: String) {
         self.0.desired_state.send_replace(DesiredState::ShutdownAfterFailure);
         fail(&self.0.failure, why);
+    }
+
+    /// Changes what the heartbeats say about the disk. A change is sent at once.
+    pub fn report_disk(&self, change: impl FnOnce(&mut DiskReport)) {
+        self.0.disk.send_if_modified(|report| {
+            let before = report.clone();
+            change(report);
+            *report != before
+        });
+    }
+
+    /// The time since a controller has accepted a heartbeat; `None` if none has since the start.
+    pub fn time_since_heartbeat(&self) -> Option<Duration> {
+        self.0.contact.borrow().map(|at| at.elapsed())
+    }
+
+    /// The leaders that other brokers have reported, and that the image lacks. Takes no lock.
+    pub fn newer_leaders(&self) -> Arc<NewerLeaders> {
+        self.0.newer_leaders.load_full()
+    }
+
+    /// Replaces the [newer leaders](ClusterMembership::newer_leaders), and returns the previous ones.
+    pub fn set_newer_leaders(&self, newer: NewerLeaders) -> Arc<NewerLeaders> {
+        self.0.newer_leaders.swap(Arc::new(newer))
+    }
+
+    /// Waits until the controllers have registered this process, and returns its epoch.
+    pub async fn registered(&self) -> BrokerEpoch {
+        let mut state = self.0.state.clone();
+        if state.wait_for(|state| *state != BrokerState::Alone).await.is_err() {
+            return std::future::pending().await;
+        }
+        self.epoch()
     }
 
     async fn wait_for_state(&self, is_wanted: impl Fn(BrokerState) -> bool) -> Result<(), String> {

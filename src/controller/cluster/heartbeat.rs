@@ -9,12 +9,16 @@
 //! | unfenced | wants to shut down and leads nothing | fenced, and free to stop |
 //! | in controlled shutdown | leads nothing, and all others have applied that | fenced, and free to stop |
 //!
+//! An unfenced broker whose disk is full also names ISRs that it wants to leave ([`IsrExit`]).
+//!
 //! Source: `BrokerHeartbeatManager.calculateNextBrokerState`, `ReplicationControlManager.processBrokerHeartbeat`.
 
 use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
+use super::partition_change::PartitionChange;
 use super::refusal::Refusal;
 use crate::controller::Decision;
+use crate::kraft::IsrExit;
 use crate::metadata::records::BrokerRegistrationChangeRecord;
 use crate::metadata::{Broker, ClusterImage, METADATA_VERSION_4_3, PartitionRegistration};
 use crate::types::{BrokerId, Offset};
@@ -95,6 +99,9 @@ pub(super) fn decide(
     if state != current {
         change_state(&mut changes, broker, state);
     }
+    if state == BrokerState::Unfenced {
+        IsrExit::from_fields(&request.unknown_tagged_fields).for_each(|exit| leave_isr(&mut changes, broker.id, exit));
+    }
     remove_offline_directories(&mut changes, broker, &request.offline_log_dirs);
     if let Some(cordoned) = cordoned_directories(request) {
         let is_known = broker.cordoned_log_dirs.as_ref().is_some_and(|known| is_same_set(known, &cordoned));
@@ -135,6 +142,16 @@ pub(super) fn fence(changes: &mut Changes<'_>, broker: &Broker) {
     }
     changes.update_leaders_and_isrs(BrokerEvent::Leaves(broker.id), |partition| partition.isr.contains(&broker.id));
     changes.push(BrokerRegistrationChangeRecord { fenced: Some(true), ..change_of(broker) });
+}
+
+/// Removes a broker from an ISR at its request, unless it is the last member. Another member leads if it did.
+fn leave_isr(changes: &mut Changes<'_>, broker: BrokerId, exit: IsrExit) {
+    let Some(topic) = changes.image().topic_by_id(exit.topic) else { return };
+    let Some(partition) = changes.partition(topic, exit.index) else { return };
+    let isr: Vec<BrokerId> = partition.isr.iter().copied().filter(|id| *id != broker).collect();
+    if partition.partition_epoch == exit.partition_epoch && !isr.is_empty() {
+        changes.change(topic, exit.index, &PartitionChange { isr: Some(isr), ..PartitionChange::default() });
+    }
 }
 
 /// Replicas in a directory that went offline leave the ISR. The other directories of the broker continue.

@@ -26,6 +26,7 @@ mod sessions;
 mod tests;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
+use crate::kraft::IsrExit;
 use crate::metadata::ClusterImage;
 use crate::metadata::records::MetadataRecord;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
@@ -184,6 +185,7 @@ impl Controller {
                     .with_is_caught_up(is_caught_up)
                     .with_is_fenced(matches!(state, BrokerState::Fenced | BrokerState::ShutdownNow))
                     .with_should_shut_down(state == BrokerState::ShutdownNow)
+                    .with_unknown_tagged_fields(IsrExit::confirmation(&request.unknown_tagged_fields))
             }
             Err(refusal) => BrokerHeartbeatResponse::default().with_error_code(refusal.code.code()),
         }

@@ -1,6 +1,7 @@
 //! Changes of partitions when brokers register, stop, crash or lose a disk.
 
 use super::*;
+use crate::kraft::IsrExit;
 use crate::metadata::directory_id;
 
 #[test]
@@ -13,6 +14,25 @@ fn a_fenced_broker_leaves_all_isrs_and_its_leaderships_move() {
     cluster.fence(3);
     assert_eq!(cluster.state("a"), (2, vec![2], vec![]));
     assert_eq!(cluster.partition("a").leader_epoch.0, 1, "a smaller ISR is no election");
+}
+
+#[test]
+fn a_broker_leaves_an_isr_at_its_request_and_stays_eligible_but_the_last_one_stays() {
+    let mut cluster = Cluster::with_elr(3, 2);
+    let topic = cluster.create("a", &[&[1, 2, 3]]);
+    let leave = |cluster: &mut Cluster, id: i32, partition_epoch| {
+        let fields = IsrExit::to_fields(&[IsrExit { topic, index: PartitionIndex(0), partition_epoch }]);
+        let state = cluster.beat(id, |request| request.with_unknown_tagged_fields(fields.clone()));
+        assert_eq!(state, BrokerState::Unfenced);
+        cluster.partition("a").partition_epoch
+    };
+    let first = cluster.partition("a").partition_epoch;
+    let second = leave(&mut cluster, 1, first);
+    assert_eq!(cluster.state("a"), (2, vec![2, 3], vec![]));
+    assert_eq!(leave(&mut cluster, 2, first), second, "the request is based on an earlier ISR");
+    let third = leave(&mut cluster, 2, second);
+    assert_eq!(cluster.state("a"), (3, vec![3], vec![2]));
+    assert_eq!(leave(&mut cluster, 3, third), third);
 }
 
 #[test]
