@@ -8,6 +8,7 @@ use crate::wire::{ApiKey, ErrorCode, RequestHeader};
 use parking_lot::Mutex;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -26,6 +27,8 @@ pub struct Client {
     pub software: Mutex<Option<Software>>,
     /// The topics that the client reads and writes.
     pub activity: Activity,
+    /// Whether a Produce request of the client is being handled at this moment.
+    pub is_appending: AtomicBool,
 }
 
 impl Client {
@@ -38,6 +41,7 @@ impl Client {
             authorizer,
             software: Mutex::default(),
             activity: Activity::default(),
+            is_appending: AtomicBool::new(false),
         }
     }
 }

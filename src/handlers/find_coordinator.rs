@@ -113,7 +113,11 @@ async fn find(services: &Services, call: &Call<'_>, key_type: i8, key: &str) -> 
     };
     let partition = partition.ok_or(ErrorCode::CoordinatorNotAvailable)?;
     let image = services.image();
-    let leader = image.topic(topic).and_then(|topic| topic.partitions.get(partition.0 as usize)?.leader);
+    let leader = image.topic(topic).and_then(|topic| {
+        let (known, newer) = (topic.partition(partition)?, services.newer_leaders());
+        let newer = newer.as_ref().and_then(|newer| newer.after(topic.id, partition, known.leader_epoch));
+        newer.map_or(known.leader, |newer| newer.leader)
+    });
     let broker = leader.and_then(|leader| image.brokers.get(&leader)).ok_or(ErrorCode::CoordinatorNotAvailable)?;
     let reached = call.endpoint(broker).ok_or(ErrorCode::CoordinatorNotAvailable)?;
     Ok((broker.id.0, reached.host.clone(), reached.port))

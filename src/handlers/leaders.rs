@@ -56,15 +56,18 @@ impl Leaders {
     /// Returns the leader of a partition, and adds its endpoint to the list at the end of the response.
     pub(super) fn name(&mut self, services: &Services, call: &Call<'_>, partition: &Partition) -> CurrentLeader {
         let leadership = partition.leadership();
-        let leader_id = leadership.leader.map_or(-1, |leader| leader.0);
+        let (topic, index) = (partition.topic_id(), partition.topic_partition().partition);
+        let newer = services.newer_leaders().and_then(|newer| newer.after(topic, index, leadership.epoch).cloned());
+        let (leader, epoch) = newer.map_or((leadership.leader, leadership.epoch), |newer| (newer.leader, newer.epoch));
+        let leader_id = leader.map_or(-1, |leader| leader.0);
         if self.0.iter().all(|known| known.node_id != leader_id)
-            && let Some(broker) = leadership.leader.and_then(|leader| services.image().brokers.get(&leader).cloned())
+            && let Some(broker) = leader.and_then(|leader| services.image().brokers.get(&leader).cloned())
             && let Some(found) = call.endpoint(&broker)
         {
             let (host, port, rack) = (found.host.clone(), found.port, broker.rack.clone());
             self.0.push(Leader { node_id: leader_id, host, port, rack });
         }
-        CurrentLeader { leader_id, leader_epoch: leadership.epoch.0 }
+        CurrentLeader { leader_id, leader_epoch: epoch.0 }
     }
 
     /// The endpoints of the leaders that were named.

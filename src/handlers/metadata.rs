@@ -3,6 +3,9 @@
 //! Returns the brokers, topics and partitions. A missing topic is created if the client and `auto.create.topics.enable` allow it; the
 //! broker then responds once its partitions accept records, so that the client's first Produce request succeeds.
 //!
+//! The response always lists this broker, even if it is fenced. librdkafka drops the addresses that a response lacks, and cannot connect
+//! again after an empty list.
+//!
 //! Versions:
 //! * 1: null selects all topics; version 0 uses an empty list
 //! * 4: the client may forbid the creation of topics
@@ -18,7 +21,7 @@ use super::names::wire_name;
 use super::partition_view::partitions_from;
 use super::{Call, Services, mutation_quota};
 use crate::controller::{NewTopic, TopicError};
-use crate::metadata::{ClusterImage, Topic};
+use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
 use crate::types::{TopicId, TopicName, is_internal};
 use crate::wire::ErrorCode;
@@ -106,18 +109,30 @@ fn failed(services: &Services, call: &Call<'_>, request: &MetadataRequest, code:
 
 fn answer(services: &Services, call: &Call<'_>) -> MetadataResponse {
     let image = services.image();
-    let brokers = image.brokers.values().filter(|broker| !broker.fenced).filter_map(|broker| {
-        let endpoint = call.endpoint(broker)?;
+    let (local, newer) = (services.config.node_id, services.newer_leaders());
+    let listed = |id: crate::types::BrokerId, endpoints: &[Endpoint], rack: &Option<String>| {
+        let endpoint = endpoints.iter().find(|endpoint| endpoint.name == call.client.listener)?;
         Some(
             MetadataResponseBroker::default()
-                .with_node_id(BrokerId(broker.id.0))
+                .with_node_id(BrokerId(id.0))
                 .with_host(StrBytes::from_string(endpoint.host.clone()))
                 .with_port(i32::from(endpoint.port))
-                .with_rack(broker.rack.clone().map(StrBytes::from_string)),
+                .with_rack(rack.clone().map(StrBytes::from_string)),
         )
-    });
+    };
+    let is_listed = |broker: &&Broker| {
+        !broker.fenced || broker.id == local || newer.as_ref().is_some_and(|newer| newer.has_leader(broker.id))
+    };
+    let brokers = image.brokers.values().filter(is_listed);
+    let mut brokers: Vec<_> = brokers.filter_map(|broker| listed(broker.id, &broker.endpoints, &broker.rack)).collect();
+    if let Some(member) = services.controller.member()
+        && brokers.iter().all(|broker| broker.node_id.0 != local.0)
+    {
+        // The broker was unregistered, or its stored registration lacks this listener.
+        brokers.extend(listed(local, &member.membership().endpoints, &member.membership().rack));
+    }
     MetadataResponse::default()
-        .with_brokers(brokers.collect())
+        .with_brokers(brokers)
         .with_cluster_id(Some(StrBytes::from_string(image.cluster_id.to_string())))
         .with_controller_id(BrokerId(services.config.node_id.0))
 }

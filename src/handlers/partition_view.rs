@@ -31,14 +31,18 @@ pub(super) fn partitions_from<'a>(
     first: usize,
 ) -> impl Iterator<Item = PartitionView> + 'a {
     let (here, local) = (hosted.topic_by_id(topic.id), services.config.node_id);
+    let newer_leaders = services.newer_leaders();
     (0..).zip(&topic.partitions).skip(first).map(move |(index, partition)| {
         let is_away = |id: &crate::types::BrokerId| {
             let replica = image.brokers.get(id).zip(partition.directory(*id));
             replica.is_none_or(|(broker, directory)| broker.fenced || !broker.has_online_directory(directory))
         };
         let offline = here.and_then(|t| t.partition(PartitionIndex(index)).err()) == Some(LookupError::Offline);
-        let leader = partition
-            .leader
+        let newer = newer_leaders
+            .as_ref()
+            .and_then(|newer| newer.after(topic.id, PartitionIndex(index), partition.leader_epoch));
+        let leader = newer
+            .map_or(partition.leader, |newer| newer.leader)
             .filter(|leader| !offline || *leader != local)
             .and_then(|leader| image.brokers.get(&leader));
         let (code, leader) = match leader.map(|leader| (leader, call.endpoint(leader))) {
@@ -51,9 +55,9 @@ pub(super) fn partitions_from<'a>(
             code,
             index,
             leader: BrokerId(leader),
-            leader_epoch: partition.leader_epoch.0,
+            leader_epoch: newer.map_or(partition.leader_epoch, |newer| newer.epoch).0,
             replicas: ids(&partition.replicas),
-            isr: ids(&partition.isr),
+            isr: ids(newer.map_or(&partition.isr[..], |newer| &newer.isr[..])),
             offline_replicas: partition
                 .replicas
                 .iter()

@@ -11,6 +11,7 @@ use crate::controller::{Controller, Mode, NewTopic};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share_state::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
+use crate::kraft::NewerLeaders;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, MutationQuota, ReplicationTraffic, Windows};
@@ -167,6 +168,11 @@ impl Services {
     /// The current settings, including changes at run time.
     pub(super) fn settings(&self) -> Arc<BrokerConfig> {
         self.partitions.config()
+    }
+
+    /// The elections that the [image](Services::image) lacks; `None` if it is up to date, as far as this broker can tell.
+    pub fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
+        Some(self.controller.member()?.newer_leaders()).filter(|newer| newer.is_outdated())
     }
 
     /// The current metadata of the cluster.

@@ -8,7 +8,7 @@ use super::recompression::Allowance;
 use crate::coordinator::transaction::TransactionError;
 use crate::handlers::Services;
 use crate::partition::TransactionRole;
-use crate::runtime::BlockingPermit;
+use crate::runtime::{BlockingPermit, DiskCondition};
 use crate::types::TopicPartition;
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -38,7 +38,13 @@ impl Blocked {
     pub async fn wait<'s>(&mut self, services: &'s Services, clearance: &mut Clearance<'s>) {
         match self {
             Blocked::SlowDisk => {
-                clearance.permit = Some((services.append_speed.permits().take().await, Allowance::WORKER));
+                let mut conditions = services.partitions.disk().subscribe_condition();
+                let is_stuck = async { conditions.wait_for(|disk| *disk == DiskCondition::Stuck).await.is_ok() };
+                tokio::select! {
+                    permit = services.append_speed.permits().take() => clearance.permit = Some((permit, Allowance::WORKER)),
+                    // The permits may never return, and the request is refused without one.
+                    true = is_stuck => {}
+                }
             }
             Blocked::Recompression => {
                 clearance.permit = Some((services.recompression.take().await, Allowance::BlockingThread));

@@ -87,7 +87,10 @@ pub fn handle(
     waiting: &mut VecDeque<DelayedProduce>,
 ) -> Result<Handled, RequestError> {
     let Clearance { permit, verified } = clearance;
-    if permit.is_none() && !services.append_speed.is_slow() {
+    let disk = services.partitions.disk();
+    // While the disk is stuck, partitions refuse records without touching it.
+    let is_slow = (services.append_speed.is_slow() || disk.has_late_writes()) && !disk.is_stuck();
+    if permit.is_none() && !is_slow {
         return handle_run(services, frames, verified, Allowance::WORKER, out, waiting);
     }
     let permit = permit.take().or_else(|| Some((services.append_speed.permits().try_take()?, Allowance::WORKER)));
