@@ -22,4 +22,4 @@ pub use input::{Expects, FrameError, Input};
 pub use listener::Listener;
 pub use output::{Sent, send, send_at_once};
 pub use pair::connected_pair;
-pub use stream::Stream;
+pub use stream::{Disconnector, Stream};

@@ -11,11 +11,11 @@ use super::socket::receive;
 use super::tls::Tls;
 use crate::runtime::{Next, Outgoing, sleep_until};
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags, recv};
+use rustix::net::{RecvFlags, SendFlags, Shutdown, recv, shutdown};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -26,8 +26,22 @@ const FILE_BYTES_MAX: u64 = 1 << 30;
 /// A connection to a client.
 #[derive(Debug)]
 pub struct Stream {
-    socket: TcpStream,
+    socket: Arc<TcpStream>,
     tls: Option<Box<Tls>>,
+}
+
+/// Ends a connection whose task is blocked. It does not keep the socket open.
+#[derive(Clone, Debug)]
+pub struct Disconnector(Weak<TcpStream>);
+
+impl Disconnector {
+    /// Lets the client see the end of the connection.
+    pub fn disconnect(&self) {
+        if let Some(socket) = self.0.upgrade() {
+            // It fails if the client has left already.
+            let _ = shutdown(&socket, Shutdown::Both);
+        }
+    }
 }
 
 /// The result of a look at unread input.
@@ -43,7 +57,7 @@ enum NextInput {
 impl Stream {
     /// A connection without TLS.
     pub fn plain(socket: TcpStream) -> Stream {
-        Stream { socket, tls: None }
+        Stream { socket: Arc::new(socket), tls: None }
     }
 
     /// Performs a TLS handshake. The caller must limit the time.
@@ -52,7 +66,12 @@ impl Stream {
     /// Why the handshake failed. The client has received an alert if it speaks TLS.
     pub async fn encrypted(socket: TcpStream, config: Arc<ServerConfig>) -> Result<Stream, HandshakeError> {
         let tls = Tls::accept(&socket, config).await?;
-        Ok(Stream { socket, tls: Some(Box::new(tls)) })
+        Ok(Stream { socket: Arc::new(socket), tls: Some(Box::new(tls)) })
+    }
+
+    /// The means to end this connection from another task.
+    pub fn disconnector(&self) -> Disconnector {
+        Disconnector(Arc::downgrade(&self.socket))
     }
 
     /// The certificate chain of the client, its own certificate first. Empty if it sent none.

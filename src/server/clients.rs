@@ -1,11 +1,13 @@
 //! The clients that are currently connected.
 
 use crate::handlers::Client;
+use crate::net::Disconnector;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-type Connected = Arc<Mutex<(u64, HashMap<u64, Arc<Client>>)>>;
+type Connected = Arc<Mutex<(u64, HashMap<u64, (Arc<Client>, Disconnector)>)>>;
 
 /// The set of connected clients.
 #[derive(Clone, Debug, Default)]
@@ -19,16 +21,26 @@ pub(super) struct ClientEntry {
 }
 
 impl Clients {
-    pub(super) fn add(&self, client: Arc<Client>) -> ClientEntry {
+    pub(super) fn add(&self, client: Arc<Client>, disconnector: Disconnector) -> ClientEntry {
         let (last, clients) = &mut *self.0.lock();
         *last += 1;
-        clients.insert(*last, client);
+        clients.insert(*last, (client, disconnector));
         ClientEntry { number: *last, clients: self.clone() }
+    }
+
+    /// Disconnects the clients whose records are being appended.
+    pub(super) fn disconnect_appending(&self) {
+        for (client, disconnector) in self.0.lock().1.values() {
+            if client.is_appending.load(Ordering::Relaxed) {
+                disconnector.disconnect();
+            }
+        }
     }
 
     /// All clients, in the order in which they connected.
     pub(super) fn all(&self) -> Vec<Arc<Client>> {
-        let mut clients: Vec<_> = self.0.lock().1.iter().map(|(number, client)| (*number, client.clone())).collect();
+        let mut clients: Vec<_> =
+            self.0.lock().1.iter().map(|(number, (client, _))| (*number, client.clone())).collect();
         clients.sort_unstable_by_key(|(number, _)| *number);
         clients.into_iter().map(|(_, client)| client).collect()
     }

@@ -19,6 +19,7 @@ mod session;
 use crate::config::BrokerConfig;
 use crate::handlers::{Client, Services};
 use crate::net::{Budget, Listener, Stream, connected_pair};
+use crate::runtime::DiskCondition;
 use crate::security::{Authorizer, ListenerSecurity};
 use authentication::authenticate;
 use clients::Clients;
@@ -126,10 +127,21 @@ impl Server {
         }
     }
 
+    /// Whenever the disk gets stuck, disconnects the producers whose appends hang, so that they look for the new leaders. Their tasks
+    /// cannot respond, and the producers would wait for their own timeouts. Ends at once if the disk has no monitor.
+    pub async fn disconnect_stuck_producers(self) {
+        let mut conditions = self.services.partitions.disk().subscribe_condition();
+        while conditions.changed().await.is_ok() {
+            if *conditions.borrow_and_update() == DiskCondition::Stuck {
+                self.clients.disconnect_appending();
+            }
+        }
+    }
+
     /// Serves an authenticated client in a task of its own. `admission` is released at the end.
     fn spawn(&self, stream: Stream, client: Client, session: Option<Box<Session>>, admission: impl Send + 'static) {
         let (peer, client) = (client.peer, Arc::new(client));
-        let entry = self.clients.add(client.clone());
+        let entry = self.clients.add(client.clone(), stream.disconnector());
         let connection = Connection::new(stream, client, session, self);
         self.tasks.spawn(async move {
             if AssertUnwindSafe(connection.run()).catch_unwind().await.is_err() {

@@ -12,6 +12,7 @@ use crate::handlers::{Call, Services, produce};
 use crate::net::Input;
 use crate::quota::QuotaKind;
 use crate::wire::{ApiKey, parse_header};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl Connection {
@@ -98,8 +99,10 @@ impl Connection {
         update_client_id(&mut self.client_id, first.client_id);
         let (answered, waiting) = (Answered::new(first, Duration::ZERO), self.waiting.len());
         let (out, unanswered) = (&mut self.out.bytes, &mut self.waiting);
-        let handled = produce::handle(&self.services, &frames, clearance, out, unanswered)
-            .map_err(|refusal| CloseReason::Refused { api, version, refusal })?;
+        self.client.is_appending.store(true, Ordering::Relaxed);
+        let handled = produce::handle(&self.services, &frames, clearance, out, unanswered);
+        self.client.is_appending.store(false, Ordering::Relaxed);
+        let handled = handled.map_err(|refusal| CloseReason::Refused { api, version, refusal })?;
         if handled.count < frames.len() {
             bytes = frames[..handled.count].iter().map(|(call, _)| Input::size_bytes(&(0..call.bytes))).sum();
         }
