@@ -21,6 +21,10 @@ enum Status {
     Failing,
     /// It accepts requests, but the controllers have not received its heartbeats and do not let it lead partitions.
     Fenced,
+    /// A broker of a cluster has no space for records.
+    Full,
+    /// Other brokers have newer metadata, which this one does not get from the controllers.
+    Outdated,
     /// A node that is only a controller has no leader.
     Electing,
     /// It is closing its connections.
@@ -50,6 +54,10 @@ struct Details {
     #[serde(skip)]
     is_fenced: bool,
     #[serde(skip)]
+    is_full: bool,
+    #[serde(skip)]
+    is_outdated: bool,
+    #[serde(skip)]
     lacks_leader: bool,
 }
 
@@ -60,7 +68,9 @@ pub(super) async fn of(state: Arc<AdminState>) -> Health {
         _ if is_stopping => Status::Stopping,
         None => Status::Starting,
         Some(details) if details.free_bytes.is_none() => Status::Failing,
+        Some(details) if details.is_full => Status::Full,
         Some(details) if details.is_fenced => Status::Fenced,
+        Some(details) if details.is_outdated => Status::Outdated,
         Some(details) if details.lacks_leader => Status::Electing,
         Some(_) => Status::Running,
     };
@@ -86,6 +96,8 @@ fn details(running: &Arc<RunningBroker>) -> Details {
         offline_partitions: offline.iter().map(ToString::to_string).collect(),
         free_bytes: parts.services.partitions.space().ok().map(|space| space.free_bytes),
         is_fenced: parts.is_fenced(),
+        is_full: parts.services.partitions.is_disk_full() && parts.controller.image().brokers.len() > 1,
+        is_outdated: parts.services.newer_leaders().is_some(),
         lacks_leader: roles(parts) == [CONTROLLER] && parts.controller.quorum_state().leader.is_none(),
     }
 }
@@ -108,6 +120,10 @@ impl Health {
             Status::Running => "the broker is ready",
             Status::Failing => "the data directory does not respond",
             Status::Fenced => "the broker is fenced by the controllers",
+            Status::Full => "the disk is full",
+            Status::Outdated => {
+                "the broker gets no metadata from the active controller, and the cluster has continued without it"
+            }
             Status::Electing => "the controller has no contact with an active controller",
             Status::Stopping => "the broker is stopping",
         }

@@ -49,7 +49,7 @@ use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
 use crate::quorum::{self, Quorum};
 use crate::quota::ClientQuotas;
-use crate::replication::Replication;
+use crate::replication::{Replication, await_confirmation};
 use crate::security::{ListenerSecurity, Sasl};
 use crate::server::Server;
 use crate::storage::{self, DataDirectory};
@@ -138,6 +138,8 @@ impl Broker {
         let admin = serve_admin(&config, &listener_security, &stop).await?;
         // If the start fails, the controller of this process stops.
         let unless_started = stop.clone().drop_guard();
+        let is_standalone = config.cluster.is_none() && config.controller.is_none();
+        let disk = if is_standalone { disk } else { monitor(disk, &config, &supervisor)? };
         let node = Node {
             config: &config,
             clock: &clock,
@@ -153,6 +155,9 @@ impl Broker {
             partitions.set_incarnation(member.membership().incarnation);
         }
         open_partitions(&partitions, authority.image()).await?;
+        if let Some(member) = authority.member() {
+            supervisor.run(await_confirmation(member, &partitions));
+        }
 
         let role = match (&config.cluster, &config.controller) {
             (None, Some(_)) => NodeRole::Controller,
@@ -223,6 +228,9 @@ impl Broker {
         broker.supervisor.run(housekeeping::flush_due(maintenance.clone()));
         broker.supervisor.run(housekeeping::sync_old(maintenance.clone()));
         broker.supervisor.run(housekeeping::checkpoint_recovery_points(maintenance.clone()));
+        if let Some(quorum) = broker.controller().quorum().filter(|_| !is_standalone) {
+            broker.supervisor.run(quorum.clone().resign_while_stuck(broker.partitions.disk().subscribe_condition()));
+        }
         if role == NodeRole::Broker {
             broker.supervisor.fail_with(broker.metadata.clone().failed());
         }
@@ -270,6 +278,9 @@ impl Broker {
         );
         self.supervisor.run(replication.clone().follow_leaders());
         self.supervisor.run(replication.clone().keep_in_sync());
+        self.supervisor.run(self.server.clone().disconnect_stuck_producers());
+        self.supervisor.run(replication.clone().watch_disk());
+        self.supervisor.run(replication.clone().watch_leaders());
         if member.state() != BrokerState::Alone {
             // Do this before the controllers elect leaders for partitions that had none while this broker was down.
             tokio::select! {
@@ -407,6 +418,12 @@ impl Drop for Broker {
     fn drop(&mut self) {
         self.supervisor.stop.cancel();
     }
+}
+
+/// Times the operations of the disk, so that other nodes can take over if it hangs.
+fn monitor(disk: Disk, config: &BrokerConfig, supervisor: &Supervisor) -> Result<Disk, Error> {
+    let monitored = disk.monitored(&config.data_dir, supervisor.stop.clone());
+    monitored.map_err(|error| Error::Cluster(format!("could not start the thread that monitors the disk: {error}")))
 }
 
 /// The ID of the cluster that this node founds.

@@ -118,13 +118,10 @@ fn is_held_back(image: &ClusterImage, topic: &HostedTopic, index: PartitionIndex
 
 /// Whether another replica must replace this one. The only replica stays, because no other broker has its records.
 fn must_be_replaced(health: LogHealth, partition: &PartitionRegistration, local: BrokerId) -> bool {
-    let has_others = |brokers: &[BrokerId]| brokers.iter().any(|id| *id != local);
     match health {
-        LogHealth::Online => false,
-        LogHealth::Failed => has_others(&partition.replicas),
-        // The log will work again in this process, but nothing would then make the controllers elect this replica if it is the only one in
-        // the ISR.
-        LogHealth::DiskFull => has_others(&partition.isr),
+        // A full disk has lost nothing (`disk.rs`).
+        LogHealth::Online | LogHealth::DiskFull => false,
+        LogHealth::Failed => partition.replicas.iter().any(|id| *id != local),
     }
 }
 
@@ -150,7 +147,6 @@ mod tests {
         assert!(!must(LogHealth::Online, &[1, 2], &[1, 2]));
         assert!(!must(LogHealth::Failed, &[1], &[1]), "no other broker has the records");
         assert!(must(LogHealth::Failed, &[1, 2], &[1]), "an unclean election is the administrator's decision");
-        assert!(must(LogHealth::DiskFull, &[1, 2], &[1, 2]));
-        assert!(!must(LogHealth::DiskFull, &[1, 2], &[1]));
+        assert!(!must(LogHealth::DiskFull, &[1, 2], &[1, 2]), "it has lost nothing");
     }
 }

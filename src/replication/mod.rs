@@ -11,12 +11,16 @@
 //! Source: `ReplicaManager`, `ReplicaFetcherManager`, `AlterPartitionManager`, `AssignmentsManager`.
 
 mod directories;
+mod disk;
 mod fetcher;
 pub(crate) mod isr;
 mod leader_offsets;
 pub(crate) mod leaderless;
+mod outdated;
 mod session;
 mod stalls;
+
+pub use outdated::await_confirmation;
 
 use crate::config::ClusterConfig;
 use crate::kraft::{ClusterMembership, RepeatedErrors};
@@ -127,8 +131,11 @@ impl Replication {
         std::future::pending().await
     }
 
-    /// The fetcher that copies a partition; `None` if this broker leads it, or none does.
+    /// The fetcher that copies a partition; `None` if this broker leads it, none does, or it waits for disk space.
     fn fetcher_of(&self, partition: &Partition) -> Option<FetcherId> {
+        if partition.waits_for_space(self.member.membership().node_id) {
+            return None;
+        }
         let (leadership, (topic, index)) = (partition.leadership(), key(partition));
         let number = (topic.0.as_u128() as u32).wrapping_add(index.0.unsigned_abs()) % self.cluster.replicas.fetchers;
         Some((leadership.leader.filter(|_| !leadership.is_local)?, number))

@@ -4,6 +4,7 @@
 mod support;
 
 mod beside_kafka;
+mod cut_off;
 mod forwarding;
 mod kills;
 mod operating;

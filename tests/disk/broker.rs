@@ -38,6 +38,11 @@ impl InProcess {
         &self.address
     }
 
+    /// `host:port` of the health checks.
+    pub fn console(&self) -> String {
+        self.broker.admin_address().expect("the broker has an admin listener").to_string()
+    }
+
     /// Stops the broker; panics if the stop is not clean.
     pub fn stop(self) {
         self.try_stop().expect("the broker stops cleanly");

@@ -11,6 +11,7 @@ mod support;
 mod broker;
 mod broker_cuts;
 mod cleaning;
+mod cluster;
 mod cold;
 mod commits;
 mod failpoints;

@@ -32,6 +32,8 @@ pub mod vitals;
 pub mod worker;
 
 use std::fs;
+use std::io::{self, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -44,6 +46,14 @@ pub fn mark_as_original(data: &Path) {
         |(i, line): (usize, &str)| if i == 2 { line.split(' ').next().unwrap_or_default() } else { line }.to_owned();
     let lines: Vec<String> = text.lines().enumerate().map(whole).collect();
     fs::write(&path, lines.join("\n") + "\n").expect("the file can be written");
+}
+
+/// The whole response to `/readyz` at this address.
+pub fn readiness(console: &str) -> String {
+    let mut stream = TcpStream::connect(console).expect("the admin listener accepts connections");
+    stream.set_read_timeout(Some(Duration::from_secs(20))).expect("the timeout is not zero");
+    write!(stream, "GET /readyz HTTP/1.0\r\nHost: {console}\r\n\r\n").expect("the request can be sent");
+    io::read_to_string(stream).expect("the admin listener responds")
 }
 
 /// Repeats the check until it succeeds, for up to 20 seconds.

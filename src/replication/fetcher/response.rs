@@ -132,7 +132,7 @@ impl Fetcher {
                 traffic.record(records.records.len() as u64, now);
             }
             let end = partition.positions().log_end.offset;
-            match partition.append_as_follower(fetched.from.epoch, records, now) {
+            match partition.disk().run_append(|| partition.append_as_follower(fetched.from.epoch, records, now)) {
                 Err(error) => self.stall(partition, Cause::Append(error)),
                 // Without a delay: a later response begins with this partition, and then has the whole batch.
                 Ok(()) if !records.records.is_empty() && partition.positions().log_end.offset == end => {

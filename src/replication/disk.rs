@@ -1,0 +1,90 @@
+//! Reports a disk that hangs or is full to the controllers, so that other replicas take over.
+//!
+//! Invariant: such a replica has lost nothing. It leaves the ISR like a broker that stops, not like a lost directory, and so remains an
+//! eligible leader replica (KIP-966). It returns by fetching.
+
+use super::session::Key;
+use super::{Replication, key};
+use crate::kraft::IsrExit;
+use crate::partition::LogHealth;
+use crate::types::{LeaderEpoch, PartitionIndex};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// How often the free space is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Replication {
+    /// Reports the disk until the broker stops.
+    pub async fn watch_disk(self: Arc<Self>) {
+        // A check of the space may hang, too.
+        tokio::join!(self.report_condition(), self.report_space());
+    }
+
+    async fn report_condition(&self) {
+        let mut conditions = self.partitions.disk().subscribe_condition();
+        conditions.mark_changed();
+        while conditions.changed().await.is_ok() {
+            let condition = *conditions.borrow_and_update();
+            self.member.report_disk(|report| report.condition = condition);
+        }
+    }
+
+    async fn report_space(&self) {
+        // The first epoch in which each partition was led here since the disk became full.
+        let mut first_epochs = HashMap::new();
+        loop {
+            let partitions = self.partitions.clone();
+            let checked = tokio::task::spawn_blocking(move || partitions.check_space()).await;
+            // The runtime cancels the check when it stops.
+            if let Err(Ok(panic)) = checked.map_err(|error| error.try_into_panic()) {
+                std::panic::resume_unwind(panic);
+            }
+            let is_full = self.partitions.is_disk_full();
+            let mut exits = self.exits_of_unopened_logs();
+            if is_full {
+                exits.extend(self.exits_of_open_logs(&mut first_epochs));
+            } else {
+                first_epochs.clear();
+            }
+            exits.truncate(IsrExit::AT_ONCE_MAX);
+            self.member.report_disk(|report| (report.is_full, report.exits) = (is_full, exits));
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    fn exits_of_open_logs(&self, first_epochs: &mut HashMap<Key, LeaderEpoch>) -> Vec<IsrExit> {
+        let local = self.member.membership().node_id;
+        let mut exits = Vec::new();
+        for partition in self.partitions.online() {
+            let ((topic, index), leadership) = (key(&partition), partition.leadership());
+            let first_epoch = if leadership.is_local {
+                *first_epochs.entry((topic, index)).or_insert(leadership.epoch)
+            } else {
+                LeaderEpoch::NONE
+            };
+            if partition.must_leave_isr(&leadership, local, first_epoch) {
+                exits.push(IsrExit { topic, index, partition_epoch: leadership.partition_epoch });
+            }
+        }
+        exits
+    }
+
+    /// The exits of replicas whose logs could not be opened for lack of space.
+    fn exits_of_unopened_logs(&self) -> Vec<IsrExit> {
+        let (image, hosted, local) = (self.member.image(), self.partitions.hosted(), self.member.membership().node_id);
+        let mut exits = Vec::new();
+        for here in hosted.topics().filter(|here| here.has_full_disk()) {
+            let partitions = image.topic_by_id(here.id).into_iter().flat_map(|topic| &topic.partitions);
+            for (index, partition) in (0..).map(PartitionIndex).zip(partitions) {
+                let is_replaceable = partition.isr.len() > 1 && partition.isr.contains(&local);
+                if is_replaceable && here.log_health(index) == Some(LogHealth::DiskFull) {
+                    exits.push(IsrExit { topic: here.id, index, partition_epoch: partition.partition_epoch });
+                }
+            }
+        }
+        exits
+    }
+}

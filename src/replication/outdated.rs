@@ -1,0 +1,127 @@
+//! Finds out that this broker has been replaced as a leader although the controllers' metadata does not arrive, by asking other brokers.
+//!
+//! Invariants:
+//! * other brokers are asked only while heartbeats fail or the disk is in trouble, and never by a process that has not reached a controller:
+//!   its stored addresses may be those of the cluster from which its directory was copied;
+//! * a broker stops leading only after another one has shown a newer leader epoch. The loss of all controllers stops nothing.
+
+use super::Replication;
+use crate::kraft::{BrokerState, ClusterMembership, NewerLeaders};
+use crate::partition::PartitionManager;
+use crate::runtime::DiskCondition;
+use crate::types::{BrokerId, Offset, TopicPartition};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use kafka_protocol::messages::MetadataRequest;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info, warn};
+
+const ROUND_PAUSE: Duration = Duration::from_millis(500);
+/// Each response has all partitions of the cluster, so the pause grows by this much for each of them.
+const PAUSE_PER_PARTITION: Duration = Duration::from_micros(100);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+const ASKED_AT_ONCE_MAX: usize = 3;
+/// How late the response to a heartbeat may be.
+const HEARTBEAT_GRACE: Duration = Duration::from_secs(1);
+/// An election that the controllers do not confirm within this time of contact has not happened in this cluster.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(30);
+
+/// If the broker has opened its partitions with metadata from before its registration, they refuse records that other replicas need.
+/// The returned future ends that when the controllers' metadata is applied.
+pub fn await_confirmation(
+    member: &ClusterMembership,
+    partitions: &Arc<PartitionManager>,
+) -> impl Future<Output = ()> + Send + use<> {
+    if member.state() == BrokerState::Alone || partitions.subscribe_applied().borrow().0 <= member.epoch().0 {
+        partitions.distrust_metadata();
+    }
+    let (member, partitions) = (member.clone(), partitions.clone());
+    async move {
+        partitions.wait_applied(Offset(member.registered().await.0 + 1)).await;
+        partitions.confirm_metadata();
+        std::future::pending().await
+    }
+}
+
+impl Replication {
+    /// Looks for newer leaders until the broker stops.
+    pub async fn watch_leaders(self: Arc<Self>) {
+        let mut newer = NewerLeaders::default();
+        let mut asked_at = Instant::now();
+        let mut is_applied = true;
+        for round in 0.. {
+            sleep(ROUND_PAUSE).await;
+            let membership = self.member.membership();
+            let Some(silence) = self.member.time_since_heartbeat() else { continue };
+            let has_contact = silence <= membership.heartbeat_interval + HEARTBEAT_GRACE;
+            let has_bad_disk =
+                self.partitions.is_disk_full() || self.partitions.disk().condition() != DiskCondition::Responsive;
+            if has_contact && !has_bad_disk && !newer.is_outdated() && is_applied {
+                continue;
+            }
+            let image = self.member.image();
+            let partitions: usize = image.topics().map(|topic| topic.partitions.len()).sum();
+            let pause = PAUSE_PER_PARTITION.saturating_mul(u32::try_from(partitions).unwrap_or(u32::MAX));
+            if has_contact && !has_bad_disk {
+                newer.note_contact();
+                if asked_at.elapsed() > CONFIRMED_WITHIN {
+                    newer = NewerLeaders::default();
+                }
+            } else if asked_at.elapsed() >= pause {
+                self.ask_other_brokers(round, &mut newer).await;
+                asked_at = Instant::now();
+            }
+            is_applied = self.give_way(&mut newer);
+        }
+    }
+
+    /// Asks a few brokers, others in each round, and acts on each response as it arrives.
+    async fn ask_other_brokers(&self, round: usize, newer: &mut NewerLeaders) {
+        let (image, local) = (self.member.image(), self.member.membership().node_id);
+        let others = image.brokers.values().filter(|broker| broker.id != local && !broker.fenced);
+        let others: Vec<BrokerId> = others.map(|broker| broker.id).collect();
+        let mut responses = FuturesUnordered::new();
+        for place in 0..others.len().min(ASKED_AT_ONCE_MAX) {
+            let broker = others[(round * ASKED_AT_ONCE_MAX + place) % others.len()];
+            let all_topics = |_| MetadataRequest::default().with_topics(None);
+            responses.push(self.member.send_to_broker(broker, RESPONSE_TIMEOUT, all_topics));
+        }
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(response) => {
+                    newer.add(&self.member.image(), local, &response);
+                    self.give_way(newer);
+                }
+                Err(error) => debug!(%error, "could not ask another broker for the leaders"),
+            }
+        }
+    }
+
+    /// Publishes the newer leaders, and lets the partitions refuse their clients. Returns whether the partitions are up to date. They lag
+    /// behind the image if the disk hangs.
+    fn give_way(&self, newer: &mut NewerLeaders) -> bool {
+        let (image, local) = (self.member.image(), self.member.membership().node_id);
+        newer.remove_known(&image);
+        match (self.member.set_newer_leaders(newer.clone()).is_outdated(), newer.is_outdated()) {
+            (false, true) => {
+                warn!("other brokers have newer metadata from the controllers; sending clients to the new leaders")
+            }
+            (true, false) => info!("this broker's metadata is up to date again"),
+            _ => {}
+        }
+        let mut is_applied = true;
+        for partition in self.partitions.online() {
+            let TopicPartition { partition: index, .. } = *partition.topic_partition();
+            let (topic, applied) = (partition.topic_id(), partition.leadership().epoch);
+            let in_image = image.topic_by_id(topic).and_then(|topic| topic.partition(index));
+            let in_image = in_image.filter(|known| known.leader_epoch > applied && known.leader != Some(local));
+            let reported = newer.after(topic, index, applied).map(|newer| newer.epoch);
+            let epoch = reported.or(in_image.map(|known| known.leader_epoch));
+            is_applied &= epoch.is_none();
+            partition.set_newer_epoch(epoch);
+        }
+        is_applied
+    }
+}
