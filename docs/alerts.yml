@@ -17,7 +17,7 @@ groups:
           summary: "Offline partitions reported by {{ $labels.instance }}: {{ $value }}"
           description: >-
             Clients cannot read or write a partition without a leader. /healthz lists the partitions whose log failed on this broker, and
-            the log has the reason. See "A damaged log" in docs/troubleshooting.md.
+            the log has the reason. See "A damaged log" in docs/troubleshooting.md, and "Partitions without a leader" in docs/recovery.md.
       - alert: KlammFenced
         expr: kafka_server_kafkaserver_brokerstate == 2
         for: 1m
@@ -54,6 +54,15 @@ groups:
           description: >-
             A broker is down or cannot keep up (kafka_server_replicafetchermanager_maxlag). Partitions with fewer than min.insync.replicas
             in-sync replicas reject writes with acks=all.
+      - alert: KlammUncleanElection
+        # A controller may elect before its first scrape.
+        expr: >-
+          increase(kafka_controller_controllerstats_uncleanleaderelections_total[1h]) > 0
+          or (kafka_controller_controllerstats_uncleanleaderelections_total > 0
+            unless kafka_controller_controllerstats_uncleanleaderelections_total offset 1h)
+        annotations:
+          summary: "{{ $labels.instance }} has elected leaders that may lack acknowledged records"
+          description: Its log names the partitions. See "Partitions without a leader" in docs/recovery.md.
       - alert: KlammRecordsSetAside
         expr: klamm_set_aside_folders > 0
         annotations:

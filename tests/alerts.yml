@@ -17,7 +17,7 @@ tests:
               summary: "Offline partitions reported by a: 1"
               description: >-
                 Clients cannot read or write a partition without a leader. /healthz lists the partitions whose log failed on this broker, and
-                the log has the reason. See "A damaged log" in docs/troubleshooting.md.
+                the log has the reason. See "A damaged log" in docs/troubleshooting.md, and "Partitions without a leader" in docs/recovery.md.
 
   - name: disks of all sizes
     interval: 5m
@@ -109,6 +109,18 @@ tests:
       - eval_time: 15m
         expr: count by (instance) (ALERTS{alertname="KlammRecordsSetAside", alertstate="firing"})
         exp_samples: [{labels: '{instance="restarted"}', value: 1}]
+
+  - name: unclean elections
+    interval: 5m
+    input_series:
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{instance="never"}', values: "0x30"}
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{instance="long-ago"}', values: "2x30"}
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{instance="now"}', values: "0x20 1x9"}
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{instance="new"}', values: "_x20 3x10"}
+    promql_expr_test:
+      - eval_time: 2h
+        expr: count by (instance) (ALERTS{alertname="KlammUncleanElection", alertstate="firing"})
+        exp_samples: [{labels: '{instance="now"}', value: 1}, {labels: '{instance="new"}', value: 1}]
 
   - name: logins that fail
     interval: 1m

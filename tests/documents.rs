@@ -36,6 +36,7 @@ const NOT_SETTINGS: &[&str] = &[
     "java.properties",
     "klamm.boot",
     "klamm.format.version",
+    "klamm.log.reports.version",
     "klamm.metadata",
     "klamm.registration",
     "klamm.share.selection.version",
