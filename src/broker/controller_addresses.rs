@@ -66,7 +66,7 @@ pub(super) async fn peer_settings(
     let resolved = resolve(address, listeners).await;
     peers.bootstrap = resolved.others(address, settings);
     // A broker with its own controller is standalone with Kafka's example file, whatever address that has.
-    let must_join = settings.joins_as_voter || (config.cluster.is_none() && !resolved.others.is_empty());
+    let must_join = !settings.bootstrap.is_empty() || (config.cluster.is_none() && !resolved.others.is_empty());
     if !peers.bootstrap.is_empty() && !must_join && !has_joined && peers.initial_voters.len() <= 1 {
         let found = respond_during(listeners, Delay::Asking, quorum::ask_cluster_id(config.node_id, &peers)).await;
         if found.is_none_or(|found| config.cluster_id.as_ref().is_some_and(|wanted| *wanted != found)) {

@@ -128,7 +128,7 @@ impl Broker {
     }
 
     async fn start_on(config: BrokerConfig, clock: Clock, disk: Disk) -> Result<Broker, Error> {
-        let config = Arc::new(membership::keep_standalone(config)?);
+        let config = Arc::new(membership::keep_standalone(as_formatted(config)?)?);
         let supervisor = Supervisor::default();
         let stop = supervisor.stop.clone();
         let listener_security = listener_security(&config)?;
@@ -424,6 +424,14 @@ impl Drop for Broker {
 fn monitor(disk: Disk, config: &BrokerConfig, supervisor: &Supervisor) -> Result<Disk, Error> {
     let monitored = disk.monitored(&config.data_dir, supervisor.stop.clone());
     monitored.map_err(|error| Error::Cluster(format!("could not start the thread that monitors the disk: {error}")))
+}
+
+/// The configuration with what `klamm format` has decided about the node's place in its cluster.
+pub(crate) fn as_formatted(config: BrokerConfig) -> Result<BrokerConfig, Error> {
+    if controller_identity::formatted(&config).is_some_and(|owner| owner.only_joins) {
+        return config.only_joining().map_err(|error| Error::Cluster(error.to_string()));
+    }
+    Ok(config)
 }
 
 /// The ID of the cluster that this node founds.

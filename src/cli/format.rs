@@ -115,6 +115,9 @@ fn format(config: &BrokerConfig, arguments: &Arguments) -> Result<String, Failur
     if founders.len() > 1 && wanted.is_none() && config.proposed_cluster_id.is_none() {
         return Err(Failure::Usage("--initial-controllers: all of them need the same --cluster-id"));
     }
+    if arguments.no_initial_controllers && wanted.is_none() && config.proposed_cluster_id.is_none() {
+        return Err(Failure::Usage("--no-initial-controllers needs the --cluster-id of the cluster to join"));
+    }
     let choices = Choices::parse(release_version.as_deref(), feature, add_scram)?;
     let mut directory = DataDirectory::inspect(Disk::system(), &config.data_dir, config.node_id, Tuning::default())?;
     directory.set_metadata_directory(config.metadata_dir.as_deref())?;
@@ -145,10 +148,13 @@ fn format(config: &BrokerConfig, arguments: &Arguments) -> Result<String, Failur
     if !choices.is_empty() {
         save_choices(&choices, config, (!has_data).then_some(&directory))?;
     }
-    if !has_data && (!founders.is_empty() || !predecessors.is_empty()) {
+    let only_joins = arguments.no_initial_controllers && !is_only_broker(config);
+    if !has_data && (only_joins || !founders.is_empty() || !predecessors.is_empty()) {
         directory.format_as(&cluster_id, TopicId::random())?;
         let mut owner = MetadataOwner::new(cluster_id.clone(), config.node_id, true);
-        (owner.initial_voters, owner.predecessors) = (founders, predecessors.clone());
+        owner.initial_voters = founders;
+        owner.predecessors.clone_from(predecessors);
+        owner.only_joins = only_joins;
         let created = directory.disk().create_folders(&metadata);
         created.map_err(|source| Error::Io { operation: "create", path: metadata.clone(), source })?;
         QuorumStateFile::new(owner).write(directory.disk(), &metadata)?;

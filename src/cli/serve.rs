@@ -89,6 +89,11 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
         Ok(config) => config,
         Err(error) => return refuse(&error),
     };
+    // It may change the warnings.
+    let config = match broker::as_formatted(config) {
+        Ok(config) => config,
+        Err(error) => return refuse(&error),
+    };
     for warning in &config.warnings {
         warn!("{}", printable(warning));
     }

@@ -2,6 +2,7 @@
 //!
 //! Invariant: the directory IDs in the list are ignored. A script that formats a replaced disk must not give it the lost one's identity.
 
+use super::BrokerConfig;
 use super::assignment::Assignment;
 use super::broker_table::setting;
 use super::error::{Error, Place};
@@ -41,7 +42,8 @@ pub(super) fn apply(mut settings: Settings, list: &str) -> Result<Settings, Erro
     };
     settings = settings.with_both_node_ids()?;
     let bootstrap = "controller.quorum.bootstrap.servers";
-    let (name, items): (_, Vec<String>) = if controllers.contains_key(&voters::node_id(&settings)) {
+    settings.only_joins = !controllers.contains_key(&voters::node_id(&settings));
+    let (name, items): (_, Vec<String>) = if !settings.only_joins {
         ("controller.quorum.voters", controllers.iter().map(|(id, address)| format!("{id}@{address}")).collect())
     } else if settings.list(bootstrap).is_empty() {
         (bootstrap, controllers.into_values().collect())
@@ -50,6 +52,24 @@ pub(super) fn apply(mut settings: Settings, list: &str) -> Result<Settings, Erro
     };
     settings.set(name, Some(Assignment { setting: setting(name), scope: String::new(), text: items.join(","), place }));
     Ok(settings)
+}
+
+impl BrokerConfig {
+    /// This configuration for a node that was formatted with `--no-initial-controllers`. A static quorum is not affected.
+    ///
+    /// # Errors
+    /// The node cannot join a cluster with these settings.
+    pub fn only_joining(self) -> Result<BrokerConfig, Error> {
+        if self.settings.only_joins || !self.settings.list("controller.quorum.voters").is_empty() {
+            return Ok(self);
+        }
+        let mut settings = self.settings.clone();
+        let of_settings = BrokerConfig::resolve(settings.clone(), self.native())?.warnings;
+        settings.only_joins = true;
+        let mut joining = BrokerConfig::resolve(settings, self.native())?;
+        joining.warnings.extend(self.warnings.into_iter().filter(|warning| !of_settings.contains(warning)));
+        Ok(BrokerConfig { cluster_id: self.cluster_id, proposed_cluster_id: self.proposed_cluster_id, ..joining })
+    }
 }
 
 #[cfg(test)]
@@ -73,5 +93,29 @@ mod tests {
         assert!(load("0", "controller,broker", "").unwrap().warnings.is_empty());
         let refused = load("0", "controller,broker", "0@a:dir").unwrap_err().to_string();
         assert!(refused.starts_with("KAFKA_INITIAL_CONTROLLERS: write each"), "{refused}");
+    }
+
+    #[test]
+    fn a_controller_that_is_not_initial_joins_at_a_single_address() {
+        let load = |more: (&str, &str)| {
+            let variables = [
+                ("KAFKA_PROCESS_ROLES", "broker,controller"),
+                ("KAFKA_LISTENERS", "PLAINTEXT://:9092,CONTROLLER://:9093"),
+                ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+                ("KAFKA_UNKNOWN", ""),
+                more,
+            ];
+            let environment: Environment =
+                variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+            BrokerConfig::load_in(&environment, None, &Flags::default()).unwrap()
+        };
+        let unformatted = load(("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "a:9093"));
+        assert!(unformatted.controller.is_none());
+        for config in [unformatted.only_joining().unwrap(), load(("KAFKA_INITIAL_CONTROLLERS", "0@a:9093:dir"))] {
+            let warns = |part: &str| config.warnings.iter().any(|warning| warning.message.contains(part));
+            assert!(warns("unknown setting") && !warns("no broker can join"), "{:?}", config.warnings);
+            let controller = config.controller.unwrap();
+            assert!(controller.bootstrap == ["a:9093"] && !controller.joins_as_voter);
+        }
     }
 }

@@ -27,7 +27,7 @@ pub struct ControllerConfig {
     pub unclean_leader_election: bool,
     /// `controller.quorum.voters`: the controllers that found a new cluster, with their addresses.
     pub voters: BTreeMap<BrokerId, String>,
-    /// `controller.quorum.bootstrap.servers`, if it has several addresses or this node joins as a voter.
+    /// `controller.quorum.bootstrap.servers`, if it has several addresses or this node must join a cluster.
     pub bootstrap: Vec<String>,
     /// The address in `controller.quorum.bootstrap.servers`, if it is the only one. It may be that of this node.
     pub single_bootstrap: Option<String>,

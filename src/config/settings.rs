@@ -26,6 +26,8 @@ pub(super) struct Settings {
     for_listeners: BTreeMap<String, Assignment>,
     /// The names in `common` whose values follow from other settings.
     implied: BTreeSet<&'static str>,
+    /// Whether the node is known not to be an initial controller, so that even a single bootstrap server is another node.
+    pub(super) only_joins: bool,
     /// The login modules of listeners without a `sasl.jaas.config` of their own.
     pub(super) login_file: LoginFile,
 }

@@ -37,7 +37,8 @@ pub(super) fn voters(settings: &Settings) -> Result<BTreeMap<BrokerId, String>, 
 /// The addresses of other controllers in `controller.quorum.bootstrap.servers`, for a controller.
 pub(super) fn bootstrap(settings: &Settings) -> Vec<String> {
     let list = settings.list("controller.quorum.bootstrap.servers");
-    if list.len() > 1 || settings.boolean("controller.quorum.auto.join.enable") { list } else { Vec::new() }
+    let joins = settings.only_joins || settings.boolean("controller.quorum.auto.join.enable");
+    if list.len() > 1 || joins { list } else { Vec::new() }
 }
 
 pub(super) fn node_id(settings: &Settings) -> BrokerId {

@@ -71,6 +71,9 @@ pub struct MetadataOwner {
     /// The controllers of Apache Kafka with whose metadata the log begins, if `klamm format` has named them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub predecessors: Vec<String>,
+    /// Whether `klamm format` has ruled out that this node founds a cluster.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub only_joins: bool,
     /// Whether the data directory had its cluster ID before the first start, so that the node takes no other one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub was_formatted: bool,
@@ -144,6 +147,7 @@ impl MetadataOwner {
             log_end: Offset::ZERO,
             initial_voters: BTreeMap::new(),
             predecessors: Vec::new(),
+            only_joins: false,
             was_formatted: false,
             voter_directory: None,
             recovered_at: 0,

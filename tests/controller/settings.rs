@@ -147,3 +147,34 @@ fn the_options_of_kafka_storage_give_a_new_cluster_its_users_and_features() {
         assert!(klamm(&["user", "list", "-b", broker.address()]).output.contains("alice"));
     }
 }
+
+#[test]
+fn a_node_without_initial_controllers_waits_for_the_standalone_one() {
+    let (addresses, folder) = (addresses(23_100), tempfile::tempdir().unwrap());
+    let formatted = |id: usize, option: &str| {
+        let (directory, file) = (tempfile::tempdir().unwrap(), folder.path().join(format!("{id}.properties")));
+        let settings = format!(
+            "node.id={id}\nprocess.roles=broker,controller\nlisteners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}\n\
+             controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers={}\nlog.dirs={}\n\
+             controller.quorum.fetch.timeout.ms=500\n",
+            addresses[id - 1],
+            addresses[0],
+            directory.path().join("data").display()
+        );
+        fs::write(&file, settings).unwrap();
+        klamm(&["format", "-t", "ours", "-c", file.to_str().unwrap(), option]).expect_success("klamm format");
+        let mut serve = std::process::Command::new(env!("CARGO_BIN_EXE_klamm"));
+        serve.args(["serve", "--config"]).arg(file);
+        (directory, serve)
+    };
+    let (directory, serve) = formatted(2, "--no-initial-controllers");
+    let log = directory.path().join("broker.log");
+    let two = std::thread::spawn(move || Broker::start_by(directory, serve).0);
+    wait_until("node 2 waits", || {
+        fs::read_to_string(&log).is_ok_and(|log| log.contains("waiting for other controllers"))
+    });
+    let (directory, serve) = formatted(1, "--standalone");
+    let one = Broker::start_by(directory, serve).0;
+    let two = two.join().unwrap();
+    write(&[&one, &two], &replicated(&[&two], 2), "in one cluster");
+}
