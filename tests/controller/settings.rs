@@ -85,6 +85,12 @@ fn initial_controllers_with_two_replicas_and_separate_metadata_take_writes_while
     klamm(&inherit).expect_success("klamm config set");
     assert!(one.stop().0.success());
     write(&[&two, &three], &topic, "one replica is enough");
+
+    let file = one.directory().join("server.properties");
+    let running = two.directory().join("metadata");
+    fs::write(&file, format!("log.dirs={}\nmetadata.log.dir={}", one.data().display(), running.display())).unwrap();
+    let refused = klamm(&["cluster", "recover", "--yes", "--config", file.to_str().unwrap()]);
+    assert!(refused.errors.contains("is in use by another process"), "{}", refused.errors);
 }
 
 #[test]

@@ -38,9 +38,12 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let config = config.map_err(|error| usage(error.to_string()))?;
     let (path, folder) = (&config.data_dir, config.metadata_folder());
     if !matches!(Quorum::find(&folder).map_err(failed(path))?, Found::Log(_)) {
-        return Err(failed(path)("it is not the data directory of a controller"));
+        return Err(failed(path)(
+            "it is not the data directory of a controller. If the node has a metadata.log.dir, use --config",
+        ));
     }
-    let (directory, node_id) = lock(path, config.node_id).map_err(failed(path))?;
+    let (mut directory, node_id) = lock(path, config.node_id).map_err(failed(path))?;
+    directory.set_metadata_directory(config.metadata_dir.as_deref()).map_err(failed(path))?;
     let (Some(cluster_id), Some(directory_id)) = (directory.cluster_id().cloned(), directory.directory_id()) else {
         return Err(failed(path)("meta.properties is missing or damaged; start the node once, which restores it"));
     };
