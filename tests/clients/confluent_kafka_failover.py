@@ -3,16 +3,20 @@
 * One idempotent producer for each partition writes numbers. Transactional producers write each number to two partitions.
 * No idempotent producer writes to several partitions: if one of them rejects a sequence number, librdkafka starts a new epoch for all, and
   can write a batch twice (its issue 4953), with Apache Kafka too.
+* It also starts a new epoch if a request is rejected for its sequence number because an earlier one has failed. Where a test allows that,
+  the records that were under way at this moment may exist once more.
 * At the end, each acknowledged record must exist once, in order and at its offset. Aborted records must not.
 """
 
+import logging
 import random
+import re
 import signal
 import sys
 import threading
 import time
 from dataclasses import dataclass, field
-from typing import Dict, List, Optional, Tuple
+from typing import Callable, Dict, List, Optional, Set, Tuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
@@ -33,6 +37,22 @@ class History:
     written: Dict[int, List[Optional[int]]] = field(default_factory=dict)
     """By name and number: the two partitions, and whether it was committed; `None` where nobody knows."""
     transactions: Dict[Tuple[str, int], Tuple[Tuple[int, int], Optional[bool]]] = field(default_factory=dict)
+    """By partition: the numbers that were under way each time that the producer started a new epoch."""
+    resent: Dict[int, List[range]] = field(default_factory=dict)
+
+
+def without_resent(there: List[Tuple[int, int]], resent: List[range]) -> List[Tuple[int, int]]:
+    """Removes from numbers and offsets the first attempt of what a producer has sent again in a new epoch."""
+    kept: List[Tuple[int, int]] = []
+    unused = list(resent)
+    for number, offset in there:
+        if kept and number <= kept[-1][0]:
+            epoch = next((numbers for numbers in unused if number in numbers and kept[-1][0] in numbers), None)
+            if epoch is not None:
+                unused.remove(epoch)
+                kept = [earlier for earlier in kept if earlier[0] < number]
+        kept.append((number, offset))
+    return kept
 
 
 def problems(history: History, found: Found) -> List[str]:
@@ -51,7 +71,7 @@ def problems(history: History, found: Found) -> List[str]:
             said.append("partition %d: %s %s comes too late" % (partition, writer, number))
         last[partition, writer] = int(number)
     for partition, offsets in history.written.items():
-        there = plain.get(partition, [])
+        there = without_resent(plain.get(partition, []), history.resent.get(partition, []))
         known = dict(there)
         expected = [(number, known.get(number, -1) if offset is None else offset) for number, offset in enumerate(offsets)]
         if there == expected:
@@ -69,13 +89,30 @@ def problems(history: History, found: Found) -> List[str]:
     return said
 
 
+class NewEpochs(logging.Handler):
+    """Finds in the log of a producer that it starts a new epoch after a rejected sequence number."""
+
+    def __init__(self, found: Callable[[], None]) -> None:
+        super().__init__()
+        self.found = found
+        self.ended: Set[str] = set()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        # Each rejected request has such a line, with the producer ID and epoch that end.
+        line = re.search(r"for (PID\S+) epoch bump .*: skipped sequence numbers", record.getMessage())
+        if line and line[1] not in self.ended:
+            self.ended.add(line[1])
+            self.found()
+
+
 class Work:
     """The producers."""
 
     # Seconds between two numbers.
     PAUSE = 0.002
     # Further settings of the idempotent producers.
-    WRITING: Dict[str, int] = {"message.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 1000}
+    WRITING: Dict[str, int] = {"message.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 1000, "max.in.flight": 5}
+    ALLOWS_NEW_EPOCHS = False
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
         self.common = {"bootstrap.servers": servers, "socket.timeout.ms": 5000, "reconnect.backoff.max.ms": 500}
@@ -93,8 +130,8 @@ class Work:
 
     def write(self) -> None:
         """Writes numbers to all partitions, in the order in which they are acknowledged."""
-        clients = [Producer({**self.common, "enable.idempotence": True, "linger.ms": 1, **self.WRITING}) for _ in range(self.partitions)]
         sent = [0] * self.partitions
+        clients = [self.producer(partition, sent) for partition in range(self.partitions)]
         since: Dict[Tuple[int, int], float] = {}
 
         def acknowledged(error: Optional[KafkaError], message: Message) -> None:
@@ -119,6 +156,14 @@ class Work:
             time.sleep(self.PAUSE)
         if sum(client.flush(SECONDS) for client in clients) > 0:
             self.failures.append("not everything was acknowledged in the end")
+
+    def producer(self, partition: int, sent: List[int]) -> Producer:
+        settings = {**self.common, "enable.idempotence": True, "linger.ms": 1, **self.WRITING}
+        if not self.ALLOWS_NEW_EPOCHS:
+            return Producer(settings)
+        resent, logger = self.history.resent.setdefault(partition, []), logging.Logger("producer")
+        logger.addHandler(NewEpochs(lambda: resent.append(range(len(self.history.written[partition]), sent[partition]))))
+        return Producer({**settings, "debug": "eos"}, logger=logger)
 
     def transact(self, name: str) -> None:
         """Writes each number to two partitions at once, or to none."""
@@ -243,4 +288,9 @@ def plant() -> int:
     }
     missed = [name for name, found in faults.items() if not problems(history, found)]
     assert not missed, missed
+    # A new epoch explains one repetition of the records that were under way, and nothing else.
+    twice = [(0, 0), (1, 1), (2, 2), (1, 3), (2, 4)]
+    assert without_resent(twice, [range(1, 3)]) == [(0, 0), (1, 3), (2, 4)]
+    assert without_resent(twice, [range(2, 3)]) == [(0, 0), (1, 1), (2, 2), (1, 3), (2, 4)]
+    assert without_resent([*twice, (2, 5)], [range(1, 3)]) == [(0, 0), (1, 3), (2, 4), (2, 5)]
     return len(faults)

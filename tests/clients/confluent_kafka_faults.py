@@ -8,7 +8,6 @@
 
 import logging
 import os
-import re
 import sys
 import threading
 import time
@@ -24,39 +23,25 @@ PROTOCOLS = ["classic", "consumer"]
 # A member is replaced after this time, so that the group often continues from its commits.
 MEMBER_SECONDS = 8
 ACLS_PER_TOPIC = 40
-# librdkafka can write a batch twice if others were in flight behind it while a broker of Apache Kafka stops.
 HAS_KAFKA = os.environ.get("HAS_KAFKA") == "true"
-# The folder of the cluster, with one for each node.
+# The folder of the cluster.
 NODES = Path(os.environ.get("NODES", "."))
 
 
-class Coordinators(logging.Handler):
-    """Follows the coordinator of a group in the log of its members, and keeps that log in the folder of the cluster."""
-
-    def __init__(self, group: str) -> None:
-        super().__init__()
-        self.file = (NODES / ("group-%s.log" % group)).open("w", buffering=1)
-        self.is_kafka = False
-        # The last time at which the coordinator was Apache Kafka's.
-        self.kafka_time = float("-inf")
-
-    def emit(self, record: logging.LogRecord) -> None:
-        print("%.3f %s" % (record.created, record.getMessage()), file=self.file)
-        change = re.search(r"changing coordinator -?\d+ -> (\d+)", record.getMessage())
-        if change and self.is_kafka:
-            self.kafka_time = time.monotonic()
-        if change:
-            self.is_kafka = (NODES / change[1] / "program").read_text() == "Kafka"
-
-    def was_kafka_since(self, since: float) -> bool:
-        return self.is_kafka or self.kafka_time >= since
+def member_log(group: str) -> logging.Logger:
+    """The log of a group's members, in the folder of the cluster. It shows which offsets they committed, and which they were given."""
+    logger, file = logging.Logger(group), logging.FileHandler(NODES / ("group-%s.log" % group))
+    file.setFormatter(logging.Formatter("%(created).3f %(message)s"))
+    logger.addHandler(file)
+    return logger
 
 
 class Everything(Work):
     """Producers, consumers and an administrator."""
 
     PAUSE = 0.02
-    WRITING = {**Work.WRITING, "max.in.flight": 1 if HAS_KAFKA else 5}
+    # A broker of Apache Kafka that gains a partition can reject one request as a follower and the next one for its sequence number.
+    ALLOWS_NEW_EPOCHS = HAS_KAFKA
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
         super().__init__(servers, topic, partitions)
@@ -83,10 +68,7 @@ class Everything(Work):
         """Reads as the only member of a group, at least until it has committed for each partition."""
         committed, reached = self.commits[protocol], [0] * self.partitions
         runs: Dict[int, anomalies.Run] = {}
-        coordinators, logger = Coordinators(protocol), logging.Logger(protocol)
-        logger.addHandler(coordinators)
-        # When the last acknowledged commit of each partition began.
-        commit_times = [0.0] * self.partitions
+        logger = member_log(protocol)
 
         def assigned(_: Consumer, places: List[TopicPartition]) -> None:
             for index in (place.partition for place in places):
@@ -106,23 +88,22 @@ class Everything(Work):
                 if message is None or message.error() is not None:
                     continue
                 run = runs[message.partition()]
-                if not run.records and message.offset() < run.committed and coordinators.was_kafka_since(commit_times[run.partition]):
-                    print("note: at %.3f, group %s of Apache Kafka continued at offset %d: %r" % (time.time(), protocol, message.offset(), run))
-                    run.committed = message.offset()
+                if not run.records:
+                    logger.info("partition %d starts at %d; the last commit was %d", run.partition, message.offset(), run.committed)
                 run.records.append((message.offset(), message.value().decode(), time.monotonic()))
                 reached[message.partition()] = max(reached[message.partition()], message.offset() + 1)
                 if time.monotonic() > due:
-                    self.commit(client, committed, commit_times)
+                    self.commit(client, committed)
+                    logger.info("acknowledged commits: %r", committed)
                     due = time.monotonic() + 0.2
             client.close()
 
     @staticmethod
-    def commit(client: Consumer, committed: List[int], times: List[float]) -> None:
-        since = time.monotonic()
+    def commit(client: Consumer, committed: List[int]) -> None:
         try:
             for place in client.commit(asynchronous=False):
                 if place.error is None and place.offset >= 0:
-                    committed[place.partition], times[place.partition] = place.offset, since
+                    committed[place.partition] = place.offset
         except KafkaException:
             pass
 
