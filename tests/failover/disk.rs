@@ -1,5 +1,6 @@
-//! The disk of a node: an ext4 file system in a file, which can fill up, fail, and lose what was not synced. Needs root.
+//! The disk of a node: an ext4 file system in a file, which can fill up, hang, fail, and lose what was not synced. Needs root.
 
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,16 +18,26 @@ const SHUT_DOWN: &str = "import fcntl, os, struct, sys\n\
 pub struct Disk {
     image: String,
     mount: String,
+    is_frozen: Cell<bool>,
 }
 
 impl Disk {
     /// Mounts an empty disk at an existing folder. `None` if this machine cannot.
     pub fn create(mount: &Path) -> Option<Disk> {
         let mount = mount.to_str()?.to_owned();
-        let disk = Disk { image: format!("{mount}.ext4"), mount };
-        File::create(&disk.image).and_then(|file| file.set_len(BYTES)).ok()?;
-        let options = ["-q", "-m", "0", "-N", "20000", "-J", "size=16", &disk.image];
-        (works("mkfs.ext4", &options) && disk.mount()).then_some(disk)
+        let disk = Disk { image: format!("{mount}.ext4"), mount, is_frozen: Cell::new(false) };
+        (disk.format() && disk.mount()).then_some(disk)
+    }
+
+    /// Mounts an empty disk in place of this one.
+    pub fn replace(&self) {
+        let is_removed = works("umount", &[&self.mount]) && fs::remove_file(&self.image).is_ok();
+        assert!(is_removed && self.format() && self.mount(), "the disk can be replaced");
+    }
+
+    fn format(&self) -> bool {
+        let options = ["-q", "-m", "0", "-N", "20000", "-J", "size=16", &self.image];
+        File::create(&self.image).and_then(|file| file.set_len(BYTES)).is_ok() && works("mkfs.ext4", &options)
     }
 
     fn mount(&self) -> bool {
@@ -41,6 +52,19 @@ impl Disk {
     /// Drops the page cache of a failed disk, and replays its journal, as a restart of the machine does.
     pub fn remount(&self) {
         assert!(works("umount", &[&self.mount]) && self.mount(), "the file system can be mounted again");
+    }
+
+    /// From now on, all writes wait. A process cannot exit during such a write.
+    pub fn freeze(&self) {
+        assert!(works("mountpoint", &["-q", &self.mount]), "only a file system of its own is frozen");
+        assert!(works("fsfreeze", &["--freeze", &self.mount]), "the file system can be frozen");
+        self.is_frozen.set(true);
+    }
+
+    pub fn thaw(&self) {
+        if self.is_frozen.replace(false) {
+            works("fsfreeze", &["--unfreeze", &self.mount]);
+        }
     }
 
     /// Occupies all free space.

@@ -26,6 +26,7 @@ pub enum Fault {
     /// A voter is removed and added again. The active controller is killed during one of both changes.
     ChangeOfVoters,
     PowerCutOfAll,
+    PowerCutOfAllAndLostDisk,
 }
 
 use Fault::*;
@@ -88,9 +89,12 @@ pub fn inject(fault: Fault, cluster: &mut Cluster, random: &mut Random) {
                 change_voter(cluster, (host, other), if is_removal { 2 } else { 3 }, kill_after);
             }
         }
-        PowerCutOfAll => {
+        PowerCutOfAll | PowerCutOfAllAndLostDisk => {
             cluster.nodes.iter().for_each(|node| node.signal(Signal::KILL));
             cluster.nodes.iter_mut().for_each(Node::cut_power);
+            if fault == PowerCutOfAllAndLostDisk {
+                cluster.node(host).replace_disk();
+            }
             cluster.nodes.iter_mut().for_each(Node::start);
         }
     }

@@ -1,6 +1,7 @@
 //! Faults of nodes, links, disks and clocks in clusters of Klamm and Apache Kafka, each node on a simulated host.
 //!
 //! * Clients work all the time. At the end, everything that was acknowledged exists once, and all replicas are equal (`ledger.rs`).
+//! * `faults.rs` has faults that are repaired, and `disasters/` those that last, with the actions of operators.
 //! * `KLAMM_TEST_ROUNDS` sets the number of faults, and `KLAMM_TEST_SEED` selects them.
 //! * Tests are skipped, with a notice on standard error, without root, `ip`, loop devices, libfaketime, a JDK, Maven or Python.
 
@@ -10,6 +11,7 @@ mod support;
 mod cluster;
 mod compacted;
 mod costs;
+mod disasters;
 mod disk;
 mod faults;
 mod ledger;
@@ -35,6 +37,11 @@ const ROUNDS: usize = 5;
 /// Only one test at a time, because a cluster uses both cores.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
+/// The number in an environment variable.
+fn variable(name: &str) -> Option<usize> {
+    std::env::var(name).ok().map(|value| value.parse().expect("the variable is a number"))
+}
+
 /// Injects the faults in a random order, each one once before any is repeated.
 fn survive(layout: Layout, faults: &[Fault]) {
     let _alone = ONE_AT_A_TIME.lock();
@@ -42,7 +49,7 @@ fn survive(layout: Layout, faults: &[Fault]) {
     let Some(mut cluster) = Cluster::start(&Layout { settings: layout.settings + WITH_ACLS, ..layout }) else { return };
     let clients = ledger::start(program, &cluster);
     let (mut random, mut left) = (Random::seeded(), Vec::new());
-    let rounds = std::env::var("KLAMM_TEST_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().expect("a number"));
+    let rounds = variable("KLAMM_TEST_ROUNDS").unwrap_or(ROUNDS);
     for round in 1..=rounds {
         if left.is_empty() {
             left = faults.to_vec();
@@ -75,7 +82,8 @@ fn a_broker_of_apache_kafka_survives_faults_among_three_nodes() {
 
 #[test]
 fn synced_records_and_all_metadata_survive_a_power_cut_of_all_nodes() {
-    survive(Layout { settings: "log.flush.interval.messages=1\n".into(), ..on_machines() }, &[Fault::PowerCutOfAll]);
+    let layout = Layout { settings: "log.flush.interval.messages=1\n".into(), ..on_machines() };
+    survive(layout, &[Fault::PowerCutOfAll, Fault::PowerCutOfAllAndLostDisk]);
 }
 
 #[test]

@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::os::fd::AsFd;
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
@@ -22,7 +23,8 @@ pub struct Network {
 impl Network {
     /// Creates a network with these hosts. Returns `None` and prints a notice without root or `ip`.
     pub fn build(wanted_for: &str, hosts: &[u8]) -> Option<Network> {
-        let name = format!("klamm-{}", std::process::id());
+        static BUILT: AtomicUsize = AtomicUsize::new(0);
+        let name = format!("klamm-{}.{}", std::process::id(), BUILT.fetch_add(1, Relaxed));
         if !rustix::process::geteuid().is_root() || !works("ip", &["netns", "add", &name]) {
             print_skipped(&format!("{wanted_for}: network namespaces need root and `ip`"));
             return None;

@@ -1,6 +1,7 @@
 //! A node of Klamm or Apache Kafka on a simulated host.
 
 use std::fs::{self, File};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -31,6 +32,8 @@ pub enum Role {
 }
 
 pub struct Node {
+    pub id: u8,
+    /// The same as the ID, unless the node was moved.
     pub host: u8,
     pub role: Role,
     pub program: Program,
@@ -57,6 +60,7 @@ impl Node {
         let directory = parent.join(host.to_string());
         fs::create_dir_all(directory.join("disk")).expect("a folder can be made");
         let node = Node {
+            id: host,
             host,
             role,
             program: Program::Klamm,
@@ -71,7 +75,7 @@ impl Node {
 
     /// Writes the settings for the next start. They take precedence over those that follow from the role.
     pub fn configure(&self, settings: &str) {
-        let (id, at, data) = (self.host, address(self.host), self.data());
+        let (id, at, data) = (self.id, address(self.host), self.data());
         let (roles, listeners) = match self.role {
             Role::Broker => ("broker", format!("PLAINTEXT://{at}:9092")),
             Role::Controller => ("controller", format!("CONTROLLER://{at}:9093")),
@@ -88,8 +92,6 @@ impl Node {
     /// Selects this release of Apache Kafka for the next start, or else Klamm.
     pub fn set_program(&mut self, network: &Network, kafka: Option<&Tools>) {
         self.program = kafka.map_or(Program::Klamm, |_| Program::Kafka);
-        // The clients read this file: Apache Kafka's group coordinator has an anomaly of its own.
-        fs::write(self.directory.join("program"), format!("{:?}", self.program)).expect("the file can be written");
         let mut command = kafka.map_or_else(klamm_command, |tools| tools.command("kafka.Kafka"));
         if kafka.is_none() {
             command.args(["serve", "--config"]);
@@ -97,12 +99,22 @@ impl Node {
         self.command = network.on(self.host, command.arg(self.settings_file()));
     }
 
+    /// Gives the node a disk of its own. Returns `None` and prints a notice if that is not possible.
+    pub fn add_disk(&mut self) -> Option<()> {
+        self.disk = Disk::create(&self.directory.join("disk"));
+        if self.disk.is_none() {
+            print_skipped("faults of disks: they need loop devices and mkfs.ext4");
+            return None;
+        }
+        Some(())
+    }
+
     /// Gives the node a disk of its own, and Klamm a clock. Returns `None` and prints a notice if that is not possible.
     pub fn add_machine(&mut self) -> Option<()> {
         let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
-        self.disk = Disk::create(&self.directory.join("disk"));
-        if self.disk.is_none() || !Path::new(&library).exists() {
-            print_skipped("faults of disks and clocks: they need loop devices, mkfs.ext4 and libfaketime");
+        self.add_disk()?;
+        if !Path::new(&library).exists() {
+            print_skipped("faults of clocks: they need libfaketime");
             return None;
         }
         if self.program == Program::Klamm {
@@ -142,10 +154,27 @@ impl Node {
 
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} is already running", self.host);
-        let log =
-            File::options().create(true).append(true).open(self.directory.join("log")).expect("a log can be opened");
+        let log = self.open_log();
         self.command.stdin(Stdio::null()).stdout(log.try_clone().expect("a file can be shared")).stderr(log);
         self.process = Some(self.command.spawn().expect("a node can be started"));
+    }
+
+    /// Whether there is a process. It may have failed.
+    pub fn is_started(&self) -> bool {
+        self.process.is_some()
+    }
+
+    fn open_log(&self) -> File {
+        File::options().create(true).append(true).open(self.directory.join("log")).expect("a log can be opened")
+    }
+
+    /// The output of all processes of this node.
+    pub fn log(&self) -> String {
+        String::from_utf8_lossy(&fs::read(self.directory.join("log")).expect("the node was started")).into_owned()
+    }
+
+    pub fn annotate_log(&self, line: &str) {
+        self.open_log().write_all(format!("== {line}\n").as_bytes()).expect("the log can be written");
     }
 
     pub fn signal(&self, signal: Signal) {
@@ -194,6 +223,11 @@ impl Node {
     /// Ends the process, and drops everything that it has not synced.
     pub fn cut_power(&mut self) {
         self.kill();
+        self.reset_machine();
+    }
+
+    /// Drops everything that the ended process has not synced.
+    pub fn reset_machine(&self) {
         self.disk().fail();
         self.disk().remount();
         // The file names this boot of the real machine.
@@ -204,6 +238,19 @@ impl Node {
     pub fn lose_disk(&mut self) {
         self.kill();
         fs::remove_dir_all(self.data()).expect("the data can be deleted");
+    }
+
+    /// Ends the process if there is one, and gives the node an empty disk.
+    pub fn replace_disk(&mut self) {
+        self.end_in_any_state();
+        self.disk().replace();
+    }
+
+    fn end_in_any_state(&mut self) {
+        let mut process = self.process.take();
+        let _ = process.as_mut().map(Child::kill);
+        self.disk.iter().for_each(Disk::thaw);
+        let _ = process.as_mut().map(Child::wait);
     }
 
     /// Sets the wall clock so many seconds ahead of the real one.
@@ -243,9 +290,6 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.end_in_any_state();
     }
 }

@@ -55,6 +55,14 @@ impl Client {
         TcpStream::connect(address).ok().map(Client::on)
     }
 
+    /// Connects to a broker that may be unreachable or frozen. The connection, and each response, may take this time.
+    pub fn connect_within(address: &str, timeout: Duration) -> Option<Client> {
+        let address = address.parse().expect("an address and a port");
+        let client = Client::on(TcpStream::connect_timeout(&address, timeout).ok()?);
+        client.stream.set_read_timeout(Some(timeout)).expect("a socket takes a timeout");
+        Some(client)
+    }
+
     fn on(stream: TcpStream) -> Client {
         stream.set_nodelay(true).expect("a socket takes TCP_NODELAY");
         stream.set_read_timeout(Some(READ_TIMEOUT)).expect("a socket takes a timeout");
