@@ -102,12 +102,16 @@ impl GroupCoordinator {
             let missing = found.uninitialized(&request.member_id, &image);
             let (records, epoch) =
                 if missing.is_empty() { Default::default() } else { found.begin_initialization(&missing, &image) };
-            Ok((records, (missing, epoch)))
+            let added = found.added(&missing);
+            Ok((records, (missing, added, epoch)))
         });
-        let (missing, epoch) = begun.await?;
-        let outcomes = self
-            .initialize_states(group, &missing, |key| async move { states.initialize(&key, epoch, None).await })
-            .await?;
+        let (missing, added, epoch) = begun.await?;
+        let initialize = |key: ShareKey| {
+            // Producers write to an added partition before the group has it, so `share.auto.offset.reset` would skip records.
+            let is_added = added.get(&key.topic).is_some_and(|indexes| indexes.contains(&key.partition));
+            async move { states.initialize(&key, epoch, is_added.then_some(Offset::ZERO)).await }
+        };
+        let outcomes = self.initialize_states(group, &missing, initialize).await?;
         if let Some(error) = outcomes.values().find_map(|outcome| outcome.err()) {
             warn!(%group, %error, "could not initialize the state of a share group; its members try again");
         }

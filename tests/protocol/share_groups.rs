@@ -1,6 +1,7 @@
 //! Share groups (KIP-932) where Klamm does more than Apache Kafka: fetches that wake, settings that are refused, dead letters that wait.
 
-use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::{CreatePartitionsRequest, GroupId, ShareGroupHeartbeatRequest};
 use klamm::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use klamm::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest};
 use klamm::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
@@ -9,7 +10,7 @@ use crate::support::batch::Batch;
 use crate::support::broker::{Broker, DATA, command};
 use crate::support::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values};
+use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values, wait_until_led};
 use crate::support::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request};
 use crate::support::wait_until;
 
@@ -212,4 +213,18 @@ fn a_group_whose_offsets_were_set_while_it_was_empty_reads_from_there() {
     );
     create_group(&[fixture.broker.address().to_owned()], GROUP, &fixture.topic, &[]);
     assert_eq!(fixture.member().fetch(9, LONG_MS), [one(0, 1)]);
+}
+
+#[test]
+fn a_partition_that_is_added_is_read_from_its_first_record() {
+    let Fixture { broker: _broker, mut client, topic } = Fixture::start(&[]);
+    let more = CreatePartitionsTopic::default().with_name(topic.name.clone()).with_count(2).with_assignments(None);
+    let request = CreatePartitionsRequest::default().with_topics(vec![more]).with_timeout_ms(LONG_MS);
+    assert_eq!(client.call(&request, 3).results[0].error_code, 0);
+    wait_until_led(&mut client, &topic.name);
+    produce_at(&mut client, &topic, 1, Batch::of(&["job"]).build(), 0);
+    let join = ShareGroupHeartbeatRequest::default().with_group_id(GroupId(text(GROUP))).with_member_id(text("a"));
+    client.call(&join.with_subscribed_topic_names(Some(vec![topic.name.clone()])), 1);
+    let response = client.call(&ShareSession::new(GROUP, topic.id, [1]).fetch(9, LONG_MS), VERSION);
+    assert_eq!(acquired(&response), Ok(vec![Acquired { partition: 1, ..one(0, 1) }]));
 }

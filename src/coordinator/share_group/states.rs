@@ -2,8 +2,10 @@
 //!
 //! A change has three steps: the group marks the partitions, the share coordinators change their states, and the group stores the result.
 //!
-//! Invariant: every partition that may have a state is in the group's record, also after a crash between the steps. So deleting the group
-//! leaves no state behind.
+//! Invariants:
+//! * every topic that may have a state is in the group's record, also after a crash between the steps. So deleting the group leaves no
+//!   state behind;
+//! * the record has all partitions that a topic had when the group first used it. Others were added later, and are not marked.
 
 use super::ShareGroup;
 use super::record::{NamedPartitions, PartitionStates, ShareGroupRecord};
@@ -27,14 +29,28 @@ impl ShareGroup {
         names.filter_map(|name| missing(image.topic(name)?)).collect()
     }
 
-    /// Marks partitions whose states are about to be initialized. Returns the records and the epoch of the new states.
+    /// Those of these partitions that were added to their topic after the group first used it. All their records are new to the group.
+    pub(in crate::coordinator) fn added(&self, partitions: &Partitions) -> Partitions {
+        let added = |(id, indexes): (&TopicId, &BTreeSet<PartitionIndex>)| {
+            let sets = [&self.states.initializing, &self.states.initialized];
+            let known: Vec<_> = sets.into_iter().filter_map(|topics| topics.get(id)).collect();
+            let is_added = |index: &PartitionIndex| known.iter().all(|(_, known)| !known.contains(index));
+            (!known.is_empty()).then(|| (*id, indexes.iter().copied().filter(is_added).collect()))
+        };
+        partitions.iter().filter_map(added).collect()
+    }
+
+    /// Marks the new topics among partitions whose states are about to be initialized. Returns the records and the epoch of the new states.
     pub(in crate::coordinator) fn begin_initialization(
         &self,
         partitions: &Partitions,
         image: &ClusterImage,
     ) -> (Vec<ShareGroupRecord>, i32) {
         let mut states = self.states_of_existing_topics(image);
-        add(&mut states.initializing, partitions, image);
+        let is_new = |id: &&TopicId| !states.initializing.contains_key(*id) && !states.initialized.contains_key(*id);
+        let new_topics = partitions.keys().filter(is_new).filter_map(|id| image.topic_by_id(*id));
+        let marked: Partitions = new_topics.map(|topic| (topic.id, indexes(topic).collect())).collect();
+        add(&mut states.initializing, &marked, image);
         states.deleting.retain(|id, _| !partitions.contains_key(id));
         (vec![ShareGroupRecord::States(Some(states))], self.metadata.epoch.0)
     }

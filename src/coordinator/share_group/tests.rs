@@ -5,7 +5,7 @@ use crate::config::BrokerConfig;
 use crate::coordinator::consumer_group::HeartbeatReply;
 use crate::coordinator::error::GroupError;
 use crate::metadata::{PartitionRegistration, Topic, topic_records};
-use crate::types::{BrokerId, ClusterId, TimestampMs, TopicId, TopicName};
+use crate::types::{BrokerId, ClusterId, PartitionIndex, TimestampMs, TopicId, TopicName};
 use bytes::Buf;
 
 const JOIN: MemberEpoch = MemberEpoch::FIRST;
@@ -119,4 +119,17 @@ fn an_interrupted_deletion_finds_its_partitions_again() {
     assert_eq!(world.group.begin_deletion(|_| true, &world.image).1, partitions);
     world.apply(vec![world.group.complete_deletion(&partitions.into_keys().collect())]);
     assert_eq!(world.group.begin_deletion(|_| true, &world.image).1, Partitions::new());
+}
+
+#[test]
+fn only_partitions_that_are_newer_than_the_groups_first_use_count_as_added() {
+    let mut world = World::new();
+    let id = world.image.topic("jobs").unwrap().id;
+    let of = |indexes: std::ops::Range<i32>| Partitions::from([(id, indexes.map(PartitionIndex).collect())]);
+    assert_eq!(world.group.added(&of(0..4)), Partitions::new());
+    world.apply(world.group.begin_reset(&of(0..1), &world.image).0);
+    world.apply(vec![world.group.complete_initialization(&of(0..1), &world.image)]);
+    assert_eq!(world.group.added(&of(1..6)), of(4..6));
+    world.apply(world.group.begin_initialization(&of(1..6), &world.image).0);
+    assert_eq!(world.group.added(&of(1..6)), of(4..6), "also after an attempt that failed");
 }
