@@ -8,6 +8,7 @@
 //! Source: `ShareCoordinatorService`.
 
 mod error;
+mod extension;
 mod schema;
 mod shard;
 mod state;

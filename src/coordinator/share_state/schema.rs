@@ -1,7 +1,7 @@
 //! The records of `__share_group_state`, byte by byte as Kafka writes them.
 //!
 //! A key is its type (2), the group, the topic id (16) and the partition (4). Values have version 0, compact lengths and tagged fields
-//! (KIP-482). Tag 0 is the number of finished records (4).
+//! (KIP-482). Tag 0 is the number of finished records (4). Klamm adds the field of `extension.rs`.
 //!
 //! | key | value |
 //! |---|---|
@@ -14,11 +14,12 @@
 //!
 //! Source: `share-coordinator/src/main/resources/common/message/*.json` of Kafka 4.4.
 
+use super::extension::EXTENSION_TAG;
 use super::state::{ShareKey, ShareState, StateRange, state_range};
-use crate::coordinator::fields::{Fields, MalformedRecord, put_compact_count, put_tagged_field, put_text};
+use crate::coordinator::fields::{Fields, MalformedRecord, length, put_compact_count, put_text, put_varint};
 use crate::coordinator::shard::LogRecord;
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
-use bytes::{Buf, BufMut};
+use bytes::{Buf, BufMut, Bytes};
 
 const KEY_SNAPSHOT: i16 = 0;
 const KEY_UPDATE: i16 = 1;
@@ -86,7 +87,16 @@ impl LogRecord for StateRecord {
             value.put_i16(delivery.count);
             value.put_u8(0);
         }
-        put_tagged_field(&mut value, 0, (state.finished != UNKNOWN).then_some(&state.finished.to_be_bytes()));
+        let mut tagged = state.extension();
+        if state.finished != UNKNOWN {
+            tagged.insert(0, Bytes::copy_from_slice(&state.finished.to_be_bytes()));
+        }
+        put_varint(&mut value, length(tagged.len()).unsigned_abs());
+        for (tag, field) in tagged {
+            put_varint(&mut value, tag.unsigned_abs());
+            put_varint(&mut value, length(field.len()).unsigned_abs());
+            value.put_slice(&field);
+        }
         Some(value)
     }
 }
@@ -116,11 +126,13 @@ fn read_content(kind: i16, value: &[u8]) -> Result<StateContent, MalformedRecord
         KEY_SNAPSHOT => Some((TimestampMs(fields.bytes.try_get_i64()?), TimestampMs(fields.bytes.try_get_i64()?))),
         _ => None,
     };
-    let mut state =
-        ShareState { state_epoch, leader_epoch, start, finished: UNKNOWN, ranges: read_ranges(&mut fields)? };
+    let ranges = read_ranges(&mut fields)?;
+    let mut state = ShareState { state_epoch, leader_epoch, start, finished: UNKNOWN, ranges, log_epoch: None };
     fields.tagged_fields(|tag, mut bytes| {
         if tag == 0 {
             state.finished = bytes.try_get_i32()?;
+        } else if tag == i64::from(EXTENSION_TAG) {
+            state.read_extension(bytes);
         }
         Ok(())
     })?;

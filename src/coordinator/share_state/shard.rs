@@ -99,7 +99,7 @@ impl ShareStates {
             snapshot_epoch: before.map_or(0, |before| before.snapshot_epoch.wrapping_add(1)),
             created_at: now.time,
             written_at: now.time,
-            state: ShareState { state_epoch, leader_epoch, start, finished, ranges: Vec::new() },
+            state: ShareState { state_epoch, leader_epoch, start, finished, ranges: Vec::new(), log_epoch: None },
         };
         Ok(CoordinatorResult::new(vec![StateRecord { key: key.clone(), content }], ()))
     }
@@ -175,6 +175,7 @@ impl Stored {
     fn update(&mut self, change: ShareState) {
         self.updates += 1;
         self.summary.leader_epoch = self.summary.leader_epoch.max(change.leader_epoch);
+        self.summary.log_epoch = change.log_epoch;
         if change.start >= self.summary.start {
             (self.summary.start, self.summary.finished) = (change.start, change.finished);
         }

@@ -7,7 +7,7 @@
 //! Source: `ShareGroupOffset`, `PersisterStateBatchCombiner`.
 
 use crate::coordinator::shard::JavaHash;
-use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use rangemap::RangeMap;
 use std::fmt;
 use std::ops::Range;
@@ -43,6 +43,8 @@ pub struct Delivery {
     pub count: i16,
     /// The state.
     pub state: RecordState,
+    /// When available records may be delivered again; `None`: at once. Apache Kafka does not store it.
+    pub backoff_ends: Option<TimestampMs>,
 }
 
 /// Consecutive records with the same state (`PersisterStateBatch`).
@@ -61,6 +63,8 @@ pub struct ShareState {
     pub finished: i32,
     /// The records above the start offset that have a state.
     pub ranges: Vec<StateRange>,
+    /// The epoch of the leader whose log the offsets refer to. `None` if an operator has set them, or if Apache Kafka has stored them.
+    pub log_epoch: Option<LeaderEpoch>,
 }
 
 impl ShareKey {
@@ -116,7 +120,7 @@ pub fn state_range(first: i64, last: i64, code: i8, count: i16) -> Option<StateR
         _ => return None,
     };
     let offsets = Offset(first)..Offset(last.checked_add(1)?);
-    (!offsets.is_empty()).then_some((offsets, Delivery { count, state }))
+    (!offsets.is_empty()).then_some((offsets, Delivery { count, state, backoff_ends: None }))
 }
 
 /// Adds a range to others.
@@ -136,7 +140,7 @@ pub(super) fn joined(ranges: &RangeMap<Offset, Delivery>) -> Vec<StateRange> {
                 if before.end == offsets.start && last.state.is_finished() && next.state.is_finished() =>
             {
                 before.end = offsets.end;
-                *last = Delivery { count: last.count.max(next.count), state: last.state.max(next.state) };
+                *last = Delivery { count: last.count.max(next.count), state: last.state.max(next.state), ..*last };
             }
             _ => joined.push((offsets.clone(), *next)),
         }

@@ -90,7 +90,15 @@ impl StateStore {
                 state_range(batch.first_offset, batch.last_offset, batch.delivery_state, batch.delivery_count)
             });
             let (state_epoch, start) = (found.state_epoch, start_offset(found.start_offset));
-            Ok(ShareState { state_epoch, leader_epoch, start, finished: -1, ranges: ranges.collect() })
+            let state = ShareState {
+                state_epoch,
+                leader_epoch,
+                start,
+                finished: -1,
+                ranges: ranges.collect(),
+                log_epoch: None,
+            };
+            Ok(state.with_extension(&found.unknown_tagged_fields))
         })
         .await
     }
@@ -109,13 +117,14 @@ impl StateStore {
                     .with_delivery_state(delivery.state.code())
                     .with_delivery_count(delivery.count)
             });
-            let partition = write::PartitionData::default()
+            let mut partition = write::PartitionData::default()
                 .with_partition(key.partition.0)
                 .with_state_epoch(change.state_epoch)
                 .with_leader_epoch(change.leader_epoch.0)
                 .with_start_offset(change.start.map_or(-1, |start| start.0))
                 .with_delivery_complete_count(change.finished)
                 .with_state_batches(batches.collect());
+            partition.unknown_tagged_fields = change.extension();
             let topic = write::WriteStateData::default().with_topic_id(key.topic.0).with_partitions(vec![partition]);
             let request = write::WriteShareGroupStateRequest::default()
                 .with_group_id(text(key.group.as_str()))
@@ -164,6 +173,7 @@ impl StateStore {
                 start: start_offset(found.start_offset),
                 finished: found.delivery_complete_count,
                 ranges: Vec::new(),
+                log_epoch: None,
             }))
         })
         .await

@@ -24,6 +24,7 @@ fn change(leader_epoch: i32, start: i64, ranges: Vec<StateRange>) -> ShareState 
         start: Some(Offset(start)),
         finished: 0,
         ranges,
+        log_epoch: None,
     }
 }
 
@@ -82,6 +83,25 @@ fn old_leaders_and_old_states_are_fenced() {
     assert_eq!(world.write(change(2, 9, Vec::new())), Err(StateError::FencedStateEpoch));
     assert_eq!(world.run(|shard| shard.initialize(&key(), 1, None, now())), Err(StateError::FencedStateEpoch));
     assert_eq!(world.shard.summary(&key()).unwrap().start, Some(Offset(1)));
+}
+
+#[test]
+fn backoffs_and_the_log_epoch_survive_snapshots_and_requests_but_not_a_reset() {
+    let mut world = World::initialized();
+    let mut ranges = vec![state_range(0, 1, 0, 1).unwrap(), state_range(2, 2, 2, 1).unwrap()];
+    ranges[0].1.backoff_ends = Some(TimestampMs(9000));
+    let written = ShareState { log_epoch: Some(LeaderEpoch(4)), ..change(4, 0, ranges) };
+    let of_kafka = change(4, 0, vec![state_range(0, 1, 0, 1).unwrap(), state_range(2, 2, 2, 1).unwrap()]);
+    assert!(of_kafka.extension().is_empty());
+    assert_eq!(of_kafka.with_extension(&written.extension()), written);
+    for epoch in 4..9 {
+        let leader_epoch = LeaderEpoch(epoch);
+        world.write(ShareState { leader_epoch, ..written.clone() }).unwrap();
+        let read = world.run(|shard| shard.read_as_leader(&key(), LeaderEpoch(epoch + 1))).unwrap();
+        assert_eq!((read.log_epoch, &read.ranges), (written.log_epoch, &written.ranges));
+    }
+    world.run(|shard| shard.initialize(&key(), 2, Some(Offset(1)), now())).unwrap();
+    assert_eq!(world.shard.summary(&key()).unwrap().log_epoch, None);
 }
 
 #[test]

@@ -89,14 +89,15 @@ pub(in crate::handlers) async fn read(
     ) -> Result<read::PartitionResult, Refusal> {
         not_negative("leader epoch", data.leader_epoch)?;
         let state = states.read(key, LeaderEpoch(data.leader_epoch)).await.map_err(|error| refusal(error, "Read"))?;
-        let batches = state.ranges.into_iter().map(|(offsets, delivery)| {
+        let batches = state.ranges.iter().map(|(offsets, delivery)| {
             read::StateBatch::default()
                 .with_first_offset(offsets.start.0)
                 .with_last_offset(offsets.end.0 - 1)
                 .with_delivery_state(delivery.state.code())
                 .with_delivery_count(delivery.count)
         });
-        Ok(read::PartitionResult::default()
+        let result = read::PartitionResult::default().with_unknown_tagged_fields(state.extension());
+        Ok(result
             .with_state_epoch(state.state_epoch)
             .with_start_offset(state.start.map_or(-1, |start| start.0))
             .with_state_batches(batches.collect()))
@@ -129,8 +130,12 @@ pub(in crate::handlers) async fn write(
             ranges: ranges
                 .collect::<Option<_>>()
                 .ok_or_else(|| invalid("A state batch is empty or has an unknown state.".into()))?,
+            log_epoch: None,
         };
-        states.write(key, change).await.map_err(|error| refusal(error, "Write"))?;
+        states
+            .write(key, change.with_extension(&data.unknown_tagged_fields))
+            .await
+            .map_err(|error| refusal(error, "Write"))?;
         Ok(write::PartitionResult::default())
     }
     for_each_partition!(services, call, request => WriteShareGroupStateResponse, write::WriteStateResult, one)

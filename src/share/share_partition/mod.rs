@@ -252,8 +252,14 @@ impl SharePartition {
         let state_epoch = state.state_epoch;
         let window = state.window.as_mut().ok_or(StateError::FencedLeaderEpoch)?;
         let (start, finished) = (Some(window.start()), i32::try_from(window.finished()).unwrap_or(i32::MAX));
-        let change =
-            ShareState { state_epoch, leader_epoch: self.leader_epoch, start, finished, ranges: window.changes() };
+        let change = ShareState {
+            state_epoch,
+            leader_epoch: self.leader_epoch,
+            start,
+            finished,
+            ranges: window.changes(),
+            log_epoch: Some(self.leader_epoch),
+        };
         Ok(Some((change, window.version())))
     }
 

@@ -6,7 +6,7 @@
 
 use super::waiting::Candidate;
 use super::{Lock, Now, Window, length};
-use crate::coordinator::share_state::RecordState;
+use crate::coordinator::share_state::{Delivery, RecordState};
 use crate::types::{MemberId, Offset, TimestampMs};
 use std::ops::Range;
 
@@ -99,9 +99,11 @@ impl Window {
             if self.finished_ahead.get(record.offset).is_some() {
                 continue;
             }
-            let deliveries = self.counts_ahead.get(record.offset).copied().unwrap_or(0);
-            // The end of a backoff is not stored, so it begins again.
-            record.due = self.backoff_ends(deliveries, now).map_or(record.due, |ends| record.due.max(ends));
+            let stored = self.counts_ahead.get(record.offset).copied();
+            let deliveries = stored.map_or(0, |stored| stored.count);
+            if let Some(ends) = stored.and_then(|stored| self.stored_backoff(stored, now)) {
+                record.due = record.due.max(ends);
+            }
             let waits = self.waiting.must_wait(record, now);
             match &mut run {
                 Some((offsets, count, waited))
@@ -115,6 +117,13 @@ impl Window {
         self.add_run(run);
         self.archive_unadmitted(expected..end);
         self.advance(end);
+    }
+
+    /// The end of a stored backoff, within the current settings. The clock of the leader that stored it may have been ahead.
+    fn stored_backoff(&self, stored: Delivery, now: TimestampMs) -> Option<TimestampMs> {
+        let longest = self.settings.backoff?.after(stored.count, 1.0);
+        let latest = now.0.saturating_add(i64::try_from(longest.as_millis() + 1).unwrap_or(i64::MAX));
+        Some(stored.backoff_ends?.min(TimestampMs(latest)))
     }
 
     fn add_run(&mut self, run: Option<(Range<Offset>, i16, bool)>) {
@@ -165,7 +174,7 @@ impl Window {
             return;
         }
         // The count must not be lower than a stored one, which would win.
-        let count = self.counts_ahead.within(offsets.clone()).map(|(_, count)| *count).max().unwrap_or(0);
+        let count = self.counts_ahead.within(offsets.clone()).map(|(_, stored)| stored.count).max().unwrap_or(0);
         let finished: Vec<_> = self.finished_ahead.within(offsets.clone()).map(|(finished, ())| finished).collect();
         let mut from = offsets.start;
         for finished in finished.into_iter().chain(std::iter::once(offsets.end..offsets.end)) {

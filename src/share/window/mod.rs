@@ -61,8 +61,8 @@ pub(super) struct Window {
     next: Offset,
     /// The offsets from `next` on that an earlier leader has finished, or that are in `archiving`.
     finished_ahead: Ranges<()>,
-    /// The delivery counts that an earlier leader has stored for offsets from `next` on.
-    counts_ahead: Ranges<i16>,
+    /// The delivery counts and backoffs that an earlier leader has stored for offsets from `next` on.
+    counts_ahead: Ranges<Delivery>,
     /// The records that the next fetch gets, with their delivery counts.
     available: Ranges<i16>,
     waiting: Waiting,
@@ -103,11 +103,11 @@ impl Window {
             version: 0,
         };
         let mut end = start;
-        for (offsets, Delivery { count, state }) in stored {
+        for (offsets, delivery @ Delivery { count, state, .. }) in stored {
             let offsets = offsets.start.max(end)..offsets.end;
             end = end.max(offsets.end);
             match state {
-                RecordState::Available => window.counts_ahead.add(offsets, count),
+                RecordState::Available => window.counts_ahead.add(offsets, delivery),
                 RecordState::Acknowledged | RecordState::Archived => window.finished_ahead.add(offsets, ()),
                 RecordState::Archiving => {
                     let is_rejected = count < window.settings.deliveries_max;
@@ -180,7 +180,10 @@ impl Window {
     }
 
     fn store(&mut self, offsets: Range<Offset>, count: i16, state: RecordState) {
-        let delivery = Delivery { count, state };
+        self.store_delivery(offsets, Delivery { count, state, backoff_ends: None });
+    }
+
+    fn store_delivery(&mut self, offsets: Range<Offset>, delivery: Delivery) {
         self.version += 1;
         self.changes.push((offsets, delivery));
     }
@@ -216,7 +219,7 @@ impl Window {
             _ if start >= high_watermark => None,
             _ if start >= bound => Some(Unfinished::OpenTransaction),
             _ => {
-                let deliveries = self.available.get(start).or(self.counts_ahead.get(start));
+                let deliveries = self.available.get(start).or(self.counts_ahead.get(start).map(|stored| &stored.count));
                 Some(Unfinished::Ready { deliveries: deliveries.copied().unwrap_or(0) })
             }
         };

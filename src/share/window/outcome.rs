@@ -3,7 +3,7 @@
 //! Invariant: the acknowledgements of one request apply together or not at all.
 
 use super::{Lock, Now, Window, length};
-use crate::coordinator::share_state::RecordState;
+use crate::coordinator::share_state::{Delivery, RecordState};
 use crate::types::{MemberId, Offset, TimestampMs};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -185,16 +185,20 @@ impl Window {
         if deliveries >= self.settings.deliveries_max {
             return self.fail(offsets, Failure { deliveries, is_rejected: false });
         }
-        self.store(offsets.clone(), deliveries, RecordState::Available);
-        match self.backoff_ends(deliveries, now) {
+        let backoff_ends = self.backoff_ends(deliveries, now);
+        self.store_delivery(
+            offsets.clone(),
+            Delivery { count: deliveries, state: RecordState::Available, backoff_ends },
+        );
+        match backoff_ends {
             Some(due) => self.waiting.delay(offsets, deliveries, due),
             None => self.available.add(offsets, deliveries),
         }
     }
 
     /// When a record that has failed this often may be delivered again; `None`: now.
-    pub(super) fn backoff_ends(&self, deliveries: i16, now: TimestampMs) -> Option<TimestampMs> {
-        let backoff = self.settings.backoff.filter(|_| deliveries > 0)?;
+    fn backoff_ends(&self, deliveries: i16, now: TimestampMs) -> Option<TimestampMs> {
+        let backoff = self.settings.backoff?;
         let jitter = (RandomState::new().hash_one(now) % 2001) as f64 / 1000.0 - 1.0;
         let delay = i64::try_from(backoff.after(deliveries, jitter).as_millis()).ok().filter(|delay| *delay > 0)?;
         // `now` is rounded down.

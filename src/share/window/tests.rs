@@ -357,3 +357,19 @@ fn an_acquisition_that_is_undone_does_not_count() {
     world.window.undo(&"a".into(), &[AcquiredRange { offsets: offsets(0, 4), deliveries: 1 }]);
     assert_eq!(world.fetch("b", 1, AcquireMode::RecordLimit), [(Offset(0), 1)]);
 }
+
+#[test]
+fn a_backoff_ends_on_time_however_often_the_state_is_read_again() {
+    let mut world = World::new(settings(&[("share.release.backoff.mode", "fixed")]));
+    world.produce([Some((None, 0))]);
+    world.fetch("a", 1, AcquireMode::WholeBatches);
+    world.acknowledge("a", offsets(0, 1), AckType::Release).unwrap();
+    world.store();
+    for _ in 0..3 {
+        world.crash();
+        assert_eq!(world.fetch("a", 1, AcquireMode::WholeBatches), []);
+        world.pass(Duration::from_millis(700));
+    }
+    world.crash();
+    assert_eq!(world.fetch("a", 1, AcquireMode::WholeBatches), [(Offset(0), 2)]);
+}
