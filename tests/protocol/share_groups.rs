@@ -228,3 +228,28 @@ fn a_partition_that_is_added_is_read_from_its_first_record() {
     let response = client.call(&ShareSession::new(GROUP, topic.id, [1]).fetch(9, LONG_MS), VERSION);
     assert_eq!(acquired(&response), Ok(vec![Acquired { partition: 1, ..one(0, 1) }]));
 }
+
+#[test]
+fn new_records_at_the_offsets_of_lost_ones_are_delivered() {
+    let mut fixture = Fixture::start(&[]);
+    let kept = Batch::of(&["unfinished", "finished"]);
+    fixture.produce(&kept, 0);
+    fixture.produce(&Batch::of(&["lost", "lost"]), 2);
+    let mut member = fixture.member();
+    assert_eq!(member.fetch(9, LONG_MS), [Acquired { last: 3, ..one(0, 1) }]);
+    member.acknowledge(Acquired { last: 3, ..one(1, 1) }, ACCEPT);
+    fixture.broker.kill();
+    let segment = fixture.broker.data().join(format!("{}-0/{:020}.log", &*fixture.topic.name, 0));
+    std::fs::File::options().write(true).open(segment).unwrap().set_len(kept.build().len() as u64).unwrap();
+    // The second start shows that the stored state was corrected.
+    for is_first in [true, false] {
+        fixture.broker.start_again_in_place_with(&SETTINGS);
+        fixture.client = Client::connect(fixture.broker.address());
+        if is_first {
+            fixture.produce(&Batch::of(&["new", "new", "new"]), 2);
+        }
+        let mut member = fixture.member();
+        assert_eq!(member.fetch(9, LONG_MS), [one(0, 1), Acquired { last: 4, ..one(2, 1) }]);
+        fixture.broker.kill();
+    }
+}

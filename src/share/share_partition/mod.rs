@@ -9,6 +9,7 @@
 //! * a retired share partition confirms nothing, because its successor may have read the state already.
 
 mod acquire;
+mod load;
 mod tasks;
 
 pub use acquire::{AcquiredRecords, FetchBudget};
@@ -24,9 +25,12 @@ use crate::wire::share_status::{ShareStatus, ShareTotals};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) struct SharePartition {
     pub(super) key: ShareKey,

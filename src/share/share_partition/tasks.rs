@@ -1,20 +1,19 @@
-//! The background work of a share partition: it reads the state, expires locks, wakes fetches, stores changes and writes dead letters.
+//! The background work of a share partition: it expires locks, wakes fetches, stores changes and writes dead letters.
 //!
 //! Invariant: without members and deadlines, nothing runs. The log is watched only while fetches wait.
 
-use super::{SharePartition, State};
-use crate::config::{DeadLetterFailure, FirstOffset};
-use crate::coordinator::share_state::{ShareState, StateError};
+use super::{RETRY_PAUSE, SharePartition, State};
+use crate::config::DeadLetterFailure;
+use crate::coordinator::share_state::StateError;
 use crate::partition::{Bound, FetchWait};
 use crate::share::dead_letters::{self, Source};
 use crate::share::window::{Window, length};
-use crate::types::{Offset, TimestampMs, TopicPartition};
+use crate::types::TopicPartition;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{error, info, warn};
 
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The longest pause between attempts to write dead letters.
 const DEAD_LETTER_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// With `errors.deadletterqueue.failure.action=archive`, a dead letter is given up after this many attempts, as in Kafka.
@@ -37,49 +36,6 @@ impl SharePartition {
         let mut state = self.state.lock();
         state.load_error = error;
         self.retire(&mut state);
-    }
-
-    /// Reads the state and creates the window. Waits for as long as the share coordinator is unavailable.
-    async fn load(&self) -> Result<(), StateError> {
-        let (start, stored) = loop {
-            match self.read_state().await {
-                Ok(Some(read)) => break read,
-                Ok(None) | Err(StateError::Unavailable(_)) => sleep(RETRY_PAUSE).await,
-                Err(error) => return Err(error),
-            }
-        };
-        let mut state = self.state.lock();
-        let mut window = Window::new(start, stored.ranges, state.settings.clone());
-        window.totals = state.totals;
-        (state.window, state.state_epoch) = (Some(window).filter(|_| !self.retired.is_cancelled()), stored.state_epoch);
-        self.notify(&mut state);
-        Ok(())
-    }
-
-    /// Reads the state. If it has no start offset, chooses one and stores it, so that a later leader does not choose a later one. Returns
-    /// `None` if the log cannot provide it now.
-    async fn read_state(&self) -> Result<Option<(Offset, ShareState)>, StateError> {
-        let stored = self.cx.states.read(&self.key, self.leader_epoch).await?;
-        if let Some(start) = stored.start {
-            return Ok(Some((start, stored)));
-        }
-        let Some(start) = self.first_offset().await else { return Ok(None) };
-        let chosen = ShareState { start: Some(start), finished: 0, ranges: Vec::new(), ..stored };
-        self.cx.states.write(&self.key, &chosen).await?;
-        Ok(Some((start, chosen)))
-    }
-
-    async fn first_offset(&self) -> Option<Offset> {
-        let (positions, first_offset) = (self.partition.positions(), self.settings().first_offset);
-        let age = match first_offset {
-            FirstOffset::Earliest => return Some(positions.log_start),
-            FirstOffset::Latest => return Some(positions.high_watermark.offset),
-            FirstOffset::Age(age) => i64::try_from(age.as_millis()).unwrap_or(i64::MAX),
-        };
-        let since = TimestampMs(self.cx.clock.now().0.saturating_sub(age).max(0));
-        let search = || self.partition.offset_for_timestamp(since, Bound::HighWatermark, None);
-        let found = self.cx.cold_reads.take().await.run_blocking(search).ok()?;
-        Some(found.map_or(positions.high_watermark.offset, |found| found.offset))
     }
 
     /// When a lock may expire, or a record may become due for a waiting fetch.
