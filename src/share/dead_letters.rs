@@ -1,6 +1,8 @@
 //! Writes dead letters: a record in another topic for each record that a share group has given up (KIP-1191).
 //!
-//! Invariant: a call succeeds only when the dead letters are on all in-sync replicas. After a failure they may be written twice.
+//! Invariants:
+//! * a call succeeds only when the dead letters are on all in-sync replicas. After a failure they may be written twice;
+//! * neither the size nor the timestamp of a record makes the topic refuse its dead letter, which would hold up all later ones.
 //!
 //! Source: `ShareGroupDLQStateManager`.
 
@@ -12,7 +14,9 @@ use crate::controller::{Mode, NewTopic};
 use crate::metadata::Topic;
 use crate::partition::{Acks, Bound, LeaderBatch, Partition, ReadError};
 use crate::quota::MutationQuota;
-use crate::record::{BatchBuilder, DECOMPRESSED_BYTES_MAX, RecordView, Rules, Strictness, validate_produced};
+use crate::record::{
+    BatchBuilder, Compression, DECOMPRESSED_BYTES_MAX, RecordView, Rules, Strictness, validate_produced,
+};
 use crate::types::{GroupId, Offset, PartitionIndex, TimestampMs, TopicPartition};
 use crate::wire::dead_letter_headers as header;
 use bytes::Bytes;
@@ -20,6 +24,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use tracing::warn;
 
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(10);
 /// A batch of dead letters ends before it exceeds this size, or that which the topic allows.
@@ -45,11 +50,16 @@ pub(super) async fn write(
 ) -> Result<Offset, String> {
     let topic = find_topic(cx, source, &settings.topic).await?;
     let config = LogConfig::resolve(&topic.configs, &cx.partitions.config()).map_err(|error| error.to_string())?;
-    let bytes_max = BATCH_BYTES_MAX.min(config.message_bytes_max as usize);
     let pending =
         failed.iter().flat_map(|(offsets, failure)| (offsets.start.0..offsets.end.0).map(|at| (Offset(at), *failure)));
-    let mut letters =
-        Letters { source, batch: BatchBuilder::new(Offset::ZERO), bytes_max, pending: pending.collect(), done: 0 };
+    let mut letters = Letters {
+        source,
+        config: &config,
+        batch: BatchBuilder::new(Offset::ZERO),
+        pending: pending.collect(),
+        done: 0,
+        is_too_large: false,
+    };
     if settings.copies_records {
         letters.copy_records(cx).await.map_err(|error| error.to_string())?;
     } else {
@@ -62,7 +72,12 @@ pub(super) async fn write(
     };
     let appended = append(cx, &topic, &target, &config, letters.batch.build()).await;
     appended.map_err(|error| format!("Could not write dead letters to {target}: {error}"))?;
-    Ok(letters.pending[letters.done - 1].0.plus(1))
+    let (offset, _) = letters.pending[letters.done - 1];
+    if letters.is_too_large {
+        let (group, TopicPartition { topic, partition }) = (source.group, source.partition.topic_partition());
+        warn!(%group, %topic, %partition, %offset, "wrote a dead letter without content; the record exceeds max.message.bytes of the dead-letter topic");
+    }
+    Ok(offset.plus(1))
 }
 
 /// The dead-letter topic, if it may be used. Creates it if the broker's settings allow that.
@@ -97,12 +112,15 @@ async fn find_topic(cx: &ShareContext, source: &Source<'_>, name: &str) -> Resul
 /// A batch of dead letters that is being built.
 struct Letters<'a> {
     source: &'a Source<'a>,
+    /// The settings of the dead-letter topic.
+    config: &'a LogConfig,
     batch: BatchBuilder,
-    bytes_max: usize,
     /// The failed records in ascending order.
     pending: Vec<(Offset, Failure)>,
     /// How many of them are in the batch.
     done: usize,
+    /// Whether the batch is one dead letter whose content did not fit.
+    is_too_large: bool,
 }
 
 impl Letters<'_> {
@@ -131,13 +149,39 @@ impl Letters<'_> {
                     let offset = info.base_offset.plus(record.offset_delta.into());
                     self.add_without_records(offset, now);
                     if self.next_offset() == Some(offset) {
-                        self.add(record.timestamp(&info), Some(&record));
+                        self.add(self.allowed_timestamp(record.timestamp(&info), now), Some(&record));
+                        self.shrink_if_too_large(info.attributes.compression().unwrap_or(Compression::None), now);
                     }
                 }
             }
             self.add_without_records(batch.map_or(from.plus(1), |batch| batch.offsets.end), now);
         }
         Ok(())
+    }
+
+    /// The timestamp of a copy: that of its record, unless the topic could refuse it.
+    fn allowed_timestamp(&self, original: TimestampMs, now: TimestampMs) -> TimestampMs {
+        let limit = if original < now { self.config.timestamp_before_max } else { self.config.timestamp_after_max };
+        let distance = Duration::from_millis(original.0.abs_diff(now.0));
+        if distance.saturating_add(ACKNOWLEDGED_WITHIN) <= limit { original } else { now }
+    }
+
+    /// Makes the first dead letter fit the topic: compressed as its record was, or else without its content. It then stays alone.
+    fn shrink_if_too_large(&mut self, codec: Compression, now: TimestampMs) {
+        let bytes_max = self.config.message_bytes_max as usize;
+        if self.done != 1 || self.batch.records_bytes() + OVERHEAD_BYTES <= bytes_max {
+            return;
+        }
+        self.pending.truncate(1);
+        let codec = self.config.compression.map_or(codec, Compression::from);
+        let compressed = std::mem::replace(&mut self.batch, BatchBuilder::new(Offset::ZERO)).compression(codec);
+        if compressed.build().len() <= bytes_max {
+            self.batch = compressed;
+            return;
+        }
+        self.is_too_large = true;
+        self.done = 0;
+        self.add(now, None);
     }
 
     /// Adds dead letters with headers only, for the records below `end`.
@@ -170,7 +214,8 @@ impl Letters<'_> {
         let bytes = size(key)
             + size(value)
             + headers.iter().map(|(name, value)| size(Some(name)) + size(*value)).sum::<usize>();
-        if self.done > 0 && self.batch.records_bytes() + bytes + OVERHEAD_BYTES > self.bytes_max {
+        let bytes_max = BATCH_BYTES_MAX.min(self.config.message_bytes_max as usize);
+        if self.done > 0 && self.batch.records_bytes() + bytes + OVERHEAD_BYTES > bytes_max {
             return self.pending.truncate(self.done);
         }
         self.batch.append_with_raw_headers(timestamp, key, value, &headers);

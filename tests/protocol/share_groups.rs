@@ -253,3 +253,23 @@ fn new_records_at_the_offsets_of_lost_ones_are_delivered() {
         fixture.broker.kill();
     }
 }
+
+#[test]
+fn no_size_or_timestamp_of_a_record_holds_up_dead_letters() {
+    const GZIP: i16 = 1;
+    let mut fixture = Fixture::start(&[("errors.deadletterqueue.copy.record.enable", "true")]);
+    let limits =
+        [(TAKES_DEAD_LETTERS, "true"), ("max.message.bytes", "2000"), ("message.timestamp.before.max.ms", "60000")];
+    let dead_letters = Topic::create(&mut fixture.client, 1, &limits);
+    assert_eq!(fixture.configure(DEAD_LETTER_TOPIC, &dead_letters.name), None);
+    let large = "large".repeat(1000);
+    fixture.produce(&Batch::of(&[&large]).with_attributes(GZIP), 0);
+    fixture.produce(&Batch::of(&[&large, "small"]), 1);
+    fixture.produce(&Batch::at(&["old"], now_ms() - 600_000), 3);
+    let mut member = fixture.member();
+    let all = Acquired { last: 3, ..one(0, 1) };
+    assert_eq!(member.fetch(9, LONG_MS), [all]);
+    member.acknowledge(all, REJECT);
+    wait_until("all have a dead letter", || fixture.status().totals.dead_letters == 4);
+    assert_eq!(values(&fetch(&mut fixture.client, 12, &dead_letters, 0, 0)), [large.as_str(), "", "small", "old"]);
+}
