@@ -11,7 +11,9 @@ use crate::support::broker::{Broker, DATA, command};
 use crate::support::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values, wait_until_led};
-use crate::support::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request};
+use crate::support::share_session::{
+    ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request,
+};
 use crate::support::wait_until;
 
 const SETTINGS: [&str; 2] =
@@ -272,4 +274,26 @@ fn no_size_or_timestamp_of_a_record_holds_up_dead_letters() {
     member.acknowledge(all, REJECT);
     wait_until("all have a dead letter", || fixture.status().totals.dead_letters == 4);
     assert_eq!(values(&fetch(&mut fixture.client, 12, &dead_letters, 0, 0)), [large.as_str(), "", "small", "old"]);
+}
+
+#[test]
+fn the_last_delivery_of_a_record_is_alone_in_its_fetch() {
+    let mut fixture = Fixture::start(&[("share.delivery.count.limit", "3")]);
+    let topic = Topic::create(&mut fixture.client, 2, &[]);
+    assert_eq!(fixture.client.call(&start_request(GROUP, &topic.name, 2), 0).error_code, 0);
+    let mut member = Member { session: ShareSession::new(GROUP, topic.id, [0, 1]), ..fixture.member() };
+    // An open session keeps the states of both partitions loaded.
+    assert_eq!(member.fetch(0, 0), []);
+    for partition in 0..2 {
+        produce_at(&mut fixture.client, &topic, partition, Batch::of(&["poison"]).build(), 0);
+        for deliveries in 1..3 {
+            let mut alone = Member { session: ShareSession::new(GROUP, topic.id, [partition]), ..fixture.member() };
+            let record = Acquired { partition, ..one(0, deliveries) };
+            assert_eq!(alone.fetch(9, LONG_MS), [record]);
+            alone.acknowledge(record, RELEASE);
+        }
+    }
+    let mut fetched = [member.fetch(9, LONG_MS), member.fetch(9, LONG_MS)];
+    fetched.sort_by_key(|records| records[0].partition);
+    assert_eq!(fetched, [[one(0, 3)], [Acquired { partition: 1, ..one(0, 3) }]]);
 }

@@ -12,7 +12,7 @@ use crate::config::ShareGroupSettings;
 use crate::partition::ReadError;
 use crate::share::ShareError;
 use crate::share::batches::{self, Batch, Batches};
-use crate::share::window::{AcquireMode, AcquiredRange, Candidate, Demand, length};
+use crate::share::window::{AcquireMode, AcquiredRange, Candidate, Company, Demand, length};
 use crate::types::{MemberId, Offset, TopicPartition};
 use bytes::Bytes;
 use std::ops::Range;
@@ -67,9 +67,13 @@ impl SharePartition {
         member: &MemberId,
         budget: &mut FetchBudget,
     ) -> Result<AcquiredRecords, ShareError> {
-        let demand = Demand { member, mode: budget.mode, records: budget.records, acquired: Vec::new() };
+        let company = if budget.has_batch { Company::OtherPartitions } else { Company::Alone };
+        let demand = Demand { member, mode: budget.mode, records: budget.records, acquired: Vec::new(), company };
         let mut round = Round { demand, budget, batches: Vec::new(), floor: Offset::ZERO };
         let read = self.read_and_acquire(&mut round).await;
+        if round.demand.company == Company::LastDelivery {
+            round.budget.records = 0;
+        }
         let Round { demand: Demand { acquired: ranges, .. }, batches, .. } = round;
         let finished = self.change(|window, _| (window.version(), window.settings.selection.orders_by_key));
         let Some((version, is_ordered)) = finished else { return read.map(|()| AcquiredRecords::default()) };

@@ -43,6 +43,19 @@ pub(in crate::share) struct Demand<'a> {
     /// Decreases with each acquired record. 0: the fetch takes nothing more from this partition.
     pub records: i64,
     pub acquired: Vec<AcquiredRange>,
+    /// What else the response has.
+    pub company: Company,
+}
+
+/// Keeps the last delivery of a record apart from the records of other partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::share) enum Company {
+    /// The fetch has no records of other partitions.
+    Alone,
+    /// It has some.
+    OtherPartitions,
+    /// It has the last delivery of a record, and takes nothing else.
+    LastDelivery,
 }
 
 impl Window {
@@ -201,9 +214,14 @@ impl Window {
         while left > 0 {
             let Some((offsets, &deliveries)) = self.available.within(from..batch.end).next() else { return };
             let suspects_max = self.suspects_max(deliveries, length(&batch));
-            if suspects_max.is_some() && !demand.acquired.is_empty() {
+            let is_last = suspects_max.is_some() && deliveries >= self.settings.deliveries_max - 1;
+            if (suspects_max.is_some() && !demand.acquired.is_empty()) || (is_last && demand.company != Company::Alone)
+            {
                 demand.records = 0;
                 return;
+            }
+            if is_last {
+                demand.company = Company::LastDelivery;
             }
             let offsets =
                 offsets.start..offsets.start.plus(length(&offsets).min(suspects_max.unwrap_or(left)).min(left));

@@ -29,7 +29,7 @@ mod waiting;
 pub use acquisition::{AcquireMode, AcquiredRange};
 pub use outcome::{AckError, AckType, Acknowledgement};
 
-pub(super) use acquisition::Demand;
+pub(super) use acquisition::{Company, Demand};
 pub(super) use outcome::Failure;
 pub(super) use ranges::length;
 pub(super) use waiting::Candidate;

@@ -69,7 +69,8 @@ impl World {
     /// Acquires as a fetch does, and returns each offset with its delivery count.
     fn fetch(&mut self, member: &str, records: i64, mode: AcquireMode) -> Vec<(Offset, i16)> {
         let member = MemberId::from(member);
-        let (mut demand, mut floor) = (Demand { member: &member, mode, records, acquired: Vec::new() }, Offset::ZERO);
+        let (mut demand, mut floor) =
+            (Demand { member: &member, mode, records, acquired: Vec::new(), company: Company::Alone }, Offset::ZERO);
         self.window.skip_deleted(self.log_start);
         self.window.wake_due(self.now.time);
         while demand.records > 0
