@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * worker threads read only from memory;
-//! * records are unpacked only for groups with delays or order per key.
+//! * records are unpacked only for groups with delays or order per key, and in batches from which compaction has removed some.
 
 use super::ShareError;
 use super::window::{AcquiredRange, Candidate, length};
@@ -15,6 +15,10 @@ use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 use std::collections::HashSet;
 use std::ops::Range;
+
+const AT_ONCE: TimestampMs = TimestampMs(0);
+/// A time in 1973. Smaller numbers are seconds, or delays.
+const DELIVERY_TIME_MIN: i64 = 100_000_000_000;
 
 /// The result of a read.
 #[derive(Debug)]
@@ -35,7 +39,18 @@ pub(super) struct Batch {
     pub position: Range<usize>,
     /// False for control batches, aborted ones, and those that compaction has emptied.
     pub has_records: bool,
+    /// Whether compaction has removed some of its records.
+    pub has_gaps: bool,
     pub max_timestamp: TimestampMs,
+}
+
+/// The records of a batch, as far as they determine when they may be delivered.
+#[derive(Debug, Default)]
+pub(super) struct Candidates {
+    /// In ascending order.
+    pub all: Vec<Candidate>,
+    /// The records whose header has no valid delivery time.
+    pub invalid_times: Vec<Offset>,
 }
 
 /// Reads at least one batch from an offset, unless there is none below the bound.
@@ -94,6 +109,7 @@ fn split(bytes: &[u8], aborted: &[(ProducerId, Offset)]) -> Result<Vec<Batch>, M
             offsets: info.base_offset..info.next_offset(),
             position,
             has_records: info.record_count > 0 && !info.attributes.is_control() && !is_aborted,
+            has_gaps: info.record_count <= info.last_offset_delta,
             max_timestamp: info.max_timestamp,
         });
     }
@@ -107,19 +123,21 @@ impl Batches {
     }
 
     /// The keys and delivery times of a batch's records.
-    pub(super) fn candidates(&self, batch: &Batch, selection: &RecordSelection) -> Result<Vec<Candidate>, Malformed> {
+    pub(super) fn candidates(&self, batch: &Batch, selection: &RecordSelection) -> Result<Candidates, Malformed> {
         let mut records = self.view(batch).records(DECOMPRESSED_BYTES_MAX)?;
-        let mut candidates = Vec::new();
+        let mut candidates = Candidates::default();
         while let Some(record) = records.next_record() {
             let record = record?;
-            candidates.push(Candidate {
-                offset: batch.offsets.start.plus(record.offset_delta.into()),
+            let offset = batch.offsets.start.plus(record.offset_delta.into());
+            let header = selection.time_header.as_deref().and_then(|name| last_header(&record, name));
+            let due = header.map_or(Some(AT_ONCE), delivery_time);
+            if due.is_none() {
+                candidates.invalid_times.push(offset);
+            }
+            candidates.all.push(Candidate {
+                offset,
                 key: record.key.filter(|_| selection.orders_by_key).map(|key| SipHasher13::new().hash(key)),
-                due: selection
-                    .time_header
-                    .as_deref()
-                    .and_then(|name| delivery_time(&record, name))
-                    .unwrap_or(TimestampMs(0)),
+                due: due.unwrap_or(AT_ONCE),
             });
         }
         Ok(candidates)
@@ -146,8 +164,28 @@ impl Batches {
     }
 }
 
-/// The time in a record's last header with this name, if it is a number.
-fn delivery_time(record: &RecordView<'_>, name: &str) -> Option<TimestampMs> {
+/// The value of a record's last header with this name, unless it is empty.
+fn last_header<'a>(record: &RecordView<'a>, name: &str) -> Option<&'a [u8]> {
     let (_, value) = record.headers.filter(|(key, _)| *key == name.as_bytes()).last()?;
-    std::str::from_utf8(value?).ok()?.trim().parse().ok().map(TimestampMs)
+    value.filter(|value| !value.is_empty())
+}
+
+/// The time in a header; `None` unless it is 0 or a whole number of milliseconds since 1970.
+fn delivery_time(value: &[u8]) -> Option<TimestampMs> {
+    let time: i64 = std::str::from_utf8(value).ok()?.trim().parse().ok()?;
+    (time == 0 || time >= DELIVERY_TIME_MIN).then_some(TimestampMs(time))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delivery_time_is_in_whole_milliseconds_since_1970() {
+        assert_eq!(delivery_time(b" 1800000000000 "), Some(TimestampMs(1_800_000_000_000)));
+        assert_eq!(delivery_time(b"0"), Some(AT_ONCE));
+        for invalid in ["1800000000", "1800000000000.5", "2027-01-15T08:00:00Z", "60000", "-1"] {
+            assert_eq!(delivery_time(invalid.as_bytes()), None, "{invalid}");
+        }
+    }
 }

@@ -88,6 +88,8 @@ pub struct ShareTotals {
     pub dropped: u64,
     /// Unfinished records that retention or DeleteRecords removed.
     pub deleted: u64,
+    /// Records that had no delay because their delivery time was invalid.
+    pub invalid_times: u64,
 }
 
 impl fmt::Display for Unfinished {

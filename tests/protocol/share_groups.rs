@@ -16,8 +16,11 @@ use crate::support::share_session::{
 };
 use crate::support::wait_until;
 
-const SETTINGS: [&str; 2] =
-    ["group.share.min.record.lock.duration.ms=1000", "errors.deadletterqueue.topic.name.prefix=t"];
+const SETTINGS: [&str; 3] = [
+    "log.cleaner.backoff.ms=100",
+    "group.share.min.record.lock.duration.ms=1000",
+    "errors.deadletterqueue.topic.name.prefix=t",
+];
 const GROUP: &str = "workers";
 /// Longer than a client waits for a response, so a fetch that is not woken fails its test.
 const LONG_MS: i32 = 60_000;
@@ -296,4 +299,31 @@ fn the_last_delivery_of_a_record_is_alone_in_its_fetch() {
     let mut fetched = [member.fetch(9, LONG_MS), member.fetch(9, LONG_MS)];
     fetched.sort_by_key(|records| records[0].partition);
     assert_eq!(fetched, [[one(0, 3)], [Acquired { partition: 1, ..one(0, 3) }]]);
+}
+
+#[test]
+fn invalid_delivery_times_are_counted_and_reported_once() {
+    let mut fixture = Fixture::start(&SELECTING);
+    let seconds = now_ms() / 1000 + 3600;
+    fixture.produce(&timed_batch(&[(1, seconds), (2, 0), (3, seconds)]), 0);
+    let mut member = fixture.member();
+    assert_eq!(member.fetch(9, LONG_MS), [Acquired { last: 2, ..one(0, 1) }]);
+    assert_eq!(fixture.status().totals.invalid_times, 2);
+    wait_until("the log has one warning", || fixture.broker.log().matches("invalid delivery time").count() == 1);
+}
+
+#[test]
+fn records_that_compaction_removes_while_they_wait_are_not_delivered() {
+    let mut fixture = Fixture::start(&SELECTING);
+    fixture.produce(&timed_batch(&[(1, 0); 5]), 0);
+    let mut member = fixture.member();
+    assert_eq!(member.fetch(9, LONG_MS), [one(0, 1)]);
+    for (name, value) in [("min.cleanable.dirty.ratio", "0"), ("segment.ms", "1"), ("cleanup.policy", "compact")] {
+        set(&mut fixture.client, &fixture.topic, name, Some(value));
+    }
+    fixture.produce(&Batch::at(&["starts a segment"], now_ms() + 1000).with_key("2"), 5);
+    wait_until("the batch is compacted", || values(&fetch(&mut fixture.client, 12, &fixture.topic, 0, 0)).len() == 2);
+    member.acknowledge(one(0, 1), RELEASE);
+    let offsets: Vec<i64> = member.fetch(9, LONG_MS).iter().flat_map(|records| records.first..=records.last).collect();
+    assert_eq!(offsets, [4, 5]);
 }

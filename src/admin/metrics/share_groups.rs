@@ -17,7 +17,7 @@ const GAUGES: [Row<ShareStatus, i64>; 4] = [
     ("held", "Failed records whose dead letters are not written yet", |status| status.held),
 ];
 
-const COUNTERS: [Row<ShareTotals, u64>; 9] = [
+const COUNTERS: [Row<ShareTotals, u64>; 10] = [
     ("delivered", "Deliveries of records, including repeated ones", |totals| totals.delivered),
     ("redelivered", "Repeated deliveries of records", |totals| totals.redelivered),
     ("accepted", "Records that members accepted", |totals| totals.accepted),
@@ -27,6 +27,9 @@ const COUNTERS: [Row<ShareTotals, u64>; 9] = [
     ("dead_letters", "Dead letters that were written", |totals| totals.dead_letters),
     ("dropped", "Failed records that got no dead letter", |totals| totals.dropped),
     ("deleted", "Unfinished records that retention removed", |totals| totals.deleted),
+    ("invalid_times", "Records that had no delay because their delivery time was invalid", |totals| {
+        totals.invalid_times
+    }),
 ];
 
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {

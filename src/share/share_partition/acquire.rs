@@ -11,8 +11,8 @@ use super::{SharePartition, State};
 use crate::config::ShareGroupSettings;
 use crate::partition::ReadError;
 use crate::share::ShareError;
-use crate::share::batches::{self, Batch, Batches};
-use crate::share::window::{AcquireMode, AcquiredRange, Candidate, Company, Demand, length};
+use crate::share::batches::{self, Batch, Batches, Candidates};
+use crate::share::window::{AcquireMode, AcquiredRange, Candidate, Company, Demand, Window, length};
 use crate::types::{MemberId, Offset, TopicPartition};
 use bytes::Bytes;
 use std::ops::Range;
@@ -108,7 +108,7 @@ impl SharePartition {
             let selects = settings.selection.setting().is_some();
             // A batch that cannot be unpacked is delivered at once, and its consumer rejects it.
             let unpack = |batch: &Batch| {
-                let is_needed = selects && batch.has_records && batch.offsets.end > next;
+                let is_needed = batch.has_records && (batch.has_gaps || (selects && batch.offsets.end > next));
                 is_needed.then(|| read.candidates(batch, &settings.selection).ok()).flatten()
             };
             let taken = self.take(&read, from, read.all.iter().map(unpack).collect(), round);
@@ -149,7 +149,7 @@ impl SharePartition {
         &self,
         read: &'r Batches,
         from: Offset,
-        unpacked: Vec<Option<Vec<Candidate>>>,
+        unpacked: Vec<Option<Candidates>>,
         round: &mut Round<'_>,
     ) -> Vec<(&'r Batch, Range<usize>)> {
         let (mut taken, now) = (Vec::new(), self.cx.now());
@@ -167,8 +167,14 @@ impl SharePartition {
             expected = batch.offsets.end;
             match candidates {
                 Some(candidates) => {
-                    *delay_exceeds_retention = *delay_exceeds_retention || self.report_long_delay(batch, &candidates);
-                    window.admit(candidates, batch.offsets.end, now.time);
+                    *delay_exceeds_retention =
+                        *delay_exceeds_retention || self.report_long_delay(batch, &candidates.all);
+                    self.report_invalid_times(window, &candidates.invalid_times);
+                    if batch.has_gaps {
+                        window.skip_compacted(batch.offsets.clone(), &candidates.all);
+                        window.wake_due(now.time);
+                    }
+                    window.admit(candidates.all, batch.offsets.end, now.time);
                 }
                 None if round.demand.records == 0 && batch.has_records => break,
                 None => window.admit_all(batch.offsets.end, now.time),
@@ -190,6 +196,20 @@ impl SharePartition {
             }
         }
         taken
+    }
+
+    /// Counts the new records among those with an invalid delivery time, and warns of the first one.
+    fn report_invalid_times(&self, window: &mut Window, offsets: &[Offset]) {
+        for offset in offsets {
+            if !window.is_new(*offset) {
+                continue;
+            }
+            if window.totals.invalid_times == 0 {
+                let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
+                warn!(%group, %topic, %partition, %offset, "delivering records with an invalid delivery time at once; write whole milliseconds since 1970");
+            }
+            window.totals.invalid_times += 1;
+        }
     }
 
     /// Warns if retention may delete a record of the batch before it is due. Returns whether it may.

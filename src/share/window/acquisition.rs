@@ -158,6 +158,22 @@ impl Window {
         self.advance(offsets.end);
     }
 
+    /// Finishes the admitted records of a batch that compaction has removed since. `records` are those that are left, in ascending order.
+    pub(in crate::share) fn skip_compacted(&mut self, batch: Range<Offset>, records: &[Candidate]) {
+        let mut expected = batch.start;
+        for offset in records.iter().map(|record| record.offset).chain([batch.end]) {
+            if expected < offset {
+                self.discard(expected..offset);
+            }
+            expected = offset.plus(1);
+        }
+    }
+
+    /// Whether a record is neither admitted nor in the stored state.
+    pub(in crate::share) fn is_new(&self, offset: Offset) -> bool {
+        offset >= self.next && self.finished_ahead.get(offset).is_none() && self.counts_ahead.get(offset).is_none()
+    }
+
     /// Finishes the records below the log start offset, which were deleted.
     pub(in crate::share) fn skip_deleted(&mut self, log_start: Offset) {
         let start = self.start();
