@@ -31,6 +31,7 @@ mod partitioner;
 mod recompress;
 mod records;
 mod rewriter;
+mod unpacked;
 mod validate;
 mod varint;
 
@@ -44,6 +45,7 @@ pub use marker::{EndMarker, TransactionEnd};
 pub use partitioner::partition_of;
 pub use recompress::{batch_codec, must_recompress, recompress};
 pub use records::{Headers, RecordHead, RecordView, Records};
+pub use unpacked::UnpackedBatch;
 pub use validate::{InvalidBatch, RecordError, Rules, Strictness, validate_produced};
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! * records are unpacked only for groups with delays or order per key, and in batches from which compaction has removed some.
 
 use super::ShareError;
-use super::window::{AcquiredRange, Candidate, length};
+use super::window::{AcquiredRange, Candidate};
 use crate::config::RecordSelection;
 use crate::partition::{Bound, Partition, Read, ReadOutcome, Slice};
 use crate::record::{BatchView, Compacted, DECOMPRESSED_BYTES_MAX, Malformed, RecordAction, RecordView, compact};
@@ -32,7 +32,7 @@ pub(super) struct Batches {
 }
 
 /// A batch of the log.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Batch {
     pub offsets: Range<Offset>,
     /// Its position in [`Batches::bytes`].
@@ -143,11 +143,8 @@ impl Batches {
         Ok(candidates)
     }
 
-    /// A copy of a batch with only the acquired records, as compaction would leave it; `None` if that would save little.
+    /// A copy of a batch with only the acquired records, as compaction would leave it; `None` if it is damaged.
     pub(super) fn reduced(&self, batch: &Batch, acquired: &[AcquiredRange]) -> Option<Bytes> {
-        if 4 * acquired.iter().map(|range| length(&range.offsets)).sum::<i64>() > length(&batch.offsets) {
-            return None;
-        }
         let view = self.view(batch);
         let (mut records, mut actions) = (view.records(DECOMPRESSED_BYTES_MAX).ok()?, Vec::new());
         let mut acquired = acquired.iter().peekable();

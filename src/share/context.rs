@@ -1,5 +1,6 @@
 //! The parts of the broker that share partitions use.
 
+use super::batch_cache::BatchCache;
 use super::window::Now;
 use crate::controller::Controller;
 use crate::coordinator::share_state::StateStore;
@@ -16,6 +17,7 @@ pub(super) struct ShareContext {
     pub states: StateStore,
     /// Permits to read from the disk on blocking threads.
     pub cold_reads: BlockingPermits,
+    pub batches: BatchCache,
 }
 
 impl ShareContext {

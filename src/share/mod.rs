@@ -11,6 +11,7 @@
 //!
 //! Called by `handlers`, and by `broker`, which runs [`follow`](SharePartitions::follow). Source: `SharePartitionManager`.
 
+mod batch_cache;
 mod batches;
 mod context;
 mod dead_letters;
@@ -34,6 +35,7 @@ use crate::partition::{Partition, PartitionManager, ReadError};
 use crate::runtime::{BlockingPermits, Clock};
 use crate::types::{GroupId, Offset, TopicPartition};
 use crate::wire::share_status::{ShareStatus, ShareTotals};
+use batch_cache::BatchCache;
 use context::ShareContext;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -91,7 +93,14 @@ impl SharePartitions {
         states: StateStore,
     ) -> SharePartitions {
         let cold_reads = BlockingPermits::new(COLD_READS_AT_ONCE_MAX);
-        let cx = Arc::new(ShareContext { clock, partitions, controller, states, cold_reads });
+        let cx = Arc::new(ShareContext {
+            clock,
+            partitions,
+            controller,
+            states,
+            cold_reads,
+            batches: BatchCache::default(),
+        });
         SharePartitions { cx, sessions: Mutex::default(), groups: Mutex::default(), stopped: CancellationToken::new() }
     }
 

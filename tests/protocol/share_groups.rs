@@ -1,6 +1,7 @@
 //! Share groups (KIP-932) where Klamm does more than Apache Kafka: fetches that wake, settings that are refused, dead letters that wait.
 
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{CreatePartitionsRequest, GroupId, ShareGroupHeartbeatRequest};
 use klamm::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use klamm::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest};
@@ -326,4 +327,19 @@ fn records_that_compaction_removes_while_they_wait_are_not_delivered() {
     member.acknowledge(one(0, 1), RELEASE);
     let offsets: Vec<i64> = member.fetch(9, LONG_MS).iter().flat_map(|records| records.first..=records.last).collect();
     assert_eq!(offsets, [4, 5]);
+}
+
+#[test]
+fn a_large_batch_with_one_key_is_delivered_record_by_record() {
+    let mut fixture = Fixture::start(&SELECTING);
+    let expected: Vec<String> = (0..40).map(|number| number.to_string()).collect();
+    fixture.produce(&Batch::of(&expected.iter().map(String::as_str).collect::<Vec<_>>()).with_key("hot"), 0);
+    let mut member = fixture.member();
+    for (offset, value) in (0..).zip(&expected) {
+        let response = member.client.call(&member.session.fetch(9, LONG_MS), VERSION);
+        assert_eq!(acquired(&response), Ok(vec![one(offset, 1)]));
+        let records = PartitionData::default().with_records(Some(response.responses[0].partitions[0].records.clone()));
+        assert_eq!(values(&records), [value.as_str()]);
+        member.session.acknowledge(one(offset, 1), ACCEPT);
+    }
 }

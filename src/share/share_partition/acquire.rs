@@ -17,6 +17,7 @@ use crate::types::{MemberId, Offset, TopicPartition};
 use bytes::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::time::Instant;
 use tracing::warn;
 
 /// The most that one read takes from the log, unless a batch is larger.
@@ -98,30 +99,52 @@ impl SharePartition {
             && round.demand.records > 0
             && let Some(ReadPlan { from, bytes, next, settings }) = self.plan_read(round)?
         {
-            let read = match batches::read(&self.partition, (from, self.bound(&settings).0), bytes, &self.cx.cold_reads)
-                .await
-            {
-                // Retention has just deleted the offset.
-                Err(ShareError::Read(ReadError::OutOfRange { log_start, .. })) if from < log_start => continue,
-                read => read?,
-            };
             let selects = settings.selection.setting().is_some();
-            // A batch that cannot be unpacked is delivered at once, and its consumer rejects it.
+            let cached =
+                (selects && from < next).then(|| self.cx.batches.get(self.owner, from, Instant::now())).flatten();
+            let from_log;
+            let read = match &cached {
+                Some(cached) => &cached.read,
+                None => {
+                    let start = (from, self.bound(&settings).0);
+                    from_log = match batches::read(&self.partition, start, bytes, &self.cx.cold_reads).await {
+                        // Retention has just deleted the offset.
+                        Err(ShareError::Read(ReadError::OutOfRange { log_start, .. })) if from < log_start => continue,
+                        read => read?,
+                    };
+                    &from_log
+                }
+            };
+            // A batch that cannot be unpacked is delivered at once, and its consumer rejects it. The window has seen all of a cached one.
             let unpack = |batch: &Batch| {
-                let is_needed = batch.has_records && (batch.has_gaps || (selects && batch.offsets.end > next));
+                let has_news = batch.has_gaps || (selects && batch.offsets.end > next);
+                let is_needed = cached.is_none() && batch.has_records && has_news;
                 is_needed.then(|| read.candidates(batch, &settings.selection).ok()).flatten()
             };
-            let taken = self.take(&read, from, read.all.iter().map(unpack).collect(), round);
+            let taken = self.take(read, from, read.all.iter().map(unpack).collect(), round);
             if taken.is_empty() {
                 fruitless += if round.batches.is_empty() { 1 } else { FRUITLESS_READS_MAX / 2 };
                 tokio::task::yield_now().await;
             }
             for (batch, ranges) in taken {
-                let reduced = selects.then(|| read.reduced(batch, &round.demand.acquired[ranges])).flatten();
+                let reduced = selects.then(|| self.reduce(read, batch, &round.demand.acquired[ranges])).flatten();
                 round.batches.push(reduced.unwrap_or_else(|| read.bytes.slice(batch.position.clone())));
             }
         }
         Ok(())
+    }
+
+    /// A copy of a batch with only the acquired records; `None` if that would save little.
+    fn reduce(&self, read: &Batches, batch: &Batch, acquired: &[AcquiredRange]) -> Option<Bytes> {
+        if 4 * acquired.iter().map(|range| length(&range.offsets)).sum::<i64>() > length(&batch.offsets) {
+            return None;
+        }
+        let cache = &self.cx.batches;
+        let now = Instant::now();
+        match cache.get(self.owner, batch.offsets.start, now).or_else(|| cache.add(self.owner, read, batch, now)) {
+            Some(cached) => cached.records.copy(acquired.iter().map(|range| range.offsets.clone())).map(Bytes::from),
+            None => read.reduced(batch, acquired),
+        }
     }
 
     fn plan_read(&self, round: &Round<'_>) -> Result<Option<ReadPlan>, ShareError> {

@@ -15,6 +15,7 @@ mod tasks;
 pub use acquire::{AcquiredRecords, FetchBudget};
 
 use super::ShareError;
+use super::batch_cache::Owner;
 use super::context::ShareContext;
 use super::window::{Acknowledgement, Now, Window};
 use crate::config::ShareGroupSettings;
@@ -37,6 +38,8 @@ pub(super) struct SharePartition {
     pub(super) partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
     cx: Arc<ShareContext>,
+    /// Its name in the cache of batches.
+    owner: Owner,
     state: Mutex<State>,
     /// Held during a write of the state.
     writing: tokio::sync::Mutex<()>,
@@ -99,6 +102,7 @@ impl SharePartition {
             leader_epoch: partition.leadership().epoch,
             partition,
             cx: cx.clone(),
+            owner: cx.batches.new_owner(),
             state: Mutex::new(state),
             writing: tokio::sync::Mutex::default(),
             retired,
