@@ -1,7 +1,7 @@
 //! The parts of the broker that share partitions use.
 
 use super::batch_cache::BatchCache;
-use super::window::Now;
+use super::window::{Now, WaitingMemory};
 use crate::controller::Controller;
 use crate::coordinator::share_state::StateStore;
 use crate::partition::PartitionManager;
@@ -18,6 +18,7 @@ pub(super) struct ShareContext {
     /// Permits to read from the disk on blocking threads.
     pub cold_reads: BlockingPermits,
     pub batches: BatchCache,
+    pub waiting_memory: Arc<WaitingMemory>,
 }
 
 impl ShareContext {

@@ -100,6 +100,7 @@ impl SharePartitions {
             states,
             cold_reads,
             batches: BatchCache::default(),
+            waiting_memory: Arc::default(),
         });
         SharePartitions { cx, sessions: Mutex::default(), groups: Mutex::default(), stopped: CancellationToken::new() }
     }
@@ -195,6 +196,11 @@ impl SharePartitions {
     /// The number of sessions.
     pub fn session_count(&self) -> usize {
         self.sessions.lock().count()
+    }
+
+    /// An estimate of the memory for records that wait for their time, a backoff or their key.
+    pub fn waiting_bytes(&self) -> usize {
+        self.cx.waiting_memory.used_bytes()
     }
 
     /// The share partitions of a group, or of all groups, in no particular order.

@@ -35,6 +35,11 @@ const COUNTERS: [Row<ShareTotals, u64>; 10] = [
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     let shares = &running.parts.services.shares;
     page.gauge("klamm_share_sessions", "Share consumers that fetch from this broker", shares.session_count())?;
+    page.gauge(
+        "klamm_share_waiting_bytes",
+        "Memory for the waiting records of all share groups",
+        shares.waiting_bytes(),
+    )?;
     let led = shares.led(None);
     let mut by_topic: BTreeMap<_, Vec<&LedSharePartition>> = BTreeMap::new();
     for one in &led {

@@ -149,10 +149,14 @@ impl SharePartition {
 
     fn plan_read(&self, round: &Round<'_>) -> Result<Option<ReadPlan>, ShareError> {
         let mut state = self.state.lock();
-        let State { window, settings, load_error, density: (record_bytes, batch_bytes), .. } = &mut *state;
+        let State { window, settings, load_error, was_full, density: (record_bytes, batch_bytes), .. } = &mut *state;
         let Some(window) = window else { return load_error.map_or(Ok(None), |error| Err(error.into())) };
         window.skip_deleted(self.partition.log_start());
         window.wake_due(self.cx.clock.now());
+        if !window.can_admit() && !std::mem::replace(was_full, true) {
+            let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
+            warn!(%group, %topic, %partition, offset = %window.next(), "too many records wait; later ones are not delivered until fewer do");
+        }
         let Some(wanted) = window.wanted(round.floor, self.bound(settings).1) else { return Ok(None) };
         let records = usize::try_from(length(&wanted).min(round.demand.records)).unwrap_or(usize::MAX);
         let bytes = match settings.selection.setting() {

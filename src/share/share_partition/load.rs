@@ -22,7 +22,7 @@ impl SharePartition {
             }
         };
         let mut state = self.state.lock();
-        let mut window = Window::new(start, stored.ranges, state.settings.clone());
+        let mut window = Window::new(start, stored.ranges, state.settings.clone(), self.cx.waiting_memory.clone());
         window.totals = state.totals;
         (state.window, state.state_epoch) = (Some(window).filter(|_| !self.retired.is_cancelled()), stored.state_epoch);
         self.notify(&mut state);

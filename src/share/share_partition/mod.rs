@@ -71,6 +71,8 @@ struct State {
     is_unused: bool,
     dead_letter_error: Option<String>,
     delay_exceeds_retention: bool,
+    /// Whether too many records have waited at some time.
+    was_full: bool,
     /// The bytes per record and per batch in the last read.
     density: (usize, usize),
 }
@@ -95,6 +97,7 @@ impl SharePartition {
             is_unused: false,
             dead_letter_error: None,
             delay_exceeds_retention: false,
+            was_full: false,
             density: (0, 0),
         };
         let share = Arc::new(SharePartition {

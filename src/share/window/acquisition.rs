@@ -67,7 +67,12 @@ impl Window {
         if let Some((offsets, _)) = self.available.within(floor..bound).next() {
             return Some(offsets);
         }
-        (self.next < bound && self.waiting.records.count() < WAITING_MAX).then_some(self.next..bound)
+        (self.next < bound && self.can_admit()).then_some(self.next..bound)
+    }
+
+    /// Whether more records may wait. If not, no later record is admitted, because it is unknown whether it must wait.
+    pub(in crate::share) fn can_admit(&self) -> bool {
+        self.waiting.records.is_empty() || (self.waiting.records.count() < WAITING_MAX && self.reservation.has_room())
     }
 
     /// Whether more records may be acquired.
@@ -82,6 +87,7 @@ impl Window {
         {
             self.available.add(offsets, deliveries);
         }
+        self.reservation.resize(self.waiting.size_bytes());
     }
 
     /// Admits the offsets of a batch up to `end`, regardless of keys and delivery times.
@@ -130,6 +136,7 @@ impl Window {
         self.add_run(run);
         self.archive_unadmitted(expected..end);
         self.advance(end);
+        self.reservation.resize(self.waiting.size_bytes());
     }
 
     /// The end of a stored backoff, within the current settings. The clock of the leader that stored it may have been ahead.

@@ -20,6 +20,7 @@
 //! Source: `SharePartition`.
 
 mod acquisition;
+mod memory;
 mod outcome;
 mod ranges;
 #[cfg(test)]
@@ -30,6 +31,7 @@ pub use acquisition::{AcquireMode, AcquiredRange};
 pub use outcome::{AckError, AckType, Acknowledgement};
 
 pub(super) use acquisition::{Company, Demand};
+pub(super) use memory::WaitingMemory;
 pub(super) use outcome::Failure;
 pub(super) use ranges::length;
 pub(super) use waiting::Candidate;
@@ -38,6 +40,7 @@ use crate::config::ShareGroupSettings;
 use crate::coordinator::share_state::{Delivery, RecordState, StateRange};
 use crate::types::{MemberId, Offset, TimestampMs};
 use crate::wire::share_status::{ShareStatus, ShareTotals, Unfinished};
+use memory::Reservation;
 use ranges::Ranges;
 use std::ops::Range;
 use std::sync::Arc;
@@ -66,6 +69,8 @@ pub(super) struct Window {
     /// The records that the next fetch gets, with their delivery counts.
     available: Ranges<i16>,
     waiting: Waiting,
+    /// The memory of `waiting`, when records were last admitted or woken.
+    reservation: Reservation,
     acquired: Ranges<Lock>,
     /// No lock expires before this.
     first_expiry: Option<Instant>,
@@ -87,7 +92,12 @@ struct Lock {
 
 impl Window {
     /// Restores a window from the stored state, whose ranges do not overlap.
-    pub(super) fn new(start: Offset, stored: Vec<StateRange>, settings: Arc<ShareGroupSettings>) -> Window {
+    pub(super) fn new(
+        start: Offset,
+        stored: Vec<StateRange>,
+        settings: Arc<ShareGroupSettings>,
+        memory: Arc<WaitingMemory>,
+    ) -> Window {
         let mut window = Window {
             settings,
             totals: ShareTotals::default(),
@@ -96,6 +106,7 @@ impl Window {
             counts_ahead: Ranges::default(),
             available: Ranges::default(),
             waiting: Waiting::default(),
+            reservation: Reservation::new(memory),
             acquired: Ranges::default(),
             first_expiry: None,
             archiving: Ranges::default(),

@@ -28,6 +28,11 @@ impl<V: Clone + Eq> Ranges<V> {
         self.count
     }
 
+    /// The number of ranges.
+    pub(super) fn range_count(&self) -> usize {
+        self.map.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }

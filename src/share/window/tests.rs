@@ -31,8 +31,10 @@ struct World {
 
 impl World {
     fn new(settings: Arc<ShareGroupSettings>) -> World {
-        let (window, now) =
-            (Window::new(Offset::ZERO, Vec::new(), settings), Now { instant: Instant::now(), time: TimestampMs(0) });
+        let (window, now) = (
+            Window::new(Offset::ZERO, Vec::new(), settings, Arc::default()),
+            Now { instant: Instant::now(), time: TimestampMs(0) },
+        );
         World {
             window,
             log: Vec::new(),
@@ -111,7 +113,7 @@ impl World {
 
     fn crash(&mut self) {
         let ranges = self.stored.iter().map(|(offset, delivery)| (*offset..offset.plus(1), *delivery)).collect();
-        self.window = Window::new(self.stored_start, ranges, self.window.settings.clone());
+        self.window = Window::new(self.stored_start, ranges, self.window.settings.clone(), Arc::default());
     }
 }
 
@@ -373,4 +375,26 @@ fn a_backoff_ends_on_time_however_often_the_state_is_read_again() {
     }
     world.crash();
     assert_eq!(world.fetch("a", 1, AcquireMode::WholeBatches), [(Offset(0), 2)]);
+}
+
+#[test]
+fn partitions_share_the_memory_for_waiting_records_but_each_has_a_minimum() {
+    let memory = Arc::new(WaitingMemory::new(300_000));
+    let with_backlog = || {
+        let mut world = World::new(settings(&[("share.delivery.time.header", "at")]));
+        world.window = Window::new(Offset::ZERO, Vec::new(), world.window.settings.clone(), memory.clone());
+        world.produce([Some((None, 0)); 4]);
+        world.produce(vec![Some((None, 1000)); 12_000]);
+        assert_eq!(world.fetch("a", 9, AcquireMode::RecordLimit).len(), 4);
+        world
+    };
+    let first = with_backlog();
+    let mut second = with_backlog();
+    assert!((9000..10_000).contains(&first.window.waiting.records.count()));
+    assert!((4000..5000).contains(&second.window.waiting.records.count()));
+    drop(first);
+    second.fetch("a", 9, AcquireMode::RecordLimit);
+    assert!((9000..10_000).contains(&second.window.waiting.records.count()));
+    drop(second);
+    assert_eq!(memory.used_bytes(), 0);
 }

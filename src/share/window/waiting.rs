@@ -11,6 +11,11 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
 use std::ops::Range;
 
+/// The memory for a timer or a place in a queue, for a range of offsets, and for a key. They include the spare capacity of their containers.
+const RECORD_BYTES: usize = 32;
+const RANGE_BYTES: usize = 48;
+const KEY_BYTES: usize = 128;
+
 /// A record, as far as it determines when it may be delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::share) struct Candidate {
@@ -71,6 +76,12 @@ impl Waiting {
                 None => drop(self.queues.remove(&key)),
             }
         }
+    }
+
+    /// An estimate of the memory that it takes.
+    pub(super) fn size_bytes(&self) -> usize {
+        let records = self.records.count().unsigned_abs() as usize;
+        records * RECORD_BYTES + self.records.range_count() * RANGE_BYTES + self.firsts.len() * KEY_BYTES
     }
 
     /// When the next record may be delivered, at the earliest.
