@@ -1,10 +1,11 @@
 //! Joins a cluster at startup: assigns the data directory to the cluster and registers the broker with the controllers.
 //!
 //! Invariants:
-//! * the directory of another cluster or of a standalone broker is not changed;
+//! * the directory of another cluster or of a standalone broker is not changed, unless it has never had metadata of that cluster;
 //! * the directory is not marked as in use before the controllers know how the previous process ended.
 
 use super::Error;
+use super::controller_identity::formatted;
 use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::controller::BrokerRegistration;
@@ -15,8 +16,8 @@ use crate::kraft::{
 use crate::metadata::Replay;
 use crate::quorum::{self, Quorum, QuorumConfig};
 use crate::runtime::Disk;
-use crate::storage::{self, DataDirectory, MetadataOwner};
-use crate::types::ClusterId;
+use crate::storage::{self, DataDirectory, MetadataOwner, StoredMetadata};
+use crate::types::{ClusterId, Offset, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use std::collections::HashSet;
@@ -83,6 +84,14 @@ pub(super) async fn join(
         )));
     }
     let to_controllers = connection_settings(config, &cluster.to_controllers);
+    let was_formatted = directory.cluster_id().is_some();
+    if has_never_joined(config, &directory)? {
+        let cluster_id = find_cluster_id(&cluster.controllers, &to_controllers).await?;
+        if directory.cluster_id() != Some(&cluster_id) {
+            warn!(%cluster_id, "this node has never joined a cluster; taking the ID of the controllers");
+            directory.format_as(&cluster_id, TopicId::random())?;
+        }
+    }
     let cluster_id = match directory.cluster_id().or(config.cluster_id.as_ref()) {
         Some(cluster_id) => cluster_id.clone(),
         None => find_cluster_id(&cluster.controllers, &to_controllers).await?,
@@ -90,12 +99,23 @@ pub(super) async fn join(
     directory.release_startup_reserve()?;
     directory.format(&cluster_id)?;
     let membership = identity(config, cluster, &directory, &cluster_id, registration)?;
-    let owner = MetadataOwner::new(cluster_id.clone(), config.node_id, false);
+    let mut owner = MetadataOwner::new(cluster_id.clone(), config.node_id, false);
+    // A later start that takes another ID must not count as formatted.
+    owner.was_formatted = was_formatted && formatted(config).is_none_or(|earlier| earlier.was_formatted);
     let (folder, new) = (config.metadata_folder(), Replay::new(cluster_id));
     let (stored, replay) = StoredLog::open(directory.disk(), &folder, owner, new).map_err(Error::Cluster)?;
     let source = MetadataSource::Controllers(stored, Box::new(replay));
     let member = ClusterMembership::join(membership, source).await.map_err(Error::Cluster)?;
     Ok((directory, member))
+}
+
+/// Whether an earlier start has stored a cluster ID that the operator has not set, and no metadata of that cluster.
+fn has_never_joined(config: &BrokerConfig, directory: &DataDirectory) -> Result<bool, Error> {
+    let is_empty = |stored: StoredMetadata| stored.end.offset == Offset::ZERO;
+    Ok(directory.cluster_id().is_some_and(|stored| config.cluster_id.as_ref() != Some(stored))
+        && formatted(config).is_some_and(|owner| !owner.is_voter && !owner.was_formatted)
+        && directory.partitions()?.is_empty()
+        && StoredMetadata::read(&config.metadata_folder()).is_ok_and(is_empty))
 }
 
 fn connection_settings(config: &BrokerConfig, way: &OutgoingConfig) -> Settings {
