@@ -12,7 +12,10 @@ use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, values};
 use crate::support::wait_until;
-use crate::{controller_command, id_of, listen, partitions, replicated, start_broker, wait_until_in_sync, write};
+use crate::{
+    controller_command, id_of, listen, membership, partitions, replicated, start_broker, start_controller,
+    wait_until_in_sync, write,
+};
 
 const QUICK: [&str; 3] =
     ["broker.session.timeout.ms=1500", "broker.heartbeat.interval.ms=200", "controller.quorum.fetch.timeout.ms=800"];
@@ -226,4 +229,34 @@ fn the_only_controller_advertises_its_address_in_the_voters() {
     let request = kafka_protocol::messages::DescribeClusterRequest::default().with_endpoint_type(2);
     let described = Client::connect(controller.address()).call(&request, 1).brokers.remove(0);
     assert_eq!((described.host.as_str(), described.port), ("controller.invalid", 9093));
+}
+
+#[test]
+fn a_broker_that_has_never_joined_takes_the_cluster_id_of_its_controllers_unless_it_was_formatted() {
+    let controller = start_controller(empty(), "127.0.0.1:0", &[]);
+    let settings = membership(1, controller.address());
+    let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
+    let expect_refusal = |command: &mut Command| {
+        let refused = run(command, b"", COMMAND_TIMEOUT);
+        assert!(refused.errors.contains("belong to another cluster"), "{}", refused.errors);
+    };
+    let (formatted, mistaken) = (empty(), empty());
+    let data = formatted.path().join(DATA);
+    klamm(&["format", "--cluster-id", "chosen", "--data-dir", text(&data)]).expect_success("format");
+    for _ in 0..2 {
+        expect_refusal(&mut command(&data, &settings));
+    }
+    expect_refusal(command(&mistaken.path().join(DATA), &settings).env("CLUSTER_ID", "mistaken"));
+    assert!(Broker::start_in(mistaken, &settings).log().contains("taking the ID of the controllers"));
+}
+
+#[test]
+fn a_follower_closes_a_connection_if_the_name_of_its_leader_leads_to_another_broker() {
+    let controller = start_controller(empty(), "127.0.0.1:0", &[]);
+    let one = start_broker(1, controller.address());
+    let mut settings = membership(2, controller.address());
+    settings.push(format!("advertised.listeners=PLAINTEXT://{}", one.address().replace("127.0.0.1", "localhost")));
+    let _two = Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    replicated(&[&one], 2);
+    wait_until("broker 1 detects it", || one.log().contains("another node than broker 2 is there"));
 }

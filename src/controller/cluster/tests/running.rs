@@ -201,3 +201,27 @@ async fn the_limit_on_records_applies_to_elections_that_users_request_but_not_to
     assert_eq!(controller.elect_leaders(all).await.error_code, ErrorCode::PolicyViolation.code());
     assert_eq!(controller.image().position, before);
 }
+
+#[tokio::test]
+async fn a_broker_with_a_new_address_waits_until_the_others_have_confirmed_theirs_or_are_fenced() {
+    use kafka_protocol::messages::broker_registration_request::Listener;
+    let at_port = |incarnation, port| {
+        let listener = Listener::default().with_name("PLAINTEXT".into()).with_host("host".into()).with_port(port);
+        registration(1, incarnation).with_listeners(vec![listener])
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let (controller, clock) = controller(folder.path()).await;
+    assert_eq!(controller.broker_registration(at_port(1, 1)).await.error_code, 0);
+    let two = live(&controller, 2).await;
+    live(&controller, 3).await;
+    controller.authority().shutdown().await;
+    drop(controller);
+
+    let controller = open(folder.path(), clock.clone(), ClusterSettings::default()).await;
+    assert_eq!(controller.broker_registration(at_port(2, 1)).await.error_code, 0, "the same address");
+    clock.advance(SESSION + Duration::from_millis(1));
+    controller.broker_heartbeat(heartbeat(2, two)).await;
+    assert_eq!(controller.broker_registration(at_port(3, 2)).await.error_code, 101, "broker 3 may be elsewhere");
+    assert_eq!(controller.fence_one_silent_broker().await.unwrap(), Some(BrokerId(3)));
+    assert_eq!(controller.broker_registration(at_port(3, 2)).await.error_code, 0);
+}
