@@ -127,6 +127,18 @@ impl Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runtime::thread_time;
+
+    #[test]
+    fn a_sample_of_many_topics_costs_about_as_much_as_their_names() {
+        let start = thread_time();
+        let topics: Vec<_> = (10_000..20_000).map(|number| TopicName::new(&format!("t{number}")).unwrap()).collect();
+        let named = thread_time();
+        let activity = Activity::default();
+        activity.record(TopicAccess::Reads, Instant::now(), None, 10_000, || topics.iter().map(|topic| (topic, 1)));
+        assert!(thread_time() - named < 10 * (named - start));
+        assert_eq!(activity.recent().len(), TOPICS_MAX);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn rates_include_requests_that_were_not_sampled() {

@@ -28,3 +28,9 @@ pub use outgoing::{Mark, Next, Outgoing, Splices};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use system_calls::{FileLock, lock_file};
+
+/// The processor time of this thread, which other load on the machine hardly changes.
+#[cfg(test)]
+pub(crate) fn thread_time() -> std::time::Duration {
+    rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().expect("the time is not negative")
+}

@@ -7,6 +7,7 @@ use crate::coordinator::{OFFSETS_TOPIC, Unavailable};
 use crate::partition::{Acks, LookupError, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{LeaderEpoch, Offset, TopicPartition, TransactionalId};
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -69,8 +70,8 @@ impl TransactionCoordinator {
         let marker = EndMarker { producer_id, producer_epoch, end, coordinator_epoch: epoch.0, needs_new_epoch: false };
         let others = self.led_by_others(transaction.partitions.iter().cloned())?;
         let mut written = Vec::with_capacity(transaction.partitions.len());
-        let is_here = |partition: &&TopicPartition| !others.values().flatten().any(|other| other == *partition);
-        for partition in transaction.partitions.iter().filter(is_here) {
+        let elsewhere: HashSet<&TopicPartition> = others.values().flatten().collect();
+        for partition in transaction.partitions.iter().filter(|partition| !elsewhere.contains(partition)) {
             written.extend(self.append_marker(partition, &marker)?);
         }
         for (broker, partitions) in &others {

@@ -65,14 +65,15 @@ fn value(transaction: &Transaction) -> Vec<u8> {
     value.put_i16(transaction.producer.epoch.0);
     value.put_i32(transaction.timeout_ms);
     value.put_i8(transaction.state as i8);
-    let topics: BTreeSet<&TopicName> = transaction.partitions.iter().map(|partition| &partition.topic).collect();
+    let sorted: Vec<&TopicPartition> = transaction.partitions.iter().collect();
+    let topics: Vec<_> = sorted.chunk_by(|one, two| one.topic == two.topic).collect();
     // Like Kafka, write null in the state that has no partitions.
     match transaction.state {
         TransactionState::Empty => value.put_u8(0),
         _ => put_varint(&mut value, topics.len() + 1),
     }
-    for topic in topics {
-        let partitions: Vec<_> = transaction.partitions.iter().filter(|partition| partition.topic == *topic).collect();
+    for partitions in topics {
+        let topic = &partitions[0].topic;
         put_varint(&mut value, topic.as_str().len() + 1);
         value.put_slice(topic.as_str().as_bytes());
         put_varint(&mut value, partitions.len() + 1);
@@ -153,11 +154,14 @@ fn read_value(mut value: &[u8]) -> Result<Transaction, MalformedRecord> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runtime::thread_time;
 
     #[test]
     fn transactions_survive_a_round_trip_and_truncated_ones_are_refused() {
-        let of =
-            |topic, index| TopicPartition { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(index) };
+        let of = |topic: &str, index| TopicPartition {
+            topic: TopicName::new(topic).unwrap(),
+            partition: PartitionIndex(index),
+        };
         let transaction = Transaction {
             producer: ProducerIdAndEpoch { id: ProducerId(1 << 40), epoch: ProducerEpoch(7) },
             last_epoch: ProducerEpoch::NONE,
@@ -170,7 +174,7 @@ mod tests {
             updated_at: TimestampMs(6),
             protocol: TransactionProtocol::V2,
         };
-        let record = TransactionRecord { id: "mover".into(), transaction: Some(transaction) };
+        let record = TransactionRecord { id: "mover".into(), transaction: Some(transaction.clone()) };
         let (key, value) = (record.key(), record.value().unwrap());
         assert_eq!(TransactionRecord::read(&key, Some(&value)), Ok(Some(record.clone())));
         for length in 0..value.len() {
@@ -178,5 +182,13 @@ mod tests {
         }
         assert_eq!(TransactionRecord::read(&key, None), Ok(Some(TransactionRecord { transaction: None, ..record })));
         assert_eq!(TransactionRecord::read(&[0, 9], None), Ok(None));
+
+        let many = (0..5000).map(|number| of(&format!("t{number}"), 0));
+        let transaction = Transaction { partitions: many.collect(), ..transaction };
+        let start = thread_time();
+        let written = super::value(&transaction);
+        let writing = thread_time() - start;
+        assert_eq!(read_value(&written), Ok(transaction));
+        assert!(writing < 3 * (thread_time() - start - writing), "many topics are not slower to write than to read");
     }
 }

@@ -270,6 +270,7 @@ fn wanted(request: Request) -> impl Iterator<Item = (Key, fetch::Partition)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runtime::thread_time;
     use crate::types::TopicId;
 
     fn request(session_id: i32, session_epoch: i32, first: i32, count: i32) -> Request {
@@ -307,11 +308,6 @@ mod tests {
         let context = sessions.open(forgetting, now).await.unwrap();
         assert!(thread_time() - added < 10 * (added - start));
         assert_eq!(context.partitions().keys().map(|key| key.1).collect::<Vec<_>>(), [7, 10_007, 20_007]);
-    }
-
-    /// The processor time of this thread, which other load on the machine does not change.
-    fn thread_time() -> std::time::Duration {
-        rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap()
     }
 
     #[tokio::test]
