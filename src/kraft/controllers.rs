@@ -25,6 +25,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long to wait for the response of one controller before a retry.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// When a request without a response is sent again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Repeat {
+    /// After an election, a loss of contact, or [`RESPONSE_TIMEOUT`].
+    AfterSilence,
+    /// Only after an election.
+    AfterElection,
+}
+
 /// No controller has handled a request before its deadline.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no response from the active controller: {0}")]
@@ -115,19 +124,58 @@ impl ControllerChannel {
         R: Request,
         R::Response: ControllerResponse,
     {
+        self.send_until_handled(timeout, Repeat::AfterSilence, make).await
+    }
+
+    /// As [`send`](ControllerChannel::send), for a request whose repetition has another result, such as TOPIC_ALREADY_EXISTS. However slow
+    /// the controller is, the request is sent again only if it was not accepted, its connection has failed, or an election has ended.
+    pub(super) async fn send_patiently<R>(
+        &self,
+        timeout: Duration,
+        request: &R,
+    ) -> Result<R::Response, ControllerUnavailable>
+    where
+        R: Request + Clone,
+        R::Response: ControllerResponse,
+    {
+        self.send_until_handled(timeout, Repeat::AfterElection, |_| request.clone()).await
+    }
+
+    async fn send_until_handled<R>(
+        &self,
+        timeout: Duration,
+        repeat: Repeat,
+        make: impl Fn(i16) -> R,
+    ) -> Result<R::Response, ControllerUnavailable>
+    where
+        R: Request,
+        R::Response: ControllerResponse,
+    {
         let deadline = Instant::now() + timeout;
+        let response_timeout = match repeat {
+            Repeat::AfterSilence => RESPONSE_TIMEOUT,
+            Repeat::AfterElection => timeout,
+        };
         let mut last = String::from("no active controller is known");
         // Boxed to keep the tasks of all connections small.
         let sending = Box::pin(async {
             loop {
                 let mut changes = self.active.subscribe();
                 let active = changes.wait_for(Option::is_some).await.expect("`self` holds the sender").clone();
-                let address = active.expect("`wait_for` returns a known controller").address;
+                let ActiveController { id, epoch, address } = active.expect("`wait_for` returns a known controller");
                 last = format!("{address} does not respond");
+                let is_replaced = |new: &Option<ActiveController>| match new {
+                    // A controller that is out of contact may still be the active one.
+                    None => repeat == Repeat::AfterSilence,
+                    Some(new) => {
+                        new.id != id || new.epoch != epoch || (repeat == Repeat::AfterSilence && new.address != address)
+                    }
+                };
                 let result = tokio::select! {
-                    result = self.connections.send(&address, RESPONSE_TIMEOUT, &make) => result,
+                    biased;
+                    result = self.connections.send(&address, response_timeout, &make) => result,
                     // After an election, the former controller may never respond.
-                    _ = changes.changed() => continue,
+                    () = changes.wait_for(is_replaced).map(drop) => continue,
                 };
                 match result {
                     Ok(response) if response.code() != ErrorCode::NotController.code() => return response,
@@ -143,44 +191,6 @@ impl ControllerChannel {
                     _ = changes.changed() => {}
                     () = sleep(RETRY_PAUSE) => {}
                 }
-            }
-        });
-        timeout_at(deadline, sending).await.map_err(|_| ControllerUnavailable(last))
-    }
-
-    /// As [`send`](ControllerChannel::send), for a request whose repetition has another result, such as TOPIC_ALREADY_EXISTS. However slow
-    /// the controller is, the request is sent again only if it was not accepted, its connection has failed, or an election has ended.
-    pub(super) async fn send_patiently<R>(
-        &self,
-        timeout: Duration,
-        request: &R,
-    ) -> Result<R::Response, ControllerUnavailable>
-    where
-        R: Request + Clone,
-        R::Response: ControllerResponse,
-    {
-        let deadline = Instant::now() + timeout;
-        let mut last = String::from("no active controller is known");
-        let sending = Box::pin(async {
-            loop {
-                let mut changes = self.active.subscribe();
-                let active = changes.wait_for(Option::is_some).await.expect("`self` holds the sender").clone();
-                let ActiveController { id, epoch, address } = active.expect("`wait_for` returns a known controller");
-                last = format!("{address} does not respond");
-                // A controller that is merely out of contact may still be the active one.
-                let is_successor = |new: &ActiveController| new.id != id || new.epoch != epoch;
-                let replaced = changes.wait_for(|active| active.as_ref().is_some_and(is_successor)).map(drop);
-                let result = tokio::select! {
-                    biased;
-                    result = self.connections.send(&address, timeout, |_| request.clone()) => result,
-                    () = replaced => continue,
-                };
-                match result {
-                    Ok(response) if response.code() != ErrorCode::NotController.code() => return response,
-                    Ok(_) => last = format!("{address} is no longer active"),
-                    Err(error) => last = error.to_string(),
-                }
-                sleep(RETRY_PAUSE).await;
             }
         });
         timeout_at(deadline, sending).await.map_err(|_| ControllerUnavailable(last))
