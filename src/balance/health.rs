@@ -38,6 +38,8 @@ pub enum BrokerFault {
     OtherCluster(String),
     /// It responds, but the controllers have fenced it.
     Fenced,
+    /// It is fenced, and its disk fails or does not respond.
+    FencedWithFailedDisk,
     /// It cannot use a data directory or a log, or its disk does not respond.
     DiskFailed,
     /// It has no space for records.
@@ -149,10 +151,10 @@ impl Survey {
     }
 
     fn is_serving(&self, broker: i32) -> bool {
-        use BrokerFault::{Behind, CutOff, DiskFailed, DiskFull, Down, Fenced, OtherCluster};
+        use BrokerFault::{Behind, CutOff, DiskFailed, DiskFull, Down, Fenced, FencedWithFailedDisk, OtherCluster};
         self.brokers.get(&broker).is_some_and(|fault| match fault {
             None | Some(DiskFailed | DiskFull | CutOff | Behind) => true,
-            Some(Down(_) | OtherCluster(_) | Fenced) => false,
+            Some(Down(_) | OtherCluster(_) | Fenced | FencedWithFailedDisk) => false,
         })
     }
 

@@ -128,7 +128,12 @@ fn describe(cause: &Cause) -> String {
             format!("the address of broker {id} belongs to another cluster ({other})")
         }
         Cause::Broker(id, BrokerFault::Fenced) => format!("broker {id} runs, but the controllers have fenced it"),
-        Cause::Broker(id, BrokerFault::DiskFailed) => format!("broker {id} has a disk or a log that fails or hangs"),
+        Cause::Broker(id, BrokerFault::FencedWithFailedDisk) => {
+            format!("broker {id} is fenced, and its disk fails or hangs")
+        }
+        Cause::Broker(id, BrokerFault::DiskFailed) => {
+            format!("broker {id} has a disk that fails or hangs, or has lost a log")
+        }
         Cause::Broker(id, BrokerFault::DiskFull) => format!("broker {id} has a full disk"),
         Cause::Broker(id, BrokerFault::CutOff) => format!("broker {id} does not reach the active controller"),
         Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
@@ -147,8 +152,8 @@ fn advice(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::Fenced | BrokerFault::CutOff) => {
             format!("Check the log of broker {id}, and its connection to the controllers.")
         }
-        Cause::Broker(id, BrokerFault::DiskFailed) => {
-            format!("Check the log of broker {id}. Repair or replace its disk, and restart it.")
+        Cause::Broker(id, BrokerFault::DiskFailed | BrokerFault::FencedWithFailedDisk) => {
+            format!("Check the log of broker {id}. If it reports a faulty disk, repair that, and restart the broker.")
         }
         Cause::Broker(id, BrokerFault::DiskFull) => format!("Free disk space on broker {id}, or shorten the retention."),
         Cause::Broker(id, BrokerFault::Behind) => {

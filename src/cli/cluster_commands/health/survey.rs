@@ -158,6 +158,9 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
         Some(other) if view.cluster_id.as_deref().is_some_and(|own| own != other) => {
             failed(BrokerFault::OtherCluster(other.to_owned()))
         }
+        _ if listed.is_fenced && disk_fault == Some(BrokerFault::DiskFailed) => {
+            failed(BrokerFault::FencedWithFailedDisk)
+        }
         _ if listed.is_fenced => failed(BrokerFault::Fenced),
         _ => {
             let offline = offline_at(id, &metadata);
