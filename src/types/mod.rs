@@ -11,7 +11,7 @@ mod name;
 mod number;
 
 pub use group::{GroupId, MemberId, TransactionalId};
-pub use moment::moment;
+pub use moment::{IsoTime, moment};
 pub use name::{ClusterId, InvalidTopicName, TopicId, TopicName, TopicPartition, is_internal};
 pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,

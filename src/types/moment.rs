@@ -1,26 +1,67 @@
-//! Parses times that people type.
+//! Parses and formats dates and times. Times are nanoseconds since 1970, in the years 0 to 9999.
+//!
+//! Invariant: an offset from UTC is applied, or the text is refused.
 
 use super::TimestampMs;
-use std::time::{Duration, UNIX_EPOCH};
+use jiff::SignedDuration;
+use jiff::civil::{DateTime, Time};
+use jiff::fmt::temporal::Pieces;
 
-/// Parses a time in UTC, such as `2026-12-24 18:30`, or an age, such as `15min`.
-pub fn moment(text: &str, now: TimestampMs) -> Option<TimestampMs> {
-    if let Ok(ago) = humantime::parse_duration(text) {
-        return Some(TimestampMs(now.0.saturating_sub(i64::try_from(ago.as_millis()).ok()?)));
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+const NANOS_PER_MILLISECOND: i128 = 1_000_000;
+
+/// A date or time in ISO 8601.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IsoTime {
+    /// Nanoseconds since 1970. A time without an offset counts as UTC.
+    pub nanos: i128,
+    /// Whether the text has a time of day.
+    pub has_time: bool,
+    /// Whether the text has an offset or `Z`.
+    pub has_offset: bool,
+}
+
+impl IsoTime {
+    /// Parses a text such as `2026-12-24`, `2026-12-24 18:30` or `2026-12-24T18:30:00.000+02:00`.
+    pub fn parse(text: &str) -> Option<IsoTime> {
+        // Only digits are an offset or milliseconds, rather than a date.
+        text.get(..5).filter(|year| year.ends_with('-'))?;
+        let pieces = Pieces::parse(text).ok()?;
+        let offset = pieces.to_numeric_offset();
+        if pieces.time_zone_annotation().is_some() && offset.is_none() {
+            return None;
+        }
+        let local = DateTime::from_parts(pieces.date(), pieces.time().unwrap_or(Time::midnight()));
+        let ahead = SignedDuration::new(offset.map_or(0, |offset| i64::from(offset.seconds())), 0);
+        Some(IsoTime {
+            nanos: local.duration_since(EPOCH).as_nanos() - ahead.as_nanos(),
+            has_time: pieces.time().is_some(),
+            has_offset: offset.is_some(),
+        })
     }
-    let text = text.replace('T', " ");
-    let whole = match text.trim_end_matches('Z') {
-        day if !day.contains(' ') => format!("{day} 00:00:00"),
-        minute if minute.matches(':').count() == 1 => format!("{minute}:00"),
-        second => second.to_owned(),
+
+    /// Formats a time as `2026-12-24T18:30:00.000`, with this many digits after the point and without an offset.
+    pub fn format(nanos: i128, digits: usize) -> Option<String> {
+        let time = EPOCH.checked_add(SignedDuration::try_from_nanos_i128(nanos)?).ok()?;
+        (time.year() >= 0).then(|| format!("{time:.digits$}"))
+    }
+}
+
+/// Parses a time such as `2026-12-24 18:30`, which is in UTC unless it has an offset, or an age such as `15min`.
+///
+/// Times before 1970 become 0, because negative timestamps have special meanings in the protocol.
+pub fn moment(text: &str, now: TimestampMs) -> Option<TimestampMs> {
+    let milliseconds = match humantime::parse_duration(text) {
+        Ok(ago) => now.0.saturating_sub(i64::try_from(ago.as_millis()).ok()?),
+        Err(_) => i64::try_from(IsoTime::parse(text)?.nanos / NANOS_PER_MILLISECOND).ok()?,
     };
-    let time: Duration = humantime::parse_rfc3339_weak(&whole).ok()?.duration_since(UNIX_EPOCH).ok()?;
-    Some(TimestampMs(i64::try_from(time.as_millis()).ok()?))
+    Some(TimestampMs(milliseconds.max(0)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
 
     #[test]
     fn times_and_ages_are_parsed() {
@@ -31,5 +72,26 @@ mod tests {
         assert_eq!(at("2026-12-24T18:30"), at("2026-12-24 18:30:00Z"));
         assert_eq!(at("2026-12-24 18:30"), Some(1_798_137_000_000));
         assert_eq!((at(""), at("yesterday")), (None, None));
+    }
+
+    #[test]
+    fn an_offset_is_applied_or_refused() {
+        let at = |text: &str| moment(text, TimestampMs(0)).map(|at| at.0);
+        for time in ["20:30:00.000+02:00", "20:30+02", "13:00:00-0530", "19:30:00+01:00[Europe/Berlin]"] {
+            assert_eq!(at(&format!("2026-12-24T{time}")), Some(1_798_137_000_000), "{time}");
+        }
+        for time in ["18:30[Europe/Berlin]", "18:30:00.000 CET", "18:30:00.000+", "25:00"] {
+            assert_eq!(at(&format!("2026-12-24T{time}")), None, "{time}");
+        }
+        assert_eq!(at("1969-12-31T23:59:59.999Z"), Some(0), "-1 would be the end of a partition");
+    }
+
+    proptest! {
+        #[test]
+        fn a_formatted_time_is_parsed_again(milliseconds in -62_167_219_200_000_i64..253_402_300_800_000) {
+            let nanos = i128::from(milliseconds) * NANOS_PER_MILLISECOND;
+            let text = IsoTime::format(nanos, 3).unwrap();
+            prop_assert_eq!(IsoTime::parse(&text).map(|time| time.nanos), Some(nanos));
+        }
     }
 }

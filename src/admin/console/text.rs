@@ -1,10 +1,10 @@
 //! Formats numbers, times and record data for people.
 
-use crate::types::TimestampMs;
+use crate::types::{IsoTime, TimestampMs};
 use bytesize::ByteSize;
 use serde::de::IgnoredAny;
 use std::fmt::Write;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The bytes in a hex dump, at most.
 const DUMPED_BYTES: usize = 4096;
@@ -62,10 +62,10 @@ pub(super) fn time(at: TimestampMs) -> String {
     }
 }
 
-/// A time as `2026-12-21T08:15:30.250Z`; `None` before 1970 and after 9999, which the formatter does not support.
+/// A time as `2026-12-21T08:15:30.250Z`; `None` for negative timestamps, which mean no time, and after 9999.
 pub(super) fn iso_time(at: TimestampMs) -> Option<String> {
-    let milliseconds = u64::try_from(at.0).ok().filter(|milliseconds| *milliseconds < 253_402_300_800_000)?;
-    Some(humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(milliseconds)).to_string())
+    let milliseconds = u64::try_from(at.0).ok()?;
+    IsoTime::format(i128::from(milliseconds) * 1_000_000, 3).map(|time| time + "Z")
 }
 
 /// The items of a list, separated by commas.

@@ -79,15 +79,16 @@ pub(super) async fn offsets_at(
     })
 }
 
-/// Parses milliseconds since 1970, a time in UTC, or an age such as `15min`.
+/// Parses milliseconds since 1970, a time, or an age such as `15min`.
 fn parse_time(text: &str) -> Result<i64, String> {
     let text = text.trim().trim_end_matches("ago").trim_end();
-    if let Ok(milliseconds) = text.parse() {
-        return Ok(milliseconds);
+    if let Ok(milliseconds) = text.parse::<i64>() {
+        // In the protocol, -1 is the end of a partition.
+        return Ok(milliseconds.max(0));
     }
     let read = moment(text, TimestampMs(now())).map(|at| at.0);
     read.ok_or_else(|| {
-        format!("invalid time '{text}': use a time in UTC such as 2026-12-24T18:30, milliseconds since 1970, or an age such as 15min")
+        format!("invalid time '{text}': use a time in UTC such as 2026-12-24T18:30, one with an offset such as 2026-12-24T18:30+02:00, milliseconds since 1970, or an age such as 15min")
     })
 }
 
@@ -104,6 +105,7 @@ mod tests {
             ("-7", Position::BeforeEnd(7)),
             ("stored", Position::Committed(0)),
             ("s@1500", Position::Spec(OffsetSpec::At(1500))),
+            ("@-1", Position::Spec(OffsetSpec::At(0))),
             ("@1970-01-02", Position::Spec(OffsetSpec::At(86_400_000))),
         ] {
             assert_eq!(Position::parse(text), Ok(position), "{text}");
