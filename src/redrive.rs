@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub const GROUP: &str = "klamm-redrive";
 /// The default of `offset.metadata.max.bytes`, less room for offsets that grow during a run.
 const METADATA_BYTES_MAX: usize = 4000;
+/// Of the conditions of all runs. Any client of the group can write the metadata.
+const WEIGHT_MAX: usize = 2 * Filter::WEIGHT_MAX;
 /// How far the clock of a producer may be ahead of the broker's.
 const CLOCK_SKEW_MAX_MS: i64 = 60_000;
 
@@ -69,6 +71,8 @@ fn text<'a>(record: &RecordView<'a>, name: &str) -> Option<&'a str> {
 pub struct Progress {
     next_offset: i64,
     runs: Vec<Run>,
+    /// Of all conditions that were parsed.
+    weight: usize,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -83,7 +87,7 @@ struct Run {
 impl Progress {
     /// The progress from a committed offset and its metadata. Metadata of other programs is ignored.
     pub fn load(offset: i64, metadata: &str) -> Progress {
-        let mut progress = Progress { next_offset: offset, runs: Vec::new() };
+        let mut progress = Progress { next_offset: offset, ..Progress::default() };
         for Run { conditions, until, .. } in serde_json::from_str::<Vec<Run>>(metadata).unwrap_or_default() {
             progress.add(&conditions, until);
         }
@@ -102,7 +106,7 @@ impl Progress {
 
     /// Whether brokers accept the metadata. Check it before sending, with the run added.
     pub fn fits(&self) -> bool {
-        self.metadata().len() <= METADATA_BYTES_MAX
+        self.metadata().len() <= METADATA_BYTES_MAX && self.weight <= WEIGHT_MAX
     }
 
     /// Whether the dead letter at this offset was sent.
@@ -117,9 +121,42 @@ impl Progress {
             self.next_offset = self.next_offset.max(until);
         } else if let Some(run) = self.runs.iter_mut().find(|run| run.conditions == conditions) {
             run.until = run.until.max(until);
-        } else if let Ok(filters) = conditions.iter().map(|text| Filter::parse(text)).collect() {
+        } else if until > self.next_offset
+            && let Some(filters) = conditions.iter().map(|text| self.parse(text)).collect()
+        {
             self.runs.push(Run { conditions: conditions.to_vec(), until, filters });
         }
         self.runs.retain(|run| run.until > self.next_offset);
+        if conditions.is_empty() && self.runs.is_empty() {
+            self.weight = 0;
+        }
+    }
+
+    /// The [weight](Filter::weight) of the conditions.
+    pub fn weight(&self) -> usize {
+        self.weight
+    }
+
+    /// `None` if the condition is invalid, or earlier ones have exceeded the limit.
+    fn parse(&mut self, condition: &str) -> Option<Filter> {
+        if self.weight > WEIGHT_MAX {
+            return None;
+        }
+        let filter = Filter::parse(condition).ok();
+        // Refusing a condition takes time, too.
+        self.weight += filter.as_ref().map_or(Filter::WEIGHT_MAX / 10, Filter::weight);
+        filter
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metadata_cannot_make_a_reader_compile_many_large_expressions() {
+        let run = |index: usize| serde_json::json!({"where": [format!("key~{index}\\w{{100}}")], "until": 9});
+        let progress = Progress::load(0, &(0..100).map(run).collect::<serde_json::Value>().to_string());
+        assert!(progress.runs.len() <= 3 && !progress.fits(), "{}", progress.runs.len());
     }
 }

@@ -1,0 +1,65 @@
+//! Regular expressions from users.
+//!
+//! Invariant: the size of an expression is estimated from its syntax, so a large one is refused before it is compiled.
+
+use super::error::SyntaxError;
+use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ParserBuilder;
+use regex_syntax::hir::{Class, Hir, HirKind};
+
+/// The weight of all expressions in one condition. A unit takes up to about 100 bytes when compiled, and `\w` has about 800.
+pub(super) const WEIGHT_MAX: usize = 100_000;
+/// The characters and classes of an expression, with repetitions written out. Matching takes at most this many steps for each byte.
+const POSITIONS_MAX: usize = 5000;
+/// What even the shortest expression weighs.
+const WEIGHT_MIN: usize = 100;
+const DEPTH_MAX: u32 = 64;
+
+/// A compiled expression.
+#[derive(Clone, Debug)]
+pub(super) struct Pattern {
+    regex: Regex,
+    pub(super) weight: usize,
+}
+
+impl Pattern {
+    pub(super) fn parse(text: &str, weight_max: usize) -> Result<Pattern, SyntaxError> {
+        let tree = ParserBuilder::new().utf8(false).nest_limit(DEPTH_MAX).build().parse(text);
+        let tree = tree.map_err(|error| SyntaxError::Regex(error.to_string()))?;
+        let weight = size(&tree, ranges).max(WEIGHT_MIN);
+        if weight > weight_max || size(&tree, |_| 1) > POSITIONS_MAX {
+            return Err(SyntaxError::TooLarge);
+        }
+        let regex = RegexBuilder::new(text).dfa_size_limit((weight * 1024).min(2 << 20)).build();
+        Ok(Pattern { regex: regex.map_err(|error| SyntaxError::Regex(error.to_string()))?, weight })
+    }
+
+    pub(super) fn is_match(&self, bytes: &[u8]) -> bool {
+        self.regex.is_match(bytes)
+    }
+}
+
+fn size(tree: &Hir, of_class: fn(&Class) -> usize) -> usize {
+    match tree.kind() {
+        HirKind::Empty | HirKind::Look(_) => 1,
+        HirKind::Literal(literal) => literal.0.len(),
+        HirKind::Class(class) => of_class(class),
+        HirKind::Repetition(repetition) => {
+            let count = repetition.max.unwrap_or(repetition.min).max(1);
+            size(&repetition.sub, of_class).saturating_mul(count as usize)
+        }
+        // Each group adds to the memory of every state.
+        HirKind::Capture(capture) => size(&capture.sub, of_class).saturating_add(8),
+        HirKind::Concat(parts) | HirKind::Alternation(parts) => {
+            parts.iter().fold(0, |sum: usize, part| sum.saturating_add(size(part, of_class)))
+        }
+    }
+}
+
+fn ranges(class: &Class) -> usize {
+    match class {
+        // One range of characters can be eight ranges of bytes.
+        Class::Unicode(class) => class.ranges().len() + 8,
+        Class::Bytes(class) => class.ranges().len() + 1,
+    }
+}

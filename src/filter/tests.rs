@@ -1,0 +1,188 @@
+//! Conditions and paths: their meaning, and their limits with random text.
+
+use super::*;
+use crate::record::{BatchBuilder, BatchView};
+use crate::types::{Offset, TimestampMs};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+#[test]
+fn conditions_match_fields_and_json_values() {
+    let value = br#"{"customer": {"id": 7}, "total": 120}"#;
+    let headers: &[(&str, Option<&[u8]>)] = &[("trace", Some(b"a=b"))];
+    let batch = BatchBuilder::new(Offset(0)).append(TimestampMs(5), Some(b"k1"), Some(value), headers).build();
+    let mut records = BatchView::parse(&batch).unwrap().records(1 << 20).unwrap();
+    let record = records.next_record().unwrap().unwrap();
+    for (condition, expected) in [
+        ("key=k1", true),
+        ("key=k", false),
+        ("key!=k", true),
+        ("key~^k", true),
+        ("key!~^k", false),
+        ("value~total", true),
+        ("header.trace=a=b", true),
+        ("header.span=", false),
+        ("$.customer.id", true),
+        ("$.customer.name", false),
+        ("$[?@.id == 7]", true),
+        ("$[?@.id == 7].id < 7", false),
+        ("$.total > 100", true),
+        ("$.total<=119.5", false),
+        ("$.customer.id==7", true),
+        ("$.customer.id != 7", false),
+        ("$.customer == Ada", false),
+    ] {
+        assert_eq!(Filter::parse(condition).unwrap().matches(&record), expected, "{condition}");
+    }
+    for wrong in ["", "key", "colour=red", "key~(", "$["] {
+        assert!(Filter::parse(wrong).is_err(), "{wrong}");
+    }
+}
+
+const DOCUMENT: &str =
+    r#"{"a": [1, 2.0, "ab", {"a": [null, true], "b": 2}, [0, [3]]], "b": {"a": "b", "b": 2}, "é'\"": 1}"#;
+const TOKENS: [&str; 40] = [
+    "$",
+    "@",
+    ".",
+    "..",
+    "a",
+    "b",
+    "*",
+    "[",
+    "]",
+    "[?",
+    "(",
+    ")",
+    "!",
+    "&&",
+    "||",
+    "==",
+    "<",
+    ",",
+    ":",
+    "-1",
+    "0",
+    "9223372036854775807",
+    "-9223372036854775808",
+    "'",
+    "\"",
+    "\\",
+    "é",
+    " ",
+    "length(",
+    "count(",
+    "match(",
+    "'a+'",
+    "[*,*]",
+    "..*",
+    "[?@",
+    "{99}",
+    "|",
+    "+",
+    r"\w",
+    "(?i)",
+];
+
+fn try_matches(condition: &str, value: &str) -> Result<bool, TooExpensive> {
+    let batch = BatchBuilder::new(Offset(0)).append(TimestampMs(5), None, Some(value.as_bytes()), &[]).build();
+    let mut records = BatchView::parse(&batch).unwrap().records(1 << 20).unwrap();
+    let record = records.next_record().unwrap().unwrap();
+    Filter::parse(condition).unwrap().try_matches(&record)
+}
+
+#[test]
+fn integers_of_64_bits_are_compared_exactly() {
+    let value = r#"{"id": 9007199254740993, "top": 18446744073709551615, "half": 0.5, "ids": [9007199254740993]}"#;
+    for (condition, expected) in [
+        ("$.id == 9007199254740993", true),
+        ("$.id == 9007199254740992", false),
+        ("$.id > 9007199254740992", true),
+        ("$.id > 9007199254740992.0", true),
+        ("$.top != 18446744073709551614", true),
+        ("$.top > -1", true),
+        ("$.half > 0", true),
+        ("$.ids[?@ == 9007199254740992]", false),
+        ("$.ids[?@ >= 9007199254740993]", true),
+    ] {
+        assert_eq!(try_matches(condition, value), Ok(expected), "{condition}");
+    }
+    assert!(Filter::parse("$.id == 18446744073709551616").unwrap_err().contains("64 bits"));
+}
+
+#[test]
+fn texts_beyond_a_limit_are_refused() {
+    let nested = |open: &str, close: &str, count| format!("{}@.a{}", open.repeat(count), close.repeat(count));
+    for (condition, expected) in [
+        (format!("$[?{}]", nested("(", ")", 1000)), "nested deeper"),
+        (format!("$[?{}]", nested("@[?", "]", 30)), "nested deeper"),
+        (format!("$[?{}]", nested("!", "", 1000)), "nested deeper"),
+        (format!("$[?{} > 1]", nested("length(", ")", 100)), "nested deeper"),
+        (format!("key~{}", nested("(", ")", 1000)), "nested"),
+        (format!("key={}", "a".repeat(5000)), "longer than"),
+        (r"key~\w{1000}".into(), "too large"),
+        ("key~((a{999}){999}){999}".into(), "too large"),
+        (format!("$[?{}@]", r"search(@, '\\w{20}') && ".repeat(10)), "too large"),
+        ("$[?match(@.a, @.b)]".into(), "in quotes"),
+    ] {
+        let error = Filter::parse(&condition).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    assert!(Filter::parse(r"key~^\w{32}$").is_ok());
+}
+
+#[test]
+fn paths_that_multiply_their_nodes_are_stopped() {
+    let deep = format!("{}1{}", "[".repeat(100), "]".repeat(100));
+    for path in ["[*,*,*,*]".repeat(14), "..*".repeat(40), format!("{}{}", "..[?$".repeat(10), "]".repeat(10))] {
+        assert_eq!(try_matches(&format!("${path}"), &deep), Err(TooExpensive), "{path}");
+    }
+    assert_eq!(try_matches("$..[?@ == 1]", &deep), Ok(true));
+}
+
+fn valid_path() -> impl Strategy<Value = String> {
+    let index = || prop_oneof![Just(String::new()), (-6..7).prop_map(|index: i32| index.to_string())];
+    let operand = || select(vec!["@", "@.b", "@[0]", "$.b.b", "2", "'ab'", "length(@)", "count(@.*)", "value(@..b)"]);
+    let comparison = (operand(), select(vec!["==", "!=", "<", ">"]), operand());
+    let segment = prop_oneof![
+        select(vec![".a", ".b", ".*", "..a", "..*", "[-1]", "[0, 3]", r#"['é\'"', "b"]"#, "..[1]"])
+            .prop_map(String::from),
+        select(vec!["[?@.a]", "[?!@.a || (@.b && @.c)]", "[?match(@, 'a.')]", "[?search(@.a, 'b')]"])
+            .prop_map(String::from),
+        (index(), index(), index()).prop_map(|(start, end, step)| format!(".a[{start}:{end}:{step}]")),
+        comparison
+            .prop_filter("an order of other types is undefined", |(left, sign, right)| {
+                sign.contains('=') || [left, right].contains(&&"2")
+            })
+            .prop_map(|(left, sign, right)| format!("..[?{left} {sign} {right}]")),
+    ];
+    prop::collection::vec(segment, 0..3).prop_map(|segments| format!("${}", segments.concat()))
+}
+
+proptest! {
+    #[test]
+    fn paths_select_what_another_implementation_selects(path in valid_path()) {
+        let document = Document::parse(DOCUMENT.as_bytes()).unwrap().unwrap();
+        let json: Value = serde_json::from_str(DOCUMENT).unwrap();
+        let expected = serde_json_path::JsonPath::parse(&path).unwrap().query(&json).all();
+        prop_assert_eq!(JsonPath::parse(&path).unwrap().select(&document), Ok(expected));
+    }
+
+    #[test]
+    fn any_condition_fits_a_small_stack_and_a_limit_of_memory(
+        start in select(vec!["$", "$[?", "$..*", "value~"]),
+        runs in prop::collection::vec((select(TOKENS.to_vec()), select(vec![1_usize, 1, 1, 1, 14, 900])), 0..8),
+    ) {
+        let text: String = runs.iter().fold(start.to_owned(), |text, (token, count)| text + &token.repeat(*count));
+        let run = move || {
+            allocation_counter::measure(|| {
+                if Filter::parse(&text).is_ok() {
+                    let _ = try_matches(&text, DOCUMENT);
+                }
+            })
+        };
+        let memory = std::thread::Builder::new().stack_size(512 << 10).spawn(run).unwrap().join().unwrap();
+        // All allocations together, which also bounds the time.
+        prop_assert!(memory.bytes_total < 256 << 20 && memory.bytes_max < 32 << 20, "{:?}", memory);
+    }
+}
