@@ -6,13 +6,14 @@
 //!   rebinding) nor by submitting a form.
 
 use super::AdminState;
+use super::connections::Peer;
 use super::console::Problem;
-use super::listener::Peer;
 use super::viewer::{Login, Viewer};
 use crate::config::AdminConfig;
 use crate::metadata::ClusterImage;
 use crate::security::Principal;
 use crate::security::sasl::scram;
+use crate::server::LoginWarnings;
 use aws_lc_rs::hmac;
 use axum::Extension;
 use axum::extract::{ConnectInfo, Request, State};
@@ -22,14 +23,17 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
+use tracing::{debug, warn};
 use uuid::Uuid;
 
 /// The delay after a wrong password, which slows down guessing.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The length to which the log truncates the name in a failed login.
+const LOGGED_CHARACTERS: usize = 100;
 
 /// The access rules of the console.
 #[derive(Debug)]
@@ -40,6 +44,7 @@ pub(super) struct Access {
     turn: tokio::sync::Mutex<()>,
     /// The key of the tokens in forms, random for each process.
     token_key: hmac::Key,
+    login_warnings: LoginWarnings,
 }
 
 impl Access {
@@ -49,6 +54,7 @@ impl Access {
             config,
             is_local: address.is_loopback(),
             turn: Default::default(),
+            login_warnings: LoginWarnings::default(),
             token_key: hmac::Key::new(hmac::HMAC_SHA256, Uuid::new_v4().as_bytes()),
         }
     }
@@ -64,11 +70,8 @@ impl Access {
         if self.config.password.is_none() && !has_users {
             return self.check_local(headers).map(|()| Login::Operator);
         }
-        let given = headers.get(AUTHORIZATION).and_then(|given| given.to_str().ok()?.strip_prefix("Basic "));
-        let given = given.and_then(|given| BASE64_STANDARD.decode(given).ok()).unwrap_or_default();
-        let (user, given) = given.split_at(given.iter().position(|byte| *byte == b':').unwrap_or(given.len()));
-        let given = given.get(1..).unwrap_or_default();
-        if self.config.password.as_ref().is_some_and(|password| given.ct_eq(password.0.as_bytes()).into()) {
+        let (user, given) = credentials(headers);
+        if self.config.password.as_ref().is_some_and(|password| given[..].ct_eq(password.0.as_bytes()).into()) {
             return Ok(Login::Operator);
         }
         if !has_users {
@@ -78,7 +81,7 @@ impl Access {
             ));
         }
         let image = state.running.get().ok_or_else(Problem::starting)?.parts.controller.image();
-        let (user, given) = (String::from_utf8_lossy(user).into_owned(), String::from_utf8_lossy(given).into_owned());
+        let (user, given) = (String::from_utf8_lossy(&user).into_owned(), String::from_utf8_lossy(&given).into_owned());
         if !user.is_empty() && self.is_password(image, user.clone(), given).await {
             if self.config.users.contains(&user) {
                 return Ok(Login::NamedOperator(Principal::user(&user)));
@@ -89,6 +92,18 @@ impl Access {
         }
         let sentence = "Log in with the name and password of a user who may use the console.";
         Err(Problem::new(StatusCode::UNAUTHORIZED, sentence))
+    }
+
+    fn log_failed_login(&self, headers: &HeaderMap, peer: SocketAddr) {
+        let (user, password) = credentials(headers);
+        // A name without a password may be the password, typed into the wrong field.
+        let name = if password.is_empty() { &[][..] } else { &user[..] };
+        let user: String = String::from_utf8_lossy(name).chars().take(LOGGED_CHARACTERS).collect();
+        if self.login_warnings.is_new(peer.ip(), user.clone()) {
+            warn!(%peer, user, "login at the console failed");
+        } else {
+            debug!(%peer, user, "login at the console failed again");
+        }
     }
 
     fn check_local(&self, headers: &HeaderMap) -> Result<(), Problem> {
@@ -111,6 +126,14 @@ impl Access {
     }
 }
 
+/// The user and the password of basic authentication. What is missing is empty.
+fn credentials(headers: &HeaderMap) -> (Vec<u8>, Vec<u8>) {
+    let given = headers.get(AUTHORIZATION).and_then(|given| given.to_str().ok()?.strip_prefix("Basic "));
+    let given = given.and_then(|given| BASE64_STANDARD.decode(given).ok()).unwrap_or_default();
+    let (user, rest) = given.split_at(given.iter().position(|byte| *byte == b':').unwrap_or(given.len()));
+    (user.to_vec(), rest.get(1..).unwrap_or_default().to_vec())
+}
+
 /// Whether a Host header contains an IP address or `localhost`, rather than a name that an attacker's DNS server could resolve.
 fn is_local_name(host: &str) -> bool {
     let name = match host.strip_prefix('[') {
@@ -123,7 +146,7 @@ fn is_local_name(host: &str) -> bool {
 /// Middleware that rejects requests without access, and adds the [`Viewer`] to the others.
 pub(super) async fn guard(
     State(state): State<Arc<AdminState>>,
-    ConnectInfo(Peer(peer)): ConnectInfo<Peer>,
+    ConnectInfo(Peer { address: peer, .. }): ConnectInfo<Peer>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -138,6 +161,7 @@ pub(super) async fn guard(
         }
         Err(refusal) => {
             if refusal.status == StatusCode::UNAUTHORIZED && request.headers().contains_key(AUTHORIZATION) {
+                state.access.log_failed_login(request.headers(), peer);
                 tokio::time::sleep(PAUSE).await;
             }
             refusal.into_response()

@@ -1,5 +1,6 @@
 //! Accepts connections to the console, metrics and health checks. Their number is limited, to leave file descriptors for Kafka clients.
 
+use super::connections::{CONNECTIONS_MAX, Connections, Peer};
 use crate::security::{ListenerSecurity, Tls};
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
@@ -13,14 +14,17 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
+use tokio_util::sync::{DropGuard, WaitForCancellationFutureOwned};
 use tracing::debug;
 
-/// A browser opens six connections per page, Prometheus one.
-const CONNECTIONS_MAX: usize = 200;
+/// Connections that have made room for others, but are not closed yet.
+const CLOSING_MAX: usize = 16;
+/// The interval at which deadlines are checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit of a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,6 +32,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct LimitedListener {
     listener: TcpListener,
     permit: Arc<Semaphore>,
+    connections: Connections,
     /// The TLS configuration; `None` for plain HTTP.
     security: Option<Arc<ListenerSecurity>>,
     /// TLS handshakes in progress. They do not delay other connections.
@@ -38,7 +43,8 @@ impl LimitedListener {
     pub(super) fn new(listener: TcpListener, security: Option<Arc<ListenerSecurity>>) -> LimitedListener {
         LimitedListener {
             listener,
-            permit: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            permit: Arc::new(Semaphore::new(CONNECTIONS_MAX + CLOSING_MAX)),
+            connections: Connections::default(),
             security,
             handshakes: JoinSet::new(),
         }
@@ -55,31 +61,38 @@ impl Listener for LimitedListener {
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         loop {
+            let has_connections = !self.connections.is_empty();
             let next = async {
                 let permit = self.permit.clone().acquire_owned().await.expect("the semaphore is never closed");
                 (Listener::accept(&mut self.listener).await, permit)
             };
-            let ((stream, peer), permit) = tokio::select! {
+            let ((stream, address), permit) = tokio::select! {
                 Some(result) = self.handshakes.join_next() => match result {
                     Ok(Some(accepted)) => return accepted,
                     _ => continue,
                 },
                 accepted = next => accepted,
+                () = sleep(CHECK_INTERVAL), if has_connections => {
+                    self.connections.close_overdue();
+                    continue;
+                }
             };
             // Pages of records are sent in pieces, which must not wait for acknowledgements. A failure only slows them down.
             let _ = stream.set_nodelay(true);
+            let place = Place::new(self.connections.admit(address), permit);
             let Some(tls) = self.tls() else {
-                return (Connection { stream: Either::Left(stream), _permit: permit }, peer);
+                return (Connection { stream: Either::Left(stream), place }, address);
             };
-            let handshake = TlsAcceptor::from(tls.server()).accept(stream);
+            let handshake = timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls.server()).accept(stream));
             self.handshakes.spawn(async move {
-                match timeout(HANDSHAKE_TIMEOUT, handshake).await {
-                    Ok(Ok(stream)) => Some((Connection { stream: Either::Right(Box::new(stream)), _permit: permit }, peer)),
-                    Ok(Err(error)) => {
-                        debug!(%peer, %error, "TLS handshake on the admin listener failed; use https:// to open the console");
+                let closed = place.peer.closed.clone();
+                let finished = closed.run_until_cancelled(handshake).await?.ok()?;
+                match finished {
+                    Ok(stream) => Some((Connection { stream: Either::Right(Box::new(stream)), place }, address)),
+                    Err(error) => {
+                        debug!(peer = %address, %error, "TLS handshake on the admin listener failed; use https:// to open the console");
                         None
                     }
-                    Err(_) => None,
                 }
             });
         }
@@ -90,38 +103,64 @@ impl Listener for LimitedListener {
     }
 }
 
-/// The address from which a request comes.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Peer(pub(super) SocketAddr);
-
 impl Connected<IncomingStream<'_, LimitedListener>> for Peer {
     fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> Peer {
-        Peer(*stream.remote_addr())
+        stream.io().place.peer.clone()
     }
 }
 
-/// A connection that counts towards the limit until it is dropped.
+/// Counts towards the limit of connections until it is dropped.
+struct Place {
+    peer: Peer,
+    closed: Pin<Box<WaitForCancellationFutureOwned>>,
+    _close: DropGuard,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Place {
+    fn new(peer: Peer, permit: OwnedSemaphorePermit) -> Place {
+        let closed = Box::pin(peer.closed.clone().cancelled_owned());
+        Place { _close: peer.closed.clone().drop_guard(), peer, closed, _permit: permit }
+    }
+
+    /// Fails if the connection must close, and otherwise wakes the task when it must.
+    fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if self.closed.as_mut().poll(cx).is_ready() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(()) }
+    }
+}
+
+/// A connection whose reads and writes fail once it has lost its place.
 pub(super) struct Connection {
     stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
-    _permit: OwnedSemaphorePermit,
+    place: Place,
 }
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.place.check_open(cx)?;
         Pin::new(&mut self.stream).poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        self.place.check_open(cx)?;
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        if written.is_ready() {
+            self.place.peer.record_write();
+        } else {
+            self.place.peer.record_blocked_write();
+        }
+        written
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.place.check_open(cx)?;
         Pin::new(&mut self.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.place.check_open(cx)?;
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

@@ -8,6 +8,7 @@
 //! Called by `broker`.
 
 mod access;
+mod connections;
 mod console;
 mod faults;
 mod health;
@@ -37,9 +38,10 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use connections::Peer;
 use console::Searches;
 use history::History;
-use listener::{LimitedListener, Peer};
+use listener::LimitedListener;
 use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
@@ -130,6 +132,7 @@ impl Admin {
             .route("/livez", get(async || "the process answers\n"))
             .route("/readyz", get(answer_ready))
             .route("/healthz", get(answer_health))
+            .layer(from_fn(connections::track))
             .with_state(state.clone())
             .into_make_service_with_connect_info::<Peer>();
         let served = axum::serve(LimitedListener::new(listener, security), router)

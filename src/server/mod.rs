@@ -26,7 +26,7 @@ use clients::Clients;
 use connection::Connection;
 use futures_util::FutureExt;
 use limits::{Admission, Limits};
-use login_warnings::LoginWarnings;
+pub(crate) use login_warnings::LoginWarnings;
 use requests::Requests;
 use session::Session;
 use std::io;

@@ -12,11 +12,20 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 /// Concurrent searches.
-const SEARCHES_MAX: usize = 4;
+const SEARCHES_MAX: usize = 8;
+/// Concurrent searches of one viewer.
+const OWN_SEARCHES_MAX: usize = 4;
 
 /// The running searches. Their ids are random, so that only its viewer can stop one.
 #[derive(Debug, Default)]
-pub(in crate::admin) struct Searches(Mutex<HashMap<Uuid, CancellationToken>>);
+pub(in crate::admin) struct Searches(Mutex<HashMap<Uuid, RunningSearch>>);
+
+#[derive(Debug)]
+struct RunningSearch {
+    /// The name of the user, or the address of a viewer without one.
+    viewer: String,
+    stop: CancellationToken,
+}
 
 /// The registration of a running search, removed on drop.
 pub(super) struct SearchSlot {
@@ -31,12 +40,14 @@ impl SearchSlot {
     pub(super) fn take(visit: &Visit) -> Result<SearchSlot, Problem> {
         let searches = visit.running.searches.clone();
         let mut running = visit.running.searches.0.lock();
-        if running.len() >= SEARCHES_MAX {
+        let viewer = visit.viewer.user().map_or_else(|| visit.viewer.peer.ip().to_string(), str::to_owned);
+        let own = running.values().filter(|search| search.viewer == viewer).count();
+        if running.len() >= SEARCHES_MAX || own >= OWN_SEARCHES_MAX {
             let sentence = "Too many searches are running. Stop one of them, or try again in a moment.";
             return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
         }
         let (id, stop) = (Uuid::new_v4(), visit.state.stop.child_token());
-        running.insert(id, stop.clone());
+        running.insert(id, RunningSearch { viewer, stop: stop.clone() });
         Ok(SearchSlot { id, stop, searches })
     }
 }
@@ -50,8 +61,8 @@ impl Drop for SearchSlot {
 /// Stops a search if it is still running. Its page stays open and is completed.
 pub(super) async fn stop(visit: Visit, form: Bytes) -> StatusCode {
     let id = Fields::parse(&form).get("search").parse().unwrap_or_default();
-    if let Some(stop) = visit.running.searches.0.lock().get(&id) {
-        stop.cancel();
+    if let Some(search) = visit.running.searches.0.lock().get(&id) {
+        search.stop.cancel();
     }
     StatusCode::NO_CONTENT
 }
