@@ -5,6 +5,7 @@ mod support;
 
 mod browser;
 mod cluster;
+mod guards;
 mod http;
 mod json;
 mod other_brokers;

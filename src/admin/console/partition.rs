@@ -3,11 +3,11 @@
 //! All functions block the calling thread.
 
 use super::problem::Problem;
-use super::remote;
+use super::remote::{self, partitions::Batches};
 use super::visit::Visit;
 use crate::admin::lag;
 use crate::metadata::Topic;
-use crate::partition::{Partition, Read, ReadError, ReadOutcome, Replica};
+use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
 use axum::http::StatusCode;
@@ -110,28 +110,37 @@ impl AnyPartition {
 
     /// Reads whole batches from an offset, at least one, without verifying them. Returns no bytes at the end of the partition.
     pub(super) fn read(&self, from: Offset, bytes_max: usize) -> Result<Vec<u8>, ReadFailure> {
+        self.read_up_to(Bound::HighWatermark, from, bytes_max).map(|batches| batches.bytes)
+    }
+
+    /// Like [`Self::read`], but up to the last stable offset and with the aborted transactions.
+    pub(super) fn read_committed(&self, from: Offset, bytes_max: usize) -> Result<Batches, ReadFailure> {
+        self.read_up_to(Bound::LastStable, from, bytes_max)
+    }
+
+    fn read_up_to(&self, bound: Bound, from: Offset, bytes_max: usize) -> Result<Batches, ReadFailure> {
         let from = from.max(self.offsets().start);
         let partition = match &self.location {
             Location::Local(partition) => partition,
             Location::Remote(visit, _) => {
-                let fetched = remote::partitions::fetch(visit, &self.name, from, bytes_max);
+                let fetched = remote::partitions::fetch(visit, &self.name, from, bytes_max, bound);
                 return fetched.map_err(|problem| ReadFailure::Unavailable(problem.cause()));
             }
         };
-        let found = match partition.read(&Read { replica: Replica::Any, ..Read::own(from, bytes_max) }) {
+        let found = match partition.read(&Read { replica: Replica::Any, bound, ..Read::own(from, bytes_max) }) {
             Ok(ReadOutcome::Records(found)) => found,
             Err(ReadError::Corrupt(error)) => return Err(ReadFailure::Damaged(error.to_string())),
             Err(error @ (ReadError::Failed(_) | ReadError::Offline)) => {
                 return Err(ReadFailure::Unavailable(error.to_string()));
             }
             // The records were deleted or the leader changed in the meantime.
-            Ok(ReadOutcome::NotInMemory | ReadOutcome::Diverging(..)) | Err(_) => return Ok(Vec::new()),
+            Ok(ReadOutcome::NotInMemory | ReadOutcome::Diverging(..)) | Err(_) => return Ok(Batches::default()),
         };
         let mut bytes = Vec::new();
         if let Some(slice) = found.slice {
             slice.read_into(&mut bytes).map_err(|error| ReadFailure::Unavailable(error.to_string()))?;
         }
-        Ok(bytes)
+        Ok(Batches { bytes, aborted: found.aborted })
     }
 
     /// The header of the batch that contains an offset, or of the next batch.

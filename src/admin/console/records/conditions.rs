@@ -2,13 +2,12 @@
 
 use crate::admin::console::address::Fields;
 use crate::admin::console::problem::Problem;
-use crate::filter::Filter;
+use crate::filter::{Document, Filter, JsonPath, TooExpensive};
 use crate::record::RecordView;
 use memchr::memmem::Finder;
-use serde_json_path::JsonPath;
 
 /// Conditions in the field `where`, at most.
-const FILTERS_MAX: usize = 10;
+pub(super) const FILTERS_MAX: usize = 10;
 
 /// A text to search for, as it is and in the ways in which JSON libraries escape it.
 #[derive(Debug)]
@@ -50,6 +49,12 @@ pub(super) struct Conditions {
 }
 
 impl Conditions {
+    /// Whether a query has any conditions, valid or not.
+    pub(super) fn are_in(query: &Fields) -> bool {
+        query.all("where").chain([query.get("path")]).any(|text| !text.trim().is_empty())
+            || ["text", "key", "value", "header"].into_iter().any(|name| !query.get(name).is_empty())
+    }
+
     pub(super) fn parse(query: &Fields) -> Result<Conditions, Problem> {
         let filters: Vec<&str> = query.all("where").map(str::trim).filter(|text| !text.is_empty()).collect();
         if filters.len() > FILTERS_MAX {
@@ -74,27 +79,28 @@ impl Conditions {
         self.filters.is_empty() && self.path.is_none() && texts.iter().all(|text| text.is_none())
     }
 
-    pub(super) fn matches(&self, record: &RecordView<'_>) -> bool {
+    pub(super) fn matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {
         let has = |bytes: Option<&[u8]>, text: &Spellings| bytes.is_some_and(|bytes| text.is_in(bytes));
         let in_headers =
             |text: &Spellings| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
-        self.text.as_ref().is_none_or(|text| has(record.value, text) || has(record.key, text) || in_headers(text))
+        Ok(self.text.as_ref().is_none_or(|text| has(record.value, text) || has(record.key, text) || in_headers(text))
             && self.key.as_ref().is_none_or(|text| has(record.key, text))
             && self.header.as_ref().is_none_or(in_headers)
             && match &self.path {
                 None => self.value.as_ref().is_none_or(|text| has(record.value, text)),
-                Some(path) => record.value.is_some_and(|value| self.matches_at(value, path)),
+                Some(path) => self.matches_at(record.value.unwrap_or_default(), path)?,
             }
-            && self.filters.iter().all(|filter| filter.matches(record))
+            && Filter::all_match(&self.filters, record)?)
     }
 
     /// Whether `path` selects something in a JSON value that contains the text in `self.value`.
-    fn matches_at(&self, value: &[u8], path: &JsonPath) -> bool {
-        let Ok(json) = serde_json::from_slice(value) else { return false };
-        path.query(&json).iter().any(|found| match (found, &self.value) {
+    fn matches_at(&self, value: &[u8], path: &JsonPath) -> Result<bool, TooExpensive> {
+        let Some(document) = Document::parse(value)? else { return Ok(false) };
+        let nodes = path.select(&document)?;
+        Ok(nodes.into_iter().any(|found| match (found, &self.value) {
             (_, None) => true,
             (serde_json::Value::String(found), Some(text)) => text.is_in(found.as_bytes()),
             (other, Some(text)) => text.is_in(other.to_string().as_bytes()),
-        })
+        }))
     }
 }

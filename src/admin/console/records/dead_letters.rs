@@ -2,6 +2,7 @@
 //!
 //! Invariant: conditions apply to the stored bytes, as in `klamm redrive`, so they are rejected where records are masked or hidden.
 
+use super::conditions::FILTERS_MAX;
 use super::presenter::Presenter;
 use super::read::{each_record, find_partition, with_record};
 use super::record::RecordContent;
@@ -17,6 +18,9 @@ use crate::redrive::{self, GROUP, Origin, Progress};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 use std::ops::ControlFlow;
+
+/// Of the conditions of all partitions together.
+const WEIGHT_MAX: usize = 30 * Filter::WEIGHT_MAX;
 
 /// A dead letter that a redrive selects.
 pub(super) enum Selected {
@@ -55,6 +59,12 @@ impl<'a> Selection<'a> {
     pub(super) fn new(visit: &'a Visit, topic: &'a str, fields: &'a Fields) -> Result<Selection<'a>, Problem> {
         let conditions: Vec<String> =
             fields.all("where").map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned).collect();
+        if conditions.len() > FILTERS_MAX {
+            return Err(Problem::bad("where", format!("Enter at most {FILTERS_MAX} conditions.")));
+        }
+        if !conditions.is_empty() {
+            Presenter::new(visit, topic).check_unchanged("select them by conditions")?;
+        }
         let filters = conditions.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
         let to = Some(fields.get("to").trim()).filter(|to| !to.is_empty());
         if to == Some(topic) {
@@ -83,6 +93,7 @@ impl<'a> Selection<'a> {
     pub(super) fn sources(&self) -> Result<Vec<Source>, Problem> {
         let (topic, committed) =
             (find(self.visit, self.topic, Operation::Read)?, groups::committed(self.visit, &GROUP.into())?);
+        let mut weight = 0;
         let source = |index| {
             let partition = find_partition(self.visit, self.topic, index)?;
             let stored = committed.iter().find(|stored| stored.partition == partition.name);
@@ -92,7 +103,8 @@ impl<'a> Selection<'a> {
             progress.add(&[], partition.offsets().start.0);
             let mut after = progress.clone();
             after.add(&self.conditions, partition.offsets().end.0);
-            match after.fits() {
+            weight += after.weight();
+            match after.fits() && weight <= WEIGHT_MAX {
                 true => Ok(Source { partition, progress }),
                 false => Err(Problem::bad(
                     "where",

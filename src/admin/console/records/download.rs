@@ -2,7 +2,7 @@
 //!
 //! Invariant: a download that is incomplete breaks off, so that the client reports a failure.
 
-use super::columns;
+use super::columns::{self, Cell};
 use super::query::whole_search;
 use super::record::{Detail, Record};
 use super::search::SearchEvent;
@@ -73,19 +73,29 @@ fn csv_record(record: &Record) -> String {
             content.headers.iter().map(|(name, value)| format!("{name}: {}", text(value))).collect();
         cells.extend([text(&content.key), text(&content.value), headers.join("\n")]);
     }
-    cells.extend(record.cells.iter().map(|cell| cell.as_ref().map_or_else(String::new, columns::text)));
+    cells.extend(record.cells.iter().map(|cell| cell.as_ref().map_or_else(String::new, Cell::text)));
     csv_line(cells.iter().map(String::as_str))
 }
 
 /// A line as in RFC 4180. A text that a spreadsheet would run as a formula gets an apostrophe in front.
+///
+/// So does every part after a semicolon, tab or line break: a spreadsheet that splits there ignores quotes in the middle of its cells.
 fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
     let cell = |text: &str| {
-        let is_formula =
-            text.trim_start().starts_with(['=', '+', '-', '@']) && !text.parse::<f64>().is_ok_and(f64::is_finite);
-        let guard = if is_formula || text.starts_with(['\t', '\r']) { "'" } else { "" };
-        match text.contains([',', ';', '"', '\t', '\r', '\n']) {
-            true => format!("\"{guard}{}\"", text.replace('"', "\"\"")),
-            false => format!("{guard}{text}"),
+        if text.parse::<f64>().is_ok_and(f64::is_finite) {
+            return text.to_owned();
+        }
+        let mut guarded = String::from(if text.starts_with(['\t', '\r']) { "'" } else { "" });
+        for part in text.split_inclusive([';', '\t', '\r', '\n']) {
+            if part.trim_start_matches(|c: char| c.is_whitespace() || c == '"').starts_with(['=', '+', '-', '@']) {
+                guarded.push('\'');
+            }
+            guarded += part;
+        }
+        if text.contains([',', ';', '"', '\t', '\r', '\n']) {
+            format!("\"{}\"", guarded.replace('"', "\"\""))
+        } else {
+            guarded
         }
     };
     cells.map(cell).collect::<Vec<_>>().join(",") + "\r\n"
@@ -98,6 +108,7 @@ mod tests {
     #[test]
     fn text_in_csv_stays_text() {
         let line = csv_line(["a", "b,\"c\"\n", "=1+1", " @x", "-1.5", "-1+cmd", "x;=1", ""].into_iter());
-        assert_eq!(line, "a,\"b,\"\"c\"\"\n\",'=1+1,' @x,-1.5,'-1+cmd,\"x;=1\",\r\n");
+        assert_eq!(line, "a,\"b,\"\"c\"\"\n\",'=1+1,' @x,-1.5,'-1+cmd,\"x;'=1\",\r\n");
+        assert_eq!(csv_line(["a\n=1\t\"@b"].into_iter()), "\"a\n'=1\t'\"\"@b\"\r\n");
     }
 }

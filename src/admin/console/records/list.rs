@@ -157,7 +157,7 @@ fn actions(visit: &Visit, topic: &str, search: &Search) -> Markup {
             @if visit.services().config.admin.may_write && !is_live && !search.presenter.has_masks() {
                 (copy.panel("Copy to a topic", copy.post(&format!("topics/{topic}/copy"), html! {
                     (hidden("question", address.to_string().split_once('?').map_or("", |(_, query)| query)))
-                    p.whole { "Copies all matching records, oldest first. They keep their timestamps; those with a key go to the partition of that key." }
+                    p.whole { "Copies all matching records, oldest first, without those of aborted transactions and up to the first open one. They keep their timestamps; those with a key go to the partition of that key." }
                     (copy.field("to", "Target topic").class("wide").required().text())
                     (copy.field("most", "Maximum number").value("1000").required().text())
                     button { "Copy records" }
@@ -217,8 +217,8 @@ fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address
 fn row(record: &Record, topic: &str, has_content: bool) -> Markup {
     html! {
         tr.record {
-            td.value { details { summary { (record.value_line()) } (record.render_content()) } }
-            @for cell in &record.cells { td.cell { (cell.as_ref().map_or(String::new(), |cell| line(columns::text(cell).as_bytes(), 100))) } }
+            td.value { details { summary { (record.outcome_badge()) (record.value_line()) } (record.render_content()) } }
+            @for cell in &record.cells { td.cell { (cell.as_ref().map_or(String::new(), |cell| line(cell.text().as_bytes(), 100))) } }
             @if has_content { td.key { (record.key_line()) } }
             td.time { (moment(record.time, Precision::Millisecond)) }
             td.position {

@@ -8,6 +8,7 @@ mod copy;
 mod dead_letters;
 mod download;
 mod list;
+mod outcomes;
 mod presenter;
 mod query;
 mod read;

@@ -25,11 +25,12 @@ const RECORDS_MAX: usize = 1000;
 /// The search for one page of records.
 pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<Search, Problem> {
     let found = find(visit, topic, Operation::Read)?;
-    let (presenter, conditions) = (Presenter::new(visit, topic), Conditions::parse(query)?);
+    let presenter = Presenter::new(visit, topic);
     // The hits of a search would reveal the content.
-    if !conditions.matches_all() {
+    if Conditions::are_in(query) {
         presenter.check_visible("search by key, value or header")?;
     }
+    let conditions = Conditions::parse(query)?;
     let partitions = match query.get("partition").trim() {
         "" => AnyPartition::of_topic(visit, &found),
         index => {
@@ -48,7 +49,7 @@ pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<
     Ok(Search { partitions, start_at, conditions, presenter, columns, limit, detail: Detail::Preview })
 }
 
-/// The search for all matching records, in the order in which they were written.
+/// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.
 pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: Detail) -> Result<Search, Problem> {
     let search = page_search(visit, topic, query)?;
     if let Some(sentence) = missing_partitions(visit, topic, query, &search) {

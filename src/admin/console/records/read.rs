@@ -31,7 +31,17 @@ impl Unreadable {
         Unreadable { is_damaged: true, ..Unreadable::new(partition, offset, &fault) }
     }
 
-    fn new(partition: &AnyPartition, offset: Offset, reason: &dyn fmt::Display) -> Unreadable {
+    pub(super) fn failed(partition: &AnyPartition, from: Offset, failure: ReadFailure) -> Unreadable {
+        let offset = from.max(partition.offsets().start);
+        match failure {
+            ReadFailure::Damaged(reason) => {
+                Unreadable { is_damaged: true, ..Unreadable::new(partition, offset, &reason) }
+            }
+            ReadFailure::Unavailable(reason) => Unreadable::new(partition, offset, &reason),
+        }
+    }
+
+    pub(super) fn new(partition: &AnyPartition, offset: Offset, reason: &dyn fmt::Display) -> Unreadable {
         Unreadable { partition: partition.index(), offset: offset.0, is_damaged: false, reason: reason.to_string() }
     }
 }
@@ -52,11 +62,7 @@ impl From<Unreadable> for Problem {
 
 /// Reads whole batches from an offset, without verifying them. Returns no bytes at the end of the partition.
 pub(super) fn read(partition: &AnyPartition, from: Offset, bytes_max: usize) -> Result<Vec<u8>, Unreadable> {
-    let failed = |reason: String| Unreadable::new(partition, from.max(partition.offsets().start), &reason);
-    partition.read(from, bytes_max).map_err(|failure| match failure {
-        ReadFailure::Damaged(reason) => Unreadable { is_damaged: true, ..failed(reason) },
-        ReadFailure::Unavailable(reason) => failed(reason),
-    })
+    partition.read(from, bytes_max).map_err(|failure| Unreadable::failed(partition, from, failure))
 }
 
 /// Parses the first batch in `bytes` and verifies its checksum.

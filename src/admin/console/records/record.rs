@@ -1,19 +1,22 @@
 //! A record that was read for a page, a download or a copy, and its forms as HTML and JSON.
 
-use super::columns;
+use super::columns::{self, Cell};
+use super::outcomes::Outcome;
 use super::presenter::{Encoding, Shown};
 use crate::admin::console::layout::{Tone, badge};
 use crate::admin::console::text::{FormattedBytes, bytes, count, line};
+use crate::filter::{JsonPath, TooExpensive};
 use crate::record::{BatchInfo, RecordView};
 use crate::types::TimestampMs;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use maud::{Markup, html};
 use serde_json::{Map, Value};
-use serde_json_path::JsonPath;
 
 /// Headers that are kept when many records are listed.
 const HEADERS_MAX: usize = 50;
+/// Bytes of each field that are kept when many records are listed.
+const PREVIEW_BYTES: usize = 16 << 10;
 
 /// How much of a record is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,13 +77,14 @@ pub(super) struct Record {
     pub(super) partition: i32,
     pub(super) offset: i64,
     pub(super) time: TimestampMs,
-    pub(super) is_transactional: bool,
+    /// `None` without a transaction.
+    pub(super) outcome: Option<Outcome>,
     /// The size of the stored value.
     pub(super) value_bytes: usize,
     /// `None` if records are hidden.
     pub(super) content: Option<RecordContent>,
     /// What the chosen columns select in the value.
-    pub(super) cells: Vec<Option<Value>>,
+    pub(super) cells: Vec<Option<Cell>>,
     is_truncated: bool,
     header_count: usize,
     key_encoding: Option<Encoding>,
@@ -90,7 +94,7 @@ pub(super) struct Record {
 impl Record {
     pub(super) fn new(partition: i32, batch: &BatchInfo, shown: &Shown<'_>, detail: Detail) -> Record {
         let (record, bytes_max, headers_max) = match detail {
-            Detail::Preview => (&shown.record, 16 << 10, HEADERS_MAX),
+            Detail::Preview => (&shown.record, PREVIEW_BYTES, HEADERS_MAX),
             Detail::Page => (&shown.record, 1 << 20, 20 * HEADERS_MAX),
             Detail::Whole => (&shown.record, usize::MAX, usize::MAX),
             Detail::Stored => (shown.stored, usize::MAX, usize::MAX),
@@ -102,7 +106,7 @@ impl Record {
             partition,
             offset: batch.base_offset.0 + i64::from(record.offset_delta),
             time: record.timestamp(batch),
-            is_transactional: batch.attributes.is_transactional(),
+            outcome: None,
             value_bytes: shown.stored.value.map_or(0, <[u8]>::len),
             content: is_kept.then(|| RecordContent::cut(record, bytes_max, headers_max)),
             cells: Vec::new(),
@@ -113,10 +117,15 @@ impl Record {
         }
     }
 
-    pub(super) fn with_columns(self, shown: &Shown<'_>, paths: &[JsonPath]) -> Record {
-        let value = shown.record.value.filter(|_| !paths.is_empty() && !shown.is_hidden);
-        let json = value.and_then(|value| serde_json::from_slice::<Value>(value).ok());
-        Record { cells: paths.iter().map(|path| columns::select(path, json.as_ref()?)).collect(), ..self }
+    pub(super) fn with_columns(
+        self,
+        shown: &Shown<'_>,
+        paths: &[JsonPath],
+        detail: Detail,
+    ) -> Result<Record, TooExpensive> {
+        let value = shown.record.value.filter(|_| !shown.is_hidden).unwrap_or_default();
+        let bytes_max = if detail == Detail::Preview { PREVIEW_BYTES } else { usize::MAX };
+        Ok(Record { cells: columns::cells(paths, value, bytes_max)?, ..self })
     }
 
     /// The record in the format of `klamm consume -J`, which `klamm produce -J` reads.
@@ -133,6 +142,11 @@ impl Record {
         let lossy = |value: &Option<Vec<u8>>| Value::from(value.as_deref().map(String::from_utf8_lossy));
         let headers = content.headers.iter().flat_map(|(name, value)| [name.as_str().into(), lossy(value)]);
         object.insert("headers".into(), headers.collect());
+        let exact = content.headers.iter().flat_map(|(name, value)| [Some(name.as_bytes()), value.as_deref()]);
+        if exact.clone().flatten().any(|bytes| std::str::from_utf8(bytes).is_err()) {
+            let encoded = exact.map(|bytes| bytes.map(|bytes| BASE64_STANDARD.encode(bytes)));
+            object.insert("headers_base64".into(), encoded.collect());
+        }
         for (name, field) in [("key", &content.key), ("payload", &content.value)] {
             match field {
                 Some(bytes) if std::str::from_utf8(bytes).is_err() => {
@@ -162,9 +176,20 @@ impl Record {
             ("is_truncated".into(), self.is_truncated.into()),
             ("encoding".into(), encoding.map(Encoding::label).into()),
             ("decoding_error".into(), error.map(ToString::to_string).into()),
-            ("columns".into(), self.cells.clone().into()),
+            ("columns".into(), self.cells.iter().map(|cell| cell.as_ref().map(Cell::to_json)).collect()),
+            ("transaction".into(), self.outcome.map(Outcome::name).into()),
         ]);
         object.into()
+    }
+
+    /// A label for a record that `read_committed` consumers do not get.
+    pub(super) fn outcome_badge(&self) -> Markup {
+        match self.outcome {
+            Some(outcome @ (Outcome::Aborted | Outcome::Pending)) => {
+                html! { (badge(Tone::Warning, outcome.name())) " " }
+            }
+            Some(Outcome::Committed) | None => html! {},
+        }
     }
 
     /// The beginning of the key on one line.

@@ -5,14 +5,15 @@
 //! * it ends when the browser disconnects, when the broker stops and after [`TIME_MAX`]; it can be continued from there.
 
 use super::conditions::Conditions;
+use super::outcomes::{Outcome, Outcomes};
 use super::presenter::Presenter;
 use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
 use crate::admin::console::partition::AnyPartition;
 use crate::config::TimestampType;
+use crate::filter::{JsonPath, TooExpensive};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::types::{Offset, TimestampMs};
-use serde_json_path::JsonPath;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -101,11 +102,17 @@ impl Search {
     }
 
     /// The record as it is kept, if it meets the conditions.
-    fn keep(&self, partition: i32, batch: &BatchInfo, stored: &RecordView<'_>) -> Option<Record> {
+    fn keep(&self, partition: i32, batch: &BatchInfo, stored: &RecordView<'_>) -> Result<Option<Record>, TooExpensive> {
         self.presenter.present(stored, |shown| {
-            let kept = || Record::new(partition, batch, shown, self.detail).with_columns(shown, &self.columns);
-            self.conditions.matches(&shown.record).then(kept)
+            let kept =
+                || Record::new(partition, batch, shown, self.detail).with_columns(shown, &self.columns, self.detail);
+            self.conditions.matches(&shown.record)?.then(kept).transpose()
         })
+    }
+
+    /// Whether the records leave the console, where nothing would mark those of aborted transactions.
+    fn reads_committed(&self) -> bool {
+        matches!(self.detail, Detail::Whole | Detail::Stored)
     }
 }
 
@@ -332,10 +339,7 @@ impl<'a> SearchRun<'a> {
             AnyPartition::refresh(&self.search.partitions);
             for part in &mut parts {
                 part.end = part.partition.offsets().end.0;
-                while part.next < part.end
-                    && records.len() < self.search.limit - self.found
-                    && !self.stop.is_cancelled()
-                {
+                while part.next < part.end && records.len() < self.search.limit - self.found && !self.is_stopped() {
                     let wanted = self.search.limit - self.found - records.len();
                     self.read_some(part, Wanted::First(wanted), &mut records, emit)?;
                 }
@@ -388,13 +392,20 @@ impl<'a> SearchRun<'a> {
             part.next = part.end;
         }
         let (index, mut rest) = (part.partition.index(), &bytes[..]);
+        let mut outcomes = Outcomes::default();
         while part.next < part.end && !rest.is_empty() {
             let start = rest;
             let batch = verified(rest).map_err(|fault| part.skip(start, fault))?;
             let info = batch.info();
             rest = &rest[info.size_bytes as usize..];
             self.progress.bytes += u64::from(info.size_bytes);
-            if !info.attributes.is_control() {
+            let outcome = outcomes.of(part.partition, info, READ_BYTES).inspect_err(|_| part.next = part.end)?;
+            if self.search.reads_committed() && outcome == Some(Outcome::Pending) {
+                part.next = part.end;
+                return Ok(());
+            }
+            let is_left_out = self.search.reads_committed() && outcome == Some(Outcome::Aborted);
+            if !info.attributes.is_control() && !is_left_out {
                 let mut records = batch.records(DECOMPRESSED_BYTES_MAX).map_err(|fault| part.skip(start, fault))?;
                 while let Some(record) = records.next_record() {
                     let record = record.map_err(|fault| part.skip(start, fault))?;
@@ -403,12 +414,17 @@ impl<'a> SearchRun<'a> {
                         continue;
                     }
                     *time = Some(record.timestamp(info));
-                    if offset >= part.end || found.len() >= enough {
+                    if offset >= part.end || found.len() >= enough || self.is_stopped() {
                         part.next = offset;
                         return Ok(());
                     }
                     self.progress.records += 1;
-                    if let Some(kept) = self.search.keep(index, info, &record) {
+                    let kept = self.search.keep(index, info, &record).map_err(|error| {
+                        part.next = part.end;
+                        Unreadable::new(part.partition, Offset(offset), &error)
+                    })?;
+                    if let Some(mut kept) = kept {
+                        kept.outcome = outcome;
                         found.push(kept);
                         // One batch may hold millions of records.
                         if let Wanted::Newest(count) = wanted

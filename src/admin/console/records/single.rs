@@ -1,5 +1,6 @@
 //! The page of one record, and its value as a download.
 
+use super::outcomes::Outcomes;
 use super::presenter::Presenter;
 use super::read::{find_partition, with_record};
 use super::record::{Detail, Record};
@@ -39,9 +40,11 @@ pub(super) async fn show(visit: Visit, Path((topic, index, offset)): Path<Locati
     let build = move |visit: &Visit| {
         let partition = find_partition(visit, &topic, index)?.reaching(visit, Offset(offset));
         let presenter = Presenter::new(visit, &topic);
-        let record = with_record(&partition, Offset(offset), |batch, stored| {
-            presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page))
+        let (mut record, outcome) = with_record(&partition, Offset(offset), |batch, stored| {
+            let record = presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page));
+            (record, Outcomes::default().of(&partition, batch, batch.size_bytes as usize))
         })?;
+        record.outcome = outcome?;
         let is_unchanged = !presenter.hides_records && !presenter.has_masks();
         Ok(RecordPage { topic, record, offsets: partition.offsets(), is_unchanged })
     };
@@ -62,7 +65,7 @@ impl Page for RecordPage {
                 (tile("Offset", offset))
                 (tile("Time", moment(self.record.time, Precision::Millisecond)))
                 (tile("Size of the value", bytes(self.record.value_bytes as u64)))
-                @if self.record.is_transactional { (tile("Written", "in a transaction")) }
+                @if let Some(outcome) = self.record.outcome { (tile("Transaction", outcome.name())) }
             }
             nav.actions aria-label="Record" {
                 @if *offset > self.offsets.start.0 { a.button.secondary rel="prev" href=(address(offset - 1)) { "← Previous" } }

@@ -5,8 +5,9 @@ use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
 use crate::admin::leader_offsets::{self, EARLIEST, Indexes, LATEST};
 use crate::client::topic_name;
+use crate::partition::Bound;
 use crate::record::BatchInfo;
-use crate::types::{BrokerId, Offset, TimestampMs, TopicName, TopicPartition};
+use crate::types::{BrokerId, Offset, ProducerId, TimestampMs, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use axum::http::StatusCode;
 use bytes::Bytes;
@@ -66,26 +67,40 @@ async fn list_offsets(
     Ok(offsets)
 }
 
+/// The result of a read.
+#[derive(Default)]
+pub(in crate::admin::console) struct Batches {
+    pub(in crate::admin::console) bytes: Vec<u8>,
+    /// The producer and first offset of each aborted transaction in them, if the read ended at the last stable offset.
+    pub(in crate::admin::console) aborted: Vec<(ProducerId, Offset)>,
+}
+
 /// Whole batches from an offset on, and at least one. There are none at the end of the partition, or if the offset was deleted.
 pub(in crate::admin::console) fn fetch(
     visit: &Visit,
     name: &TopicPartition,
     from: Offset,
     bytes_max: usize,
-) -> Result<Vec<u8>, Problem> {
+    bound: Bound,
+) -> Result<Batches, Problem> {
     let (leader, bytes_max) = (find_leader(visit, name)?, i32::try_from(bytes_max).unwrap_or(i32::MAX));
     let id = visit.services().image().topic(name.topic.as_str()).map(|topic| topic.id.0).unwrap_or_default();
     let partition = FetchPartition::default().with_partition(name.partition.0).with_fetch_offset(from.0);
     let topic = FetchTopic::default().with_topic_id(id);
     let topic = topic.with_partitions(vec![partition.with_partition_max_bytes(bytes_max)]);
-    let response = visit.wait(send(visit, leader, FetchRequest::default().with_topics(vec![topic])))?;
+    let request = FetchRequest::default().with_isolation_level(i8::from(matches!(bound, Bound::LastStable)));
+    let response = visit.wait(send(visit, leader, request.with_topics(vec![topic])))?;
     check(leader, response.error_code)?;
     let found = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
     let Some(found) = found.filter(|found| found.error_code != ErrorCode::OffsetOutOfRange.code()) else {
-        return Ok(Vec::new());
+        return Ok(Batches::default());
     };
     check(leader, found.error_code)?;
-    Ok(without_partial_batch(&found.records.unwrap_or_default()).to_vec())
+    let aborted = found.aborted_transactions.unwrap_or_default().into_iter();
+    Ok(Batches {
+        bytes: without_partial_batch(&found.records.unwrap_or_default()).to_vec(),
+        aborted: aborted.map(|aborted| (ProducerId(aborted.producer_id.0), Offset(aborted.first_offset))).collect(),
+    })
 }
 
 /// Apache Kafka cuts the last batch of a response at the limit of bytes. The first batch is never cut.
