@@ -10,7 +10,7 @@ use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, 
 use clap::Args;
 use serde_json::json;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
+use std::io::{self, BufReader, BufWriter, ErrorKind, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -84,6 +84,7 @@ fn line(out: &mut impl Write, cells: [String; 8]) -> io::Result<()> {
 
 /// Prints the records, including those of aborted transactions, but not those of damaged batches.
 pub(super) fn cat(arguments: &Cat) -> ExitCode {
+    let is_terminal = io::stdout().is_terminal();
     let format = match Format::parse(&arguments.format) {
         Ok(format) => format,
         Err(reason) => return super::serve::refuse(&reason),
@@ -106,7 +107,12 @@ pub(super) fn cat(arguments: &Cat) -> ExitCode {
             let record = &record.map_err(io::Error::other)?;
             let offset = info.base_offset.0 + i64::from(record.offset_delta);
             let timestamp = record.timestamp(info).0;
-            format.write(&mut out, &PrintedRecord { topic, partition, offset, timestamp, record }, "")?;
+            let shown = PrintedRecord { topic, partition, offset, timestamp, record };
+            if is_terminal {
+                format.write_escaped(&mut out, &shown, &Default::default(), "")?;
+            } else {
+                format.write(&mut out, &shown, "")?;
+            }
         }
         Ok(())
     });

@@ -1,6 +1,8 @@
 //! The log of a broker's process on standard error, as text or as JSON lines (`KLAMM_LOG_FORMAT`).
 //!
-//! Invariant: in JSON, the reason for an exit is a line of JSON too, whatever the log filter is.
+//! Invariants:
+//! * an event is one line, whatever its values contain;
+//! * in JSON, the reason for an exit is a line of JSON too, whatever the log filter is.
 
 use super::{log_filter, printable};
 use crate::runtime::Loggers;
@@ -9,6 +11,8 @@ use std::io::{IsTerminal, stderr};
 use std::sync::OnceLock;
 use std::time::SystemTime;
 use tracing::warn;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt, reload};
@@ -34,7 +38,7 @@ pub(super) fn log_to_stderr() -> Result<(), String> {
     // Errors of the log itself would also go to standard error, and a failure to write them would panic.
     let lines = fmt::layer().with_writer(stderr).log_internal_errors(false);
     let lines = match format {
-        Format::Text => lines.compact().with_ansi(stderr().is_terminal()).boxed(),
+        Format::Text => lines.fmt_fields(EscapedFields).compact().with_ansi(stderr().is_terminal()).boxed(),
         Format::Json => lines.json().flatten_event(true).with_span_list(false).boxed(),
     };
     tracing_subscriber::registry().with(filter).with(lines).init();
@@ -45,6 +49,17 @@ pub(super) fn log_to_stderr() -> Result<(), String> {
         warn!("{note}");
     }
     Ok(())
+}
+
+/// Formats the message and the fields of an event without control characters.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&printable(text))
+    }
 }
 
 /// Reports why the process exits.
@@ -67,5 +82,22 @@ fn format_of_environment() -> Result<Format, String> {
         "" | "text" => Ok(Format::Text),
         "json" => Ok(Format::Json),
         _ => Err(format!("KLAMM_LOG_FORMAT={}: this is not a log format: use text or json", text.display())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+
+    #[test]
+    fn a_value_cannot_begin_a_line_or_control_a_terminal() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let lines = fmt::layer().with_writer(Arc::new(file.reopen().unwrap())).fmt_fields(EscapedFields);
+        let group = "a\u{1b}[31m\nERROR b";
+        let subscriber = tracing_subscriber::registry().with(lines.compact().with_ansi(false));
+        tracing::subscriber::with_default(subscriber, || warn!(%group, "group is empty"));
+        let log = std::fs::read_to_string(file.path()).unwrap();
+        assert!(log.ends_with("group is empty group=a\\u{1b}[31m\\nERROR b\n"), "{log}");
     }
 }

@@ -23,6 +23,7 @@ mod mistakes;
 mod reference;
 mod release;
 mod serve;
+mod terminal;
 mod units;
 mod word_order;
 
@@ -35,6 +36,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
+use terminal::printable;
 
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
@@ -183,12 +185,6 @@ fn explain(error: &clap::Error) -> ExitCode {
 fn with_path(directory: &Path, error: impl Display) -> String {
     let (name, text) = (directory.display().to_string(), error.to_string());
     if text.contains(&name) { text } else { format!("{name}: {text}") }
-}
-
-/// Escapes control characters: a message can contain user input, which must not control the terminal.
-fn printable(message: impl Display) -> String {
-    let text = message.to_string();
-    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() }).collect()
 }
 
 #[cfg(test)]

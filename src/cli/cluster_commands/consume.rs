@@ -163,9 +163,10 @@ impl Printer {
             None if format.is_plain() && io::stdout().is_terminal() => Schemas::Label,
             None => Schemas::NoRegistry,
         };
+        let escapes = !arguments.raw && io::stdout().is_terminal();
         let null = if arguments.null { "NULL" } else { "" };
         Ok(Printer {
-            renderer: Renderer { format, filters, null, schemas, warned: HashSet::new() },
+            renderer: Renderer { format, filters, null, schemas, escapes, warned: HashSet::new() },
             stops_at_end: arguments.exit,
             out: BufWriter::with_capacity(256 << 10, io::stdout()),
             left: arguments.count,

@@ -1,5 +1,6 @@
 //! Formats records with kcat's format strings, or as JSON with kcat's field names.
 
+use crate::cli::terminal;
 use crate::record::{Headers, RecordView};
 use crate::schema::Decoded;
 use base64::Engine;
@@ -20,7 +21,7 @@ pub(in crate::cli) struct PrintedRecord<'a> {
 
 /// The key and the value of a record, if they were decoded with a schema.
 #[derive(Debug, Default)]
-pub(super) struct DecodedFields {
+pub(in crate::cli) struct DecodedFields {
     pub(super) key: Option<Decoded>,
     pub(super) value: Option<Decoded>,
 }
@@ -137,6 +138,31 @@ impl Format {
         writeln!(out, "{{{}}}", fields.join(","))
     }
 
+    /// Like [`write_decoded`](Format::write_decoded), for a terminal. Control characters of the format itself keep their effect.
+    pub(in crate::cli) fn write_escaped(
+        &self,
+        out: &mut impl Write,
+        shown: &PrintedRecord<'_>,
+        decoded: &DecodedFields,
+        null: &str,
+    ) -> io::Result<()> {
+        let mut text = Vec::new();
+        let Format::Template(pieces) = self else {
+            self.write_decoded(&mut text, shown, decoded, null)?;
+            return out.write_all(terminal::printable_json(&String::from_utf8_lossy(&text)).as_bytes());
+        };
+        for piece in pieces {
+            if let Piece::Text(own) = piece {
+                out.write_all(own)?;
+                continue;
+            }
+            text.clear();
+            Format::Template(vec![piece.clone()]).write(&mut text, shown, null)?;
+            terminal::write_text(out, &text)?;
+        }
+        Ok(())
+    }
+
     /// Writes a record, with `null` in place of a missing key or value.
     ///
     /// # Errors
@@ -200,7 +226,7 @@ fn write_headers(out: &mut impl Write, headers: Headers<'_>, null: &str) -> io::
     Ok(())
 }
 
-/// A record as JSON. Keys and values that are not UTF-8 are encoded in base64, in fields whose names end with `_base64`.
+/// A record as JSON. Keys, values and headers that are not UTF-8 are encoded in base64, in fields whose names end with `_base64`.
 fn to_json(shown: &PrintedRecord<'_>) -> Map<String, Value> {
     let PrintedRecord { topic, partition, offset, timestamp, record } = *shown;
     let mut object = Map::new();
@@ -215,6 +241,11 @@ fn to_json(shown: &PrintedRecord<'_>) -> Map<String, Value> {
         ]
     });
     object.insert("headers".into(), headers.collect());
+    let exact = || record.headers.flat_map(|(name, value)| [Some(name), value]);
+    if exact().flatten().any(|bytes| std::str::from_utf8(bytes).is_err()) {
+        let encoded = exact().map(|bytes| bytes.map(|bytes| BASE64_STANDARD.encode(bytes)));
+        object.insert("headers_base64".into(), encoded.collect());
+    }
     for (name, field) in [("key", record.key), ("payload", record.value)] {
         match field.map(std::str::from_utf8) {
             None => drop(object.insert(name.into(), Value::Null)),
@@ -259,5 +290,18 @@ mod tests {
         let expected = json!({"topic": "t", "partition": 3, "offset": 9, "ts": 5, "headers": ["a", "1", "b", null],
                               "key_base64": "/w==", "payload": null});
         assert_eq!(json, expected);
+    }
+
+    #[test]
+    fn a_terminal_gets_only_the_control_characters_of_the_format() {
+        let mut batch = BatchBuilder::new(Offset(0));
+        let batch = batch.append(TimestampMs(5), Some(b"\x07"), Some(b"\x1b[2J"), &[("\r", None)]).build();
+        let mut records = BatchView::parse(&batch).unwrap().records(1 << 20).unwrap();
+        let record = records.next_record().unwrap().unwrap();
+        let shown = PrintedRecord { topic: "t", partition: 3, offset: 9, timestamp: 5, record: &record };
+        let mut out = Vec::new();
+        let format = Format::parse("\\x1b[1m%k %s %h").unwrap();
+        format.write_escaped(&mut out, &shown, &DecodedFields::default(), "").unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), "\x1b[1m\\u{7} \\u{1b}[2J \\r=");
     }
 }

@@ -3,7 +3,7 @@
 //! Invariant: only tables on a terminal have units and rounded numbers. Programs get the exact ones.
 
 use super::Failure;
-use crate::cli::{printable, units};
+use crate::cli::{printable, terminal, units};
 use clap::{Args, ValueEnum};
 use comfy_table::{CellAlignment, Table as Lines, presets};
 use serde_json::{Map, Value};
@@ -183,7 +183,8 @@ fn heading(name: &str) -> String {
 }
 
 fn document(value: &Value) -> String {
-    format!("{value:#}\n")
+    let json = format!("{value:#}\n");
+    if io::stdout().is_terminal() { terminal::printable_json(&json) } else { json }
 }
 
 fn write(text: String) -> Result<(), Failure> {

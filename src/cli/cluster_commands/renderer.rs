@@ -6,7 +6,7 @@
 //! * a record that does not match its schema is printed as it is, with a warning. An unavailable registry is an error.
 
 use super::format::{DecodedFields, Format, PrintedRecord};
-use super::{Failure, printable};
+use super::{Failure, printable, usage};
 use crate::filter::Filter;
 use crate::record::RecordView;
 use crate::schema::{self, Decoded, Registry, SchemaId, schema_id};
@@ -31,6 +31,8 @@ pub(super) struct Renderer {
     pub(super) filters: Vec<Filter>,
     pub(super) null: &'static str,
     pub(super) schemas: Schemas,
+    /// Whether control characters in records are escaped.
+    pub(super) escapes: bool,
     /// The schemas that a warning has named.
     pub(super) warned: HashSet<SchemaId>,
 }
@@ -44,7 +46,10 @@ impl Renderer {
         let (key, value) =
             (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
         let record = RecordView { key, value, ..*original };
-        if !self.filters.iter().all(|filter| filter.matches(&record)) {
+        let is_match = Filter::all_match(&self.filters, &record).map_err(|error| {
+            usage(format!("{}-{} at offset {}: {error}", shown.topic, shown.partition, shown.offset))
+        })?;
+        if !is_match {
             if matches!(self.schemas, Schemas::NoRegistry | Schemas::Label)
                 && self.warned.is_empty()
                 && let Some(id) = value.and_then(schema_id)
@@ -62,7 +67,12 @@ impl Renderer {
             value: value_label.as_ref().map(String::as_bytes).or(value),
             ..record
         };
-        self.format.write_decoded(out, &PrintedRecord { record: &record, ..*shown }, &decoded, self.null)?;
+        let shown = PrintedRecord { record: &record, ..*shown };
+        if self.escapes {
+            self.format.write_escaped(out, &shown, &decoded, self.null)?;
+        } else {
+            self.format.write_decoded(out, &shown, &decoded, self.null)?;
+        }
         Ok(true)
     }
 
