@@ -8,7 +8,7 @@ use crate::wire::dead_letter_headers as header;
 use serde::{Deserialize, Serialize};
 
 /// The consumer group whose committed offsets store the [`Progress`] of each dead-letter partition.
-pub const GROUP: &str = "klamm-redrive";
+pub const GROUP: &str = header::REDRIVE_GROUP;
 /// The default of `offset.metadata.max.bytes`, less room for offsets that grow during a run.
 const METADATA_BYTES_MAX: usize = 4000;
 /// Of the conditions of all runs. Any client of the group can write the metadata.
@@ -49,12 +49,22 @@ pub fn can_be_origin(record_timestamp_ms: i64, letter_timestamp_ms: i64) -> bool
     record_timestamp_ms <= letter_timestamp_ms.saturating_add(CLOCK_SKEW_MAX_MS)
 }
 
-/// The headers of the new record: its own ones, and the number of this round.
-pub fn headers_to_send(record: &RecordView<'_>) -> Vec<(String, Option<Vec<u8>>)> {
+/// The headers of the new record: its own ones, the number of this round, and its first timestamp.
+///
+/// The new record itself gets the current time. With the old one, retention could delete it before it is delivered.
+pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<(String, Option<Vec<u8>>)> {
     let rounds: u64 = text(record, header::REDRIVE_COUNT).and_then(|count| count.parse().ok()).unwrap_or(0);
-    let own = record.headers.filter(|(name, _)| !is_of_failure(name) && *name != header::REDRIVE_COUNT.as_bytes());
+    let first_timestamp =
+        text(record, header::REDRIVE_TIMESTAMP).and_then(|time| time.parse().ok()).unwrap_or(timestamp_ms);
+    let added = [
+        (header::REDRIVE_COUNT, rounds.saturating_add(1).to_string()),
+        (header::REDRIVE_TIMESTAMP, first_timestamp.to_string()),
+    ];
+    let is_added =
+        |name: &[u8]| name == header::REDRIVE_COUNT.as_bytes() || name == header::REDRIVE_TIMESTAMP.as_bytes();
+    let own = record.headers.filter(|(name, _)| !is_of_failure(name) && !is_added(name));
     let own = own.map(|(name, value)| (String::from_utf8_lossy(name).into_owned(), value.map(<[u8]>::to_vec)));
-    own.chain([(header::REDRIVE_COUNT.to_owned(), Some(rounds.saturating_add(1).to_string().into_bytes()))]).collect()
+    own.chain(added.map(|(name, value)| (name.to_owned(), Some(value.into_bytes())))).collect()
 }
 
 fn is_of_failure(name: &[u8]) -> bool {

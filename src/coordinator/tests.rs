@@ -136,6 +136,15 @@ fn offsets_expire_after_their_retention() {
 }
 
 #[test]
+fn the_progress_of_redrives_does_not_expire() {
+    let mut world = World::new();
+    world.config.offset_retention = 10 * MINUTE;
+    world.commit("klamm-redrive", "t", 5);
+    world.pass(11 * MINUTE);
+    assert_eq!((world.expire("klamm-redrive"), world.offset("klamm-redrive", "t")), (0, Some(5)));
+}
+
+#[test]
 fn retention_begins_when_the_group_becomes_empty() {
     let mut world = World::new();
     world.config.offset_retention = 10 * MINUTE;

@@ -1,5 +1,7 @@
 //! The names of the headers of a dead letter (KIP-1191). All values are text.
 
+/// The consumer group whose committed offsets store which dead letters were sent back. They do not expire.
+pub const REDRIVE_GROUP: &str = "klamm-redrive";
 /// The start of all names that Kafka uses.
 pub const PREFIX: &str = "__dlq.errors.";
 /// The topic of the record that failed.
@@ -16,3 +18,5 @@ pub const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
 pub const MESSAGE: &str = "__dlq.errors.message";
 /// How often a record was sent back from a dead-letter topic. Only Klamm writes it.
 pub const REDRIVE_COUNT: &str = "__dlq.redrive.count";
+/// The timestamp that a record had before it was first sent back. Only Klamm writes it.
+pub const REDRIVE_TIMESTAMP: &str = "__dlq.redrive.timestamp";

@@ -185,7 +185,7 @@ def dead_letters_are_sent_back_after_a_preview() -> None:
     assert PAGE.texts("td") == [MARKUP, "to %s-0" % topic]
     PAGE.submit("redrive")
     assert PAGE.texts(".well, .empty") == ["Sent 1 dead letter.", "There is nothing to send."]
-    assert [(sent.value(), sent.headers()) for sent in read_all(topic, 1)] == [(MARKUP.encode(), [("__dlq.redrive.count", b"1")])]
+    assert [(sent.value(), sent.headers()[:1]) for sent in read_all(topic, 1)] == [(MARKUP.encode(), [("__dlq.redrive.count", b"1")])]
 
 
 @case

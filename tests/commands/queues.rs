@@ -91,8 +91,10 @@ fn delays_dead_letters_and_the_oldest_record_are_shown() {
     wait_until("it fails again", || shell.output("klamm consume dlq.mails -e").lines().count() == 2);
     shell.output("klamm redrive dlq.mails -y");
     let sent = shell.output("klamm consume mails -o 1 -e -f '%k %s %h\\n'");
-    assert_eq!(sent, "k reject h=1\nk reject h=1,__dlq.redrive.count=1\nk reject h=1,__dlq.redrive.count=2\n");
-    assert_eq!(shell.output("klamm consume mails -o 1 -e -f '%T\\n' | uniq").lines().count(), 1);
+    let first = shell.output("klamm consume mails -o 1 -e -f '%T\\n' | head -1");
+    let round = |count: u32| format!("k reject h=1,__dlq.redrive.count={count},__dlq.redrive.timestamp={first}");
+    assert_eq!(sent, format!("k reject h=1\n{}{}", round(1), round(2)));
+    assert_eq!(shell.output("klamm consume mails -o 1 -e -f '%T\\n' | uniq").lines().count(), 3);
 }
 
 #[test]
@@ -129,7 +131,12 @@ fn each_dead_letter_is_sent_once_whatever_the_conditions() {
     shell.output("klamm redrive dlq --where 'value~^[ab]' -y; klamm redrive dlq -y; klamm redrive dlq -y");
     assert_eq!(sent(), "a1 a2 b1 a3 c1 ");
     shell.output("klamm redrive dlq --again --where value=b1 --to retry -y");
-    assert_eq!(shell.output("klamm consume retry -e -f '%s %h'"), "b1 __dlq.redrive.count=1");
+    let failed_at = shell.output("klamm consume dlq -e --where value=b1 -f %T");
+    assert_eq!(
+        shell.output("klamm consume retry -e -f '%s %h'"),
+        format!("b1 __dlq.redrive.count=1,__dlq.redrive.timestamp={failed_at}")
+    );
+    assert!(shell.output("klamm consume retry -e -f %T") > failed_at, "retention counts from the redrive");
 
     letter("d1", "deleted", 0);
     letter("d2", "orders", 0);

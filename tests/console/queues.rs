@@ -66,11 +66,12 @@ fn a_share_group_shows_what_waits_and_its_dead_letters_are_sent_back() {
     assert_eq!(preview["letters"], json!([{"partition": 0, "offset": 0, "outcome": "to t-0", "value": "bad"}]));
     crate::json::assert_documented(&[preview["letters"].clone()]);
     let (failed, sent) = (console.json("/topics/t/0/1"), console.json("/topics/t/0/3"));
+    assert_eq!(["key", "payload"].map(|field| &sent[field]), ["key", "payload"].map(|field| &failed[field]));
+    assert!(sent["ts"].as_i64() > failed["ts"].as_i64(), "retention counts from the redrive");
     assert_eq!(
-        ["key", "payload", "ts"].map(|field| &sent[field]),
-        ["key", "payload", "ts"].map(|field| &failed[field])
+        sent["headers"],
+        json!(["h", "1", "__dlq.redrive.count", "1", "__dlq.redrive.timestamp", failed["ts"].to_string()])
     );
-    assert_eq!(sent["headers"], json!(["h", "1", "__dlq.redrive.count", "1"]));
 }
 
 fn letters(broker: &crate::support::broker::Broker, values: &[&str]) {

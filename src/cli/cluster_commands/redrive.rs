@@ -5,7 +5,7 @@
 //! * progress is committed after the records were acknowledged, so an interrupted run can repeat a dead letter but never loses one.
 
 use super::output::{Output, Table, report_done};
-use super::position::{Position, offsets_at};
+use super::position::{Position, now, offsets_at};
 use super::subscription::{Subscription, Syntax};
 use super::{Confirmation, ConnectionOptions, Failure, report_retries, usage, with_cluster};
 use crate::cli::FAILED;
@@ -27,15 +27,17 @@ const GONE: &str = "it has no content, and its record no longer exists";
 /// Arguments of `klamm redrive`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "The new record has the key, value, headers and timestamp of the one that failed, and the header
-__dlq.redrive.count. A dead letter without content gets it from its origin. If that record is gone,
-the command names the dead letter, sends the others, and exits with 1.
+    after_help = "The new record has the key, value and headers of the one that failed, and the current time. The header
+__dlq.redrive.timestamp has its first timestamp, and __dlq.redrive.count the number of rounds. A dead
+letter without content gets it from its origin. If that record is gone, the command names the dead
+letter, sends the others, and exits with 1.
 
 CONDITION is as in `klamm consume`, and applies to the stored bytes and to the headers of the dead
 letter, such as header.__dlq.errors.group=billing.
 
 Later runs skip what was sent, whatever their conditions. The group klamm-redrive stores that in its
-committed offsets, which expire after offsets.retention.minutes. Run one redrive of a topic at a time.
+committed offsets. Klamm keeps them; on Apache Kafka they expire after offsets.retention.minutes.
+Run one redrive of a topic at a time.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"
@@ -67,7 +69,6 @@ struct Letter {
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
     headers: Vec<(String, Option<Vec<u8>>)>,
-    timestamp: i64,
 }
 
 /// The dead letters of a topic, up to its end at the start of the command.
@@ -147,7 +148,7 @@ impl<'a> Redrive<'a> {
         let (mut producers, mut progress) = (BTreeMap::new(), self.earlier.clone());
         let conditions = &self.arguments.conditions;
         let send = async |cluster: &mut Cluster, letters: Vec<Letter>, source: &Partition, until| {
-            for Letter { topic, partition, key, value, headers, timestamp } in letters {
+            for Letter { topic, partition, key, value, headers } in letters {
                 let producer = match producers.entry(topic.clone()) {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(new) => new.insert(Producer::new(cluster, &topic).await?.on_wait(report_retries)),
@@ -155,8 +156,13 @@ impl<'a> Redrive<'a> {
                 let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
                 // A new topic with the old name can have fewer partitions.
                 let partition = partition.filter(|index| (*index as usize) < producer.partitions());
-                let message =
-                    Message { key: key.as_deref(), value: value.as_deref(), headers: &headers, timestamp, partition };
+                let message = Message {
+                    key: key.as_deref(),
+                    value: value.as_deref(),
+                    headers: &headers,
+                    timestamp: now(),
+                    partition,
+                };
                 producer.write(cluster, &message).await?;
             }
             for producer in producers.values_mut() {
@@ -268,7 +274,7 @@ impl<'a> Redrive<'a> {
             None => origin.map(|origin| (origin.topic.clone(), Some(origin.partition)))?,
         };
         let (key, value) = (content.key.map(<[u8]>::to_vec), content.value.map(<[u8]>::to_vec));
-        Some(Letter { topic, partition, key, value, headers: redrive::headers_to_send(content), timestamp })
+        Some(Letter { topic, partition, key, value, headers: redrive::headers_to_send(content, timestamp) })
     }
 
     fn skip(&mut self, chunk: &Chunk, offset: i64, reason: &str) {

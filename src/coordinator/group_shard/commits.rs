@@ -9,6 +9,7 @@ use crate::coordinator::offsets::{Offsets, TopicOffsets, is_expired, tombstone};
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema::{CommittedOffset, Record};
 use crate::types::{GroupId, MemberEpoch, MemberId, Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
+use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -193,6 +194,10 @@ impl Groups {
         now: TimestampMs,
         retention: Duration,
     ) -> Result<CoordinatorResult<Record, usize>, GroupError> {
+        // Without these offsets, the next redrive would send all dead letters again. They are deleted with their topic.
+        if id.as_str() == REDRIVE_GROUP {
+            return Ok(CoordinatorResult::new(Vec::new(), 0));
+        }
         let entry = self.find(id)?;
         let group = &entry.group;
         let mut left = 0;

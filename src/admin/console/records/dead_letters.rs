@@ -34,7 +34,6 @@ pub(super) struct Letter {
     pub(super) topic: String,
     pub(super) partition: PartitionIndex,
     pub(super) content: RecordContent,
-    pub(super) time: TimestampMs,
     /// Whether the viewer may see the content.
     pub(super) is_visible: bool,
 }
@@ -185,8 +184,8 @@ impl<'a> Selection<'a> {
             Some(key) if self.to.is_some() || index >= count => partition_of(key, partitions),
             Some(_) | None => PartitionIndex(index % count),
         };
-        let content = RecordContent { headers: redrive::headers_to_send(record), ..RecordContent::of(record) };
-        Ok(Selected::Letter(Letter { topic: topic.to_owned(), partition, content, time, is_visible }))
+        let content = RecordContent { headers: redrive::headers_to_send(record, time.0), ..RecordContent::of(record) };
+        Ok(Selected::Letter(Letter { topic: topic.to_owned(), partition, content, is_visible }))
     }
 
     /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.

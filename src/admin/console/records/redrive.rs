@@ -191,12 +191,14 @@ fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usiz
         let (mut next, end) = (0, source.partition.offsets().end.0.min(*until));
         let scanned = selection.scan(&source, (&mut next, end), |offset, selected| {
             if let Some(Selected::Letter(letter)) = selected {
-                append(visit, &letter.topic, &letter.content, letter.partition, letter.time).map_err(|error| {
-                    Problem::refused(format!(
-                        "Sent {}, but not the one at offset {offset}: {error}",
-                        counted(sent, "dead letter")
-                    ))
-                })?;
+                append(visit, &letter.topic, &letter.content, letter.partition, visit.services().clock.now()).map_err(
+                    |error| {
+                        Problem::refused(format!(
+                            "Sent {}, but not the one at offset {offset}: {error}",
+                            counted(sent, "dead letter")
+                        ))
+                    },
+                )?;
                 sent += 1;
             }
             Ok(if sent < LETTERS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
