@@ -1,12 +1,15 @@
 //! The lag of consumer groups, in records and in time.
 //!
-//! Invariant: for each committed offset, the timestamp of the next record is read from the log only once.
+//! Invariants:
+//! * a partition that a member has counts even without a committed offset, from its first offset;
+//! * the timestamp of each first unread record is read from the log only once.
 
 use crate::config::TimestampType;
-use crate::coordinator::{GroupCoordinator, GroupKind, ListedGroup, TopicOffsets};
+use crate::coordinator::{GroupCoordinator, GroupKind, ListedGroup};
 use crate::partition::{HostedTopics, Partition, Read, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{GroupId, Offset, TimestampMs, TopicName, TopicPartition};
+use crate::wire::assigned_partitions;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::time::Duration;
@@ -23,7 +26,7 @@ pub(super) struct GroupLag {
     pub(super) kind: GroupKind,
     pub(super) state: &'static str,
     pub(super) members: usize,
-    /// The partitions with a committed offset, ordered by topic and partition.
+    /// The partitions with a committed offset or a member, ordered by topic and partition.
     pub(super) partitions: Vec<PartitionLag>,
 }
 
@@ -31,7 +34,10 @@ pub(super) struct GroupLag {
 #[derive(Clone, Debug)]
 pub(super) struct PartitionLag {
     pub(super) partition: TopicPartition,
-    pub(super) committed: Offset,
+    /// `None` if a member has the partition, but has not committed.
+    pub(super) committed: Option<Offset>,
+    /// The first offset of the partition; `None` if this broker has no replica of it.
+    pub(super) start: Option<Offset>,
     /// The end of what consumers can read; `None` if this broker has no replica of the partition.
     pub(super) end: Option<Offset>,
     /// The timestamp of the first unread record.
@@ -39,9 +45,27 @@ pub(super) struct PartitionLag {
 }
 
 impl PartitionLag {
+    /// The lag without its time. `found` is the replica on this broker.
+    pub(super) fn new(partition: TopicPartition, committed: Option<Offset>, found: Option<&Partition>) -> PartitionLag {
+        let positions = found.map(Partition::positions);
+        let start = positions.as_ref().map(|positions| positions.log_start);
+        let end = positions.as_ref().map(|positions| positions.high_watermark.offset);
+        PartitionLag { partition, committed, start, end, unread_since: None }
+    }
+
+    /// The offset from which the lag counts.
+    pub(super) fn position(&self) -> Option<Offset> {
+        self.committed.or(self.start)
+    }
+
+    /// The offsets that the group has not read; `None` if there are none, or if they are unknown.
+    pub(super) fn unread(&self) -> Option<Range<Offset>> {
+        Some(self.position()?..self.end?).filter(|unread| !unread.is_empty())
+    }
+
     /// The lag in records.
     pub(super) fn records(&self) -> Option<i64> {
-        Some(self.end?.0.saturating_sub(self.committed.0).max(0))
+        Some(self.end?.0.saturating_sub(self.position()?.0).max(0))
     }
 
     /// The lag in time: the age of the first unread record.
@@ -60,7 +84,12 @@ impl GroupLag {
 
     /// The number of partitions whose lag is unknown.
     pub(super) fn unknown_partitions(&self) -> usize {
-        self.partitions.iter().filter(|lag| lag.end.is_none()).count()
+        self.partitions.iter().filter(|lag| lag.records().is_none()).count()
+    }
+
+    /// The number of partitions with records, but without a committed offset.
+    pub(super) fn uncommitted_partitions(&self) -> usize {
+        self.partitions.iter().filter(|lag| lag.committed.is_none() && lag.unread().is_some()).count()
     }
 
     /// The lag in time: the maximum over all partitions.
@@ -80,8 +109,8 @@ impl Lags {
     /// The lag of one group; `None` if it does not exist or is not loaded.
     pub(super) fn of(&self, id: &GroupId, groups: &GroupCoordinator, hosted: &HostedTopics) -> Option<GroupLag> {
         let ListedGroup { kind, state, .. } = groups.list().ok()?.into_iter().find(|listed| listed.id == *id)?;
-        let (members, offsets) = groups.summary(id).ok()?;
-        let partitions = lags(&offsets, self.last.get(id).map_or(&[], Vec::as_slice), hosted);
+        let (members, offsets) = offsets_of(id, groups)?;
+        let partitions = lags(offsets, self.last.get(id).map_or(&[], Vec::as_slice), hosted);
         Some(GroupLag { id: id.clone(), kind, state, members, partitions })
     }
 
@@ -91,8 +120,8 @@ impl Lags {
         let mut listed = groups.list().unwrap_or_default();
         listed.sort_unstable_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
         let lag = |listed: ListedGroup| {
-            let (members, offsets) = groups.summary(&listed.id).ok()?;
-            let partitions = lags(&offsets, &last.remove(&listed.id).unwrap_or_default(), hosted);
+            let (members, offsets) = offsets_of(&listed.id, groups)?;
+            let partitions = lags(offsets, &last.remove(&listed.id).unwrap_or_default(), hosted);
             self.last.insert(listed.id.clone(), partitions.clone());
             Some(GroupLag { id: listed.id, kind: listed.kind, state: listed.state, members, partitions })
         };
@@ -100,25 +129,43 @@ impl Lags {
     }
 }
 
-/// The lag of a group with these committed offsets. `last` is its previous lag. Both are ordered by partition.
-fn lags(offsets: &TopicOffsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<PartitionLag> {
-    let mut last = last.iter().peekable();
-    let mut lags = Vec::with_capacity(offsets.values().map(BTreeMap::len).sum());
-    for (name, partitions) in offsets {
-        let topic = hosted.topic(name.as_str());
-        for (index, committed) in partitions {
-            let partition = TopicPartition { topic: name.clone(), partition: *index };
-            let found = topic.and_then(|topic| topic.partition(*index).ok());
-            let (committed, end) = (committed.offset, found.map(|found| found.positions().high_watermark.offset));
-            while last.next_if(|lag| lag.partition < partition).is_some() {}
-            let known = last.next_if(|lag| lag.partition == partition);
-            let unread = found.filter(|_| end.is_some_and(|end| committed < end));
-            let unread_since = unread.and_then(|found| {
-                let known = known.filter(|known| known.committed == committed).and_then(|known| known.unread_since);
-                known.filter(|since| *since != ONLY_MARKERS).or_else(|| time_of(found, committed))
-            });
-            lags.push(PartitionLag { partition, committed, end, unread_since });
+/// The committed offsets of a group; `None` for a partition that only has a member.
+type Offsets = BTreeMap<TopicPartition, Option<Offset>>;
+
+/// The number of members of a group, and its offsets.
+fn offsets_of(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offsets)> {
+    let (members, committed) = groups.summary(id).ok()?;
+    let mut offsets = Offsets::new();
+    for (topic, partitions) in &committed {
+        for (index, stored) in partitions {
+            offsets.insert(TopicPartition { topic: topic.clone(), partition: *index }, Some(stored.offset));
         }
+    }
+    if members > 0
+        && let Ok(Some(group)) = groups.describe(id)
+    {
+        for partition in group.members.iter().flat_map(|member| assigned_partitions(&member.assignment)) {
+            offsets.entry(partition).or_insert(None);
+        }
+    }
+    Some((members, offsets))
+}
+
+/// The lag of a group with these offsets. `last` is its previous lag, ordered by partition.
+fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<PartitionLag> {
+    let mut last = last.iter().peekable();
+    let mut lags = Vec::with_capacity(offsets.len());
+    for (name, committed) in offsets {
+        let found = hosted.topic(name.topic.as_str()).and_then(|topic| topic.partition(name.partition).ok());
+        while last.next_if(|lag| lag.partition < name).is_some() {}
+        let known = last.next_if(|lag| lag.partition == name);
+        let mut lag = PartitionLag::new(name, committed, found.map(|found| &**found));
+        if let (Some(found), Some(unread)) = (found, lag.unread()) {
+            let known =
+                known.filter(|known| known.position() == Some(unread.start)).and_then(|known| known.unread_since);
+            lag.unread_since = known.filter(|since| *since != ONLY_MARKERS).or_else(|| time_of(found, unread.start));
+        }
+        lags.push(lag);
     }
     lags
 }
@@ -187,9 +234,9 @@ mod tests {
             BatchInfo::parse_header(&batch).ok()
         };
         let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
-        let (committed, end) = (Offset::ZERO, Offset(is_marker.len() as i64));
-        let unread_since = first_unread_time(committed..end, header_at);
-        PartitionLag { partition, committed, end: Some(end), unread_since }
+        let end = Offset(is_marker.len() as i64);
+        let unread_since = first_unread_time(Offset::ZERO..end, header_at);
+        PartitionLag { partition, committed: Some(Offset::ZERO), start: None, end: Some(end), unread_since }
             .time(TimestampMs(100_000))
             .map(|time| time.as_secs())
     }

@@ -158,6 +158,31 @@ fn groups_are_listed_reset_and_deleted_at_their_coordinator() {
 }
 
 #[test]
+fn a_partition_without_a_commit_lags_from_its_first_offset() {
+    let mut cluster = Cluster::start();
+    let mut member = GroupMember::new("member", &GroupId(text("stuck")), std::slice::from_ref(&cluster.topic.name));
+    wait_until("the member has its partition", || {
+        member.apply(&cluster.client.call(&member.heartbeat(), 1)).unwrap();
+        !member.partitions.is_empty() && !member.must_report
+    });
+    let (_other, remote) = cluster.join();
+    for console in [&cluster.local, &remote] {
+        let page = console.json("/group?id=stuck");
+        assert_eq!(fields(&page["partitions"], &["committed_offset", "lag"]), [json!([null]), json!([4])]);
+        assert!(page["diagnosis"].as_str().unwrap().contains("not committed in 1 partition"), "{page}");
+        assert!(page["group"]["lag_seconds"].as_f64() > Some(50.0), "{page}");
+    }
+    let (_, metrics) = cluster.local.get("/metrics");
+    for line in [
+        "kafka_consumergroup_lag{consumergroup=\"stuck\",topic=\"t\",partition=\"0\"} 4\n",
+        "klamm_consumergroup_uncommitted_partitions{consumergroup=\"stuck\"} 1\n",
+    ] {
+        assert!(metrics.contains(line), "{line}");
+    }
+    assert!(!metrics.contains("kafka_consumergroup_current_offset{consumergroup=\"stuck\""));
+}
+
+#[test]
 fn a_transaction_is_aborted_at_its_coordinator() {
     let mut cluster = Cluster::start();
     let (client, name) = (&mut cluster.client, TransactionalId(text("payments")));

@@ -233,7 +233,8 @@ mod tests {
     fn group(id: &str, members: usize, behind: Duration) -> GroupLag {
         let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
         let unread_since = Some(TimestampMs(NOW.0 - behind.as_millis() as i64));
-        let lag = PartitionLag { partition, committed: Offset(3), end: Some(Offset(1203)), unread_since };
+        let lag =
+            PartitionLag { partition, committed: Some(Offset(3)), start: None, end: Some(Offset(1203)), unread_since };
         GroupLag { id: id.into(), kind: GroupKind::Classic, state: "Stable", members, partitions: vec![lag] }
     }
 

@@ -19,7 +19,7 @@ pub(super) fn write(
     let lag_help = "The lag of a group in records";
     let time_help = "The age of the first unread record of a group, 0 if it has read everything";
     if names_partitions {
-        let offsets = partitions(groups, "consumergroup", |lag| Some(lag.committed.0));
+        let offsets = partitions(groups, "consumergroup", |lag| Some(lag.committed?.0));
         page.gauges(&name("current_offset"), offset_help, offsets)?;
         let lags = partitions(groups, "consumergroup", PartitionLag::records);
         page.gauges(&name("lag"), lag_help, lags)?;
@@ -27,7 +27,7 @@ pub(super) fn write(
         page.gauges(&name("group_lag_seconds"), time_help, lags)?;
     } else {
         // One series per topic without the label `partition`, so that sums and maxima over partitions remain correct.
-        page.gauges(&name("current_offset"), offset_help, by_topic(groups, |lag| lag.committed.0))?;
+        page.gauges(&name("current_offset"), offset_help, by_topic(groups, committed))?;
         page.gauges(&name("lag"), lag_help, by_topic(groups, |lag| lag.records().unwrap_or(0)))?;
         let lags = groups.iter().flat_map(|group| {
             let time = |of_topic: &[PartitionLag]| of_topic.iter().filter_map(|lag| lag.time(now)).max();
@@ -36,7 +36,7 @@ pub(super) fn write(
         });
         page.gauges(&name("group_lag_seconds"), time_help, lags)?;
     }
-    let offsets = by_topic(groups, |lag| lag.committed.0);
+    let offsets = by_topic(groups, committed);
     page.untyped(&name("current_offset_sum"), "The sum of a group's committed offsets in a topic", offsets)?;
     let lags = by_topic(groups, |lag| lag.records().unwrap_or(0));
     page.untyped(&name("lag_sum"), "The lag of a group in a topic, in records", lags)?;
@@ -45,6 +45,10 @@ pub(super) fn write(
     let unknown = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.unknown_partitions()));
     let help = "Partitions not included in a group's lag, because this broker has no replica of them";
     page.gauges("klamm_consumergroup_unknown_partitions", help, unknown)?;
+    let uncommitted =
+        groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.uncommitted_partitions()));
+    let help = "Partitions whose lag counts from their first offset, because their member has not committed";
+    page.gauges("klamm_consumergroup_uncommitted_partitions", help, uncommitted)?;
     let members = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.members));
     page.gauges(&name("members"), "Members of a group", members)?;
     let name = |state: &str| format!("kafka_coordinator_group_groupmetadatamanager_numgroups{state}");
@@ -57,7 +61,12 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Samples for each partition with a committed offset.
+/// What a partition adds to a sum of committed offsets.
+fn committed(lag: &PartitionLag) -> i64 {
+    lag.committed.map_or(0, |offset| offset.0)
+}
+
+/// Samples for each partition that has a value.
 fn partitions<'a, V>(
     groups: &'a [GroupLag],
     group_label: &'static str,
@@ -72,7 +81,7 @@ fn partitions<'a, V>(
     )
 }
 
-/// The partitions with committed offsets, by topic.
+/// The partitions of a group, by topic.
 fn topics(group: &GroupLag) -> impl Iterator<Item = &[PartitionLag]> {
     group.partitions.chunk_by(|a, b| a.partition.topic == b.partition.topic)
 }
@@ -85,7 +94,7 @@ fn topic_labels<'a>(
     [(group_label, group.id.as_str()), ("topic", of_topic[0].partition.topic.as_str())]
 }
 
-/// Samples for each topic: the sum of a value over the partitions with committed offsets.
+/// Samples for each topic: the sum of a value over its partitions.
 fn by_topic<'a>(
     groups: &'a [GroupLag],
     value: impl Fn(&PartitionLag) -> i64 + 'a,

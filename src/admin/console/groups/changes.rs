@@ -93,7 +93,8 @@ pub(super) async fn preview(visit: Visit) -> Response {
 fn build_preview(visit: &Visit, target: Target) -> Result<Preview, Problem> {
     let ((_, group), wanted) = (find(visit)?, visit.param("topic"));
     let lags = group.partitions.iter().filter(|lag| wanted.is_empty() || lag.partition.topic.as_str() == wanted);
-    let committed: HashMap<&TopicPartition, Offset> = lags.clone().map(|lag| (&lag.partition, lag.committed)).collect();
+    let committed: HashMap<&TopicPartition, Offset> =
+        lags.clone().map(|lag| (&lag.partition, lag.position().unwrap_or(Offset::ZERO))).collect();
     let mut offsets = Vec::new();
     for found in AnyPartition::available(visit, lags.map(|lag| lag.partition.clone()).collect()) {
         let (topic, from) = (found.name.topic.to_string(), committed[&found.name]);

@@ -61,7 +61,8 @@ struct MemberRow {
 struct PartitionRow {
     topic: String,
     partition: i32,
-    committed_offset: i64,
+    /// `None` if the member has not committed. The lag then counts from the first offset.
+    committed_offset: Option<i64>,
     /// `None`, like the lag, if the partition is offline.
     end_offset: Option<i64>,
     lag: Option<i64>,
@@ -151,6 +152,13 @@ fn diagnosis(group: &Description, lag: &GroupLag, course: &[i64]) -> String {
             "{orphans} partitions with unread records are not assigned to any member. The members may have changed their subscriptions."
         );
     }
+    if let uncommitted @ 1.. = lag.uncommitted_partitions() {
+        return format!(
+            "The group has not committed in {}, whose records all count as unread. A consumer may be stuck at its first record, \
+             may have started at the end, or may never commit.",
+            counted(uncommitted, "partition")
+        );
+    }
     let worst = lag.partitions.iter().max_by_key(|lag| lag.records());
     let is_uneven = worst.is_some_and(|worst| {
         let topic = &worst.partition.topic;
@@ -200,7 +208,7 @@ fn partitions(visit: &Visit, lags: &[PartitionLag], owners: &HashMap<&TopicParti
     let row = |lag: &PartitionLag| PartitionRow {
         topic: lag.partition.topic.to_string(),
         partition: lag.partition.partition.0,
-        committed_offset: lag.committed.0,
+        committed_offset: lag.committed.map(|offset| offset.0),
         end_offset: lag.end.map(|end| end.0),
         lag: lag.records(),
         lag_seconds: lag.time(now).map(|time| time.as_secs_f64()),
@@ -257,10 +265,12 @@ impl GroupPage {
                     th scope="row" { a href=(format!("topics/{}", row.topic)) { (row.topic) } }
                     td.number { (row.partition) }
                     td.number {
-                        @if row.lag > Some(0) && visit.allows(Operation::Read, Resource::Topic(&row.topic)) {
-                            a href=(format!("topics/{}/{}/{}", row.topic, row.partition, row.committed_offset))
-                                title="Open the first unread record" { (count(row.committed_offset)) }
-                        } @else { (count(row.committed_offset)) }
+                        @if let Some(committed) = row.committed_offset {
+                            @if row.lag > Some(0) && visit.allows(Operation::Read, Resource::Topic(&row.topic)) {
+                                a href=(format!("topics/{}/{}/{}", row.topic, row.partition, committed))
+                                    title="Open the first unread record" { (count(committed)) }
+                            } @else { (count(committed)) }
+                        } @else { span title="The lag counts from the first offset" { "no commit" } }
                     }
                     @for number in [row.end_offset, row.lag] { td.number { (number.map_or("–".into(), count)) } }
                     td.number { (behind(row.lag_seconds)) }

@@ -9,9 +9,9 @@ use crate::admin::lag::{GroupLag, PartitionLag, first_unread_time, time_of};
 use crate::admin::snapshot;
 use crate::coordinator::GroupKind;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, TopicName, TopicPartition};
+use crate::types::{GroupId, Offset, TopicName, TopicPartition};
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -105,13 +105,14 @@ fn hide_topics(visit: &Visit, group: &mut Description) {
 
 /// The lag of another broker's group in the partitions on this broker.
 fn lag_of(visit: &Visit, group: &Description) -> GroupLag {
-    let committed = group.positions.iter().filter(|_| group.kind != GroupKind::Share);
-    let partitions = committed.filter_map(|position| {
-        let (name, committed) = (&position.partition, position.offset?);
+    let assigned = group.members.iter().flat_map(|member| &member.partitions).map(|name| (name, None));
+    let mut offsets: BTreeMap<&TopicPartition, Option<Offset>> = assigned.collect();
+    offsets.extend(group.positions.iter().map(|position| (&position.partition, position.offset)));
+    let partitions = offsets.into_iter().filter(|_| group.kind != GroupKind::Share).map(|(name, committed)| {
         let found = visit.services().partitions.find(name.topic.as_str(), name.partition).ok();
-        let end = found.as_ref().map(|found| found.positions().high_watermark.offset);
-        let unread_since = found.filter(|_| Some(committed) < end).and_then(|found| time_of(&found, committed));
-        Some(PartitionLag { partition: name.clone(), committed, end, unread_since })
+        let mut lag = PartitionLag::new(name.clone(), committed, found.as_deref());
+        lag.unread_since = found.zip(lag.unread()).and_then(|(found, unread)| time_of(&found, unread.start));
+        lag
     });
     let (id, members) = (group.id.clone(), group.members.len());
     GroupLag { id, kind: group.kind, state: group.state, members, partitions: partitions.collect() }
@@ -127,10 +128,14 @@ fn complete(visit: &Visit, groups: &mut [GroupLag]) {
     let names: BTreeSet<TopicPartition> = unknown.iter().map(|lag| lag.partition.clone()).collect();
     let found = AnyPartition::available(visit, names.into_iter().collect());
     let found: HashMap<&TopicPartition, &AnyPartition> = found.iter().map(|one| (&one.name, one)).collect();
-    unknown.iter_mut().for_each(|lag| lag.end = found.get(&lag.partition).map(|found| found.offsets().end));
+    for lag in &mut unknown {
+        let offsets = found.get(&lag.partition).map(|found| found.offsets());
+        lag.start = offsets.as_ref().map(|offsets| offsets.start);
+        lag.end = offsets.map(|offsets| offsets.end);
+    }
     unknown.sort_by_key(|lag| Reverse(lag.records()));
     for lag in unknown.into_iter().take(REMOTE_TIMES_MAX).filter(|lag| lag.records() > Some(0)) {
         let found = found[&lag.partition];
-        lag.unread_since = first_unread_time(lag.committed..found.offsets().end, |offset| found.header_at(offset));
+        lag.unread_since = lag.unread().and_then(|unread| first_unread_time(unread, |offset| found.header_at(offset)));
     }
 }
