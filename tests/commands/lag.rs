@@ -4,9 +4,13 @@ use crate::everyday::QUICK_GROUPS;
 use crate::shell::Shell;
 use crate::support::broker::Broker;
 use crate::support::commands::CONSUMER_GROUPS;
+use crate::support::group_member::GroupMember;
 use crate::support::java::Tools;
 use crate::support::process::{print_skipped, works};
+use crate::support::raw::Client;
+use crate::support::requests::{text, topic_name};
 use crate::support::wait_until;
+use kafka_protocol::messages::GroupId;
 use serde_json::json;
 
 /// Writes a record with this age in seconds.
@@ -75,6 +79,27 @@ fn lag_is_measured_in_seconds() {
         shown.starts_with("GROUP LAG PARTITIONS LAG TIME\nslow 4 3 1") && shown.ends_with("slow: no members\n"),
         "{shown}"
     );
+}
+
+#[test]
+fn a_member_that_has_not_committed_has_a_lag_and_prevents_a_reset() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 3; for p in 0 1; do seq 9 | klamm produce t -p $p; done");
+    shell.output("klamm topic trim t -p 1 --before 2 -y; klamm group seek stuck -t t:0 --to 8 -y");
+    let mut client = Client::connect(broker.address());
+    let mut member = GroupMember::new("member", &GroupId(text("stuck")), &[topic_name("t")]);
+    wait_until("the member has its partitions", || {
+        member.apply(&client.call(&member.heartbeat(), 1)).unwrap();
+        !member.partitions.is_empty() && !member.must_report
+    });
+    for rows in [shell.json("klamm lag stuck"), shell.json("klamm group describe stuck")["partitions"].clone()] {
+        let found = [0, 1, 2].map(|row: usize| (rows[row]["committed"].as_i64(), rows[row]["lag"].as_i64()));
+        assert_eq!(found, [(Some(8), Some(1)), (None, Some(7)), (None, Some(0))]);
+    }
+    shell.fails("klamm lag --max 7", 1, "group stuck has no commit in 1 partition");
+    let preview = shell.output("klamm group reset stuck --to start --dry-run 2>&1");
+    assert!(preview.starts_with("klamm: group stuck has 1 member;"), "{preview}");
 }
 
 #[test]

@@ -1,100 +1,11 @@
 //! `klamm group describe`, for classic, consumer and share groups.
 
-use super::group_lag::{PartitionLag, add_seconds_if_allowed, lags_of};
+use super::group_lag::{PartitionLag, add_seconds_if_allowed, lags_of, report_gaps};
+use super::group_members::{Member, described, described_share_group};
 use super::output::{Output, Table};
-use super::{Failure, position, share_group, usage};
-use crate::client::{Cluster, Destination, Partition, check, text};
-use crate::wire::assigned_partitions;
-use kafka_protocol::messages::describe_groups_response::DescribedGroupMember;
-use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, consumer_group_describe_response,
-    share_group_describe_response,
-};
-use std::collections::{BTreeMap, BTreeSet};
-
-/// The state that DescribeGroups returns for a group that does not exist or does not use the classic protocol.
-const DEAD: &str = "Dead";
-
-/// A group of any kind.
-struct Described {
-    state: String,
-    assignor: String,
-    members: Vec<Member>,
-}
-
-struct Member {
-    id: String,
-    client: String,
-    host: String,
-    partitions: Vec<Partition>,
-}
-
-async fn described(cluster: &mut Cluster, group: &str) -> Result<Described, Failure> {
-    let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text(group))]);
-    let response = cluster.ask(Destination::Group(group), |_| request).await?;
-    let found = response.groups.into_iter().next();
-    let found = found.ok_or_else(|| usage(format!("the broker returned no description of group {group}")))?;
-    if (found.error_code != 0 || found.group_state.as_str() == DEAD)
-        && let Some(found) = described_consumer_group(cluster, group).await
-    {
-        return Ok(found);
-    }
-    check(found.error_code, found.error_message.as_deref(), format!("group {group}"))?;
-    let member = |member: &DescribedGroupMember| Member {
-        id: member.member_id.to_string(),
-        client: member.client_id.to_string(),
-        host: member.client_host.trim_start_matches('/').to_owned(),
-        partitions: assigned_partitions(&member.member_assignment)
-            .into_iter()
-            .map(|one| (one.topic.to_string(), one.partition.0))
-            .collect(),
-    };
-    Ok(Described {
-        state: found.group_state.to_string(),
-        assignor: found.protocol_data.to_string(),
-        members: found.members.iter().map(member).collect(),
-    })
-}
-
-/// Describes a group of the consumer protocol (KIP-848). `None` if there is none, or if the broker does not support the protocol.
-async fn described_consumer_group(cluster: &mut Cluster, group: &str) -> Option<Described> {
-    let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(group))]);
-    let response = cluster.ask(Destination::Group(group), |_| request).await.ok()?;
-    let found = response.groups.into_iter().next().filter(|found| found.error_code == 0)?;
-    let member = |member: &consumer_group_describe_response::Member| {
-        let topics = member.assignment.topic_partitions.iter();
-        let partitions = topics.flat_map(|topic| {
-            topic.partitions.iter().map(|index| (topic.topic_name.as_str().to_owned(), *index)).collect::<Vec<_>>()
-        });
-        Member {
-            id: member.member_id.to_string(),
-            client: member.client_id.to_string(),
-            host: member.client_host.trim_start_matches('/').to_owned(),
-            partitions: partitions.collect(),
-        }
-    };
-    Some(Described {
-        state: found.group_state.to_string(),
-        assignor: found.assignor_name.to_string(),
-        members: found.members.iter().map(member).collect(),
-    })
-}
-
-fn described_share_group(found: share_group_describe_response::DescribedGroup) -> Described {
-    let member = |member: share_group_describe_response::Member| {
-        let topics = member.assignment.topic_partitions.iter();
-        let partitions =
-            topics.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_name.to_string(), *index)));
-        Member {
-            id: member.member_id.to_string(),
-            client: member.client_id.to_string(),
-            host: member.client_host.trim_start_matches('/').to_owned(),
-            partitions: partitions.collect(),
-        }
-    };
-    let (state, assignor) = (found.group_state.to_string(), found.assignor_name.to_string());
-    Described { state, assignor, members: found.members.into_iter().map(member).collect() }
-}
+use super::{Failure, position, share_group};
+use crate::client::{Cluster, Partition};
+use std::collections::BTreeMap;
 
 /// The partitions of a share group, and their oldest unfinished records.
 async fn share_partitions(cluster: &mut Cluster, output: Output, group: &str) -> Result<(Table, Table), Failure> {
@@ -151,12 +62,6 @@ pub(super) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
     }
     let mut partitions = Table::new(&["topic", "partition", "committed", "end", "lag", "client"]);
     let mut lags = lags_of(cluster, name).await?;
-    // Include partitions that are assigned to a member but have no committed offset.
-    let committed: BTreeSet<Partition> = lags.iter().map(|lag| lag.partition.clone()).collect();
-    for partition in owners.keys().filter(|partition| !committed.contains(*partition)).cloned() {
-        lags.push(PartitionLag { partition, committed: None, end: None, seconds: None, share: None });
-    }
-    lags.sort_by(|a, b| a.partition.cmp(&b.partition));
     for lag in &lags {
         let owner = owners.get(&lag.partition).cloned();
         partitions.row([
@@ -172,5 +77,7 @@ pub(super) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
         add_seconds_if_allowed(cluster, &mut lags).await?;
         partitions.column("lag seconds", lags.iter().map(|lag| lag.seconds.into()));
     }
-    output.print_all(&[("group", group), ("members", members), ("partitions", partitions)])
+    output.print_all(&[("group", group), ("members", members), ("partitions", partitions)])?;
+    report_gaps(name, &lags);
+    Ok(())
 }

@@ -1,17 +1,21 @@
 //! The groups of a cluster, and their lag per partition.
 
 use super::share_group::{self, SharePosition};
-use super::{Failure, position};
+use super::{Failure, group_members, position};
+use crate::cli::printable;
+use crate::cli::units::counted;
 use crate::client::{Cluster, Destination, Error, Isolation, OffsetSpec, Partition, check};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::ListGroupsRequest;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The committed offset of a group in a partition, and the end of the partition.
 #[derive(Clone, Debug)]
 pub(super) struct PartitionLag {
     pub(super) partition: Partition,
     pub(super) committed: Option<i64>,
+    /// The first offset of the partition. Only set if a consumer has the partition, but has not committed.
+    pub(super) start: Option<i64>,
     /// `None` if the partition no longer exists or has no leader.
     pub(super) end: Option<i64>,
     /// The age of the oldest record that the group has not read, or 0. Only [`add_seconds`] sets it.
@@ -21,14 +25,19 @@ pub(super) struct PartitionLag {
 }
 
 impl PartitionLag {
-    /// The number of offsets between the committed offset and the end, without those that a share group has finished.
+    /// The offset from which the lag counts.
+    fn position(&self) -> Option<i64> {
+        self.committed.or(self.start)
+    }
+
+    /// The number of offsets between the group's position and the end, without those that a share group has finished.
     pub(super) fn records(&self) -> Option<i64> {
-        self.share.and_then(|share| share.lag).or_else(|| Some((self.end? - self.committed?).max(0)))
+        self.share.and_then(|share| share.lag).or_else(|| Some((self.end? - self.position()?).max(0)))
     }
 
     /// A number that grows with each record that the group finishes.
     pub(super) fn finished(&self) -> Option<i64> {
-        self.share.and_then(|_| Some(self.end? - self.records()?)).or(self.committed)
+        self.share.and_then(|_| Some(self.end? - self.records()?)).or(self.position())
     }
 }
 
@@ -97,10 +106,17 @@ pub(super) async fn offsets_of(
     Ok((GroupKind::Share, positions.filter_map(|(partition, position)| Some((partition, position.start?))).collect()))
 }
 
-/// The lag of a group in each partition for which it has a committed offset.
+/// The lag of a group in each partition that has a committed offset or a member.
 pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<PartitionLag>, Failure> {
     let committed: BTreeMap<Partition, _> = match committed_unless_shared(cluster, group).await? {
-        Some(committed) => committed.into_iter().map(|(partition, offset)| (partition, (Some(offset), None))).collect(),
+        Some(committed) => {
+            let assigned =
+                group_members::consumers(cluster, group).await?.into_iter().flat_map(|member| member.partitions);
+            let mut all: BTreeMap<Partition, (Option<i64>, Option<SharePosition>)> =
+                assigned.map(|partition| (partition, (None, None))).collect();
+            all.extend(committed.into_iter().map(|(partition, offset)| (partition, (Some(offset), None))));
+            all
+        }
         None => {
             let positions = share_group::positions(cluster, group).await?.into_iter();
             positions.map(|(partition, position)| (partition, (position.start, Some(position)))).collect()
@@ -118,9 +134,14 @@ pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<Pa
         existing.extend(led.map(|partition| (name.clone(), partition.partition_index)));
     }
     existing.retain(|partition| committed.contains_key(partition));
+    let uncommitted = existing.iter().filter(|partition| matches!(committed[*partition], (None, None)));
+    let starts: Vec<_> = uncommitted.map(|partition| (partition.clone(), OffsetSpec::Start)).collect();
+    let starts =
+        if starts.is_empty() { HashMap::new() } else { cluster.offsets(starts, Isolation::ReadUncommitted).await? };
     let ends = existing.into_iter().map(|partition| (partition, OffsetSpec::End));
     let ends = cluster.offsets(ends.collect::<Vec<_>>(), Isolation::ReadUncommitted).await?;
     let lag = |(partition, (committed, share))| PartitionLag {
+        start: starts.get(&partition).copied(),
         end: ends.get(&partition).copied(),
         partition,
         committed,
@@ -130,9 +151,23 @@ pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<Pa
     Ok(committed.into_iter().map(lag).collect())
 }
 
+/// Says on standard error in how many partitions the lag does not count from a committed offset, or is unknown.
+pub(super) fn report_gaps(group: &str, lags: &[PartitionLag]) {
+    let group = printable(group);
+    if let count @ 1.. = lags.iter().filter(|lag| lag.start.is_some() && lag.records() > Some(0)).count() {
+        eprintln!(
+            "klamm: group {group} has no commit in {}; the lag there counts from the first offset",
+            counted(count, "partition")
+        );
+    }
+    if let count @ 1.. = lags.iter().filter(|lag| lag.end.is_none() && lag.records().is_none()).count() {
+        eprintln!("klamm: the lag of group {group} lacks {} without a leader", counted(count, "partition"));
+    }
+}
+
 /// Sets the lag in seconds. It needs the permission to read the topics.
 pub(super) async fn add_seconds(cluster: &mut Cluster, lags: &mut [PartitionLag]) -> Result<(), Failure> {
-    let unread = lags.iter().filter_map(|lag| Some((lag.partition.clone(), lag.committed?..lag.end?)));
+    let unread = lags.iter().filter_map(|lag| Some((lag.partition.clone(), lag.position()?..lag.end?)));
     let (oldest, now) = (cluster.first_timestamps(unread.collect()).await?, position::now());
     for lag in lags.iter_mut().filter(|lag| lag.records().is_some()) {
         lag.seconds = match oldest.get(&lag.partition) {

@@ -3,7 +3,8 @@
 use super::group_lag::{GroupKind, check_exists, offsets_of};
 use super::output::{Output, Table, report_done};
 use super::position::{Position, offsets_at};
-use super::{Confirmation, Failure, offsets_file, share_group, usage};
+use super::{Confirmation, Failure, group_members, offsets_file, share_group, usage};
+use crate::cli::printable;
 use crate::cli::units::{counted, plural};
 use crate::client::{
     Cluster, Committer, Destination, Error, IfMissing, Isolation, OffsetSpec, Partition, Refused, check, text,
@@ -136,6 +137,17 @@ async fn reset(
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
     let (kind, committed) = offsets_of(cluster, group).await?;
+    let members = match kind {
+        GroupKind::Consumer => group_members::consumers(cluster, group).await?.len(),
+        GroupKind::Share => share_group::described(cluster, group).await.map_or(0, |found| found.members.len()),
+    };
+    if members > 0 {
+        eprintln!(
+            "klamm: group {} has {}; a reset fails until they have stopped",
+            printable(group),
+            counted(members, "member")
+        );
+    }
     let mut table = Table::new(&["topic", "partition", "from", "to"]);
     for ((topic, index), target) in targets {
         let from = committed.get(&(topic.clone(), *index)).copied();

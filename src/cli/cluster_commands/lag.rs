@@ -2,7 +2,7 @@
 //!
 //! Invariant: without a terminal, only options add columns or waiting time.
 
-use super::group_lag::{PartitionLag, add_seconds, add_seconds_if_allowed, check_exists, groups, lags_of};
+use super::group_lag::{PartitionLag, add_seconds, add_seconds_if_allowed, check_exists, groups, lags_of, report_gaps};
 use super::lag_trend::{History, MEASURING_TIME_MAX, Sample};
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, position, share_group, with_cluster};
@@ -26,7 +26,8 @@ const NOTABLE_SECONDS: i64 = 10;
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Lag in seconds is the age of the oldest record that a group has not read. It needs the permission to
-read the topic. The lag of a share group is its unfinished records, including delayed ones.
+read the topic. The lag of a share group is its unfinished records, including delayed ones. A partition
+that is assigned but has no commit counts from its first offset.
 
 The trend is caught up, shrinking, steady, growing or stalled (no commits); measuring it takes two
 commits of the group, and at most 12 seconds.
@@ -166,6 +167,7 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
                 print!("\x1b[H\x1b[J");
             }
             arguments.output.print(&table(arguments, &all, &trends))?;
+            all.iter().for_each(|group| report_gaps(&group.name, &group.partitions));
             if arguments.watch {
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 continue;
