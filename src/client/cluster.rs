@@ -230,6 +230,25 @@ impl Cluster {
         Ok(found)
     }
 
+    /// Fetches a topic's metadata as it is now. Partitions may have no leader.
+    ///
+    /// # Errors
+    /// The topic does not exist.
+    pub async fn current_topic(&mut self, name: &str) -> Result<MetadataResponseTopic, Error> {
+        let topic = self.topic_metadata(name, IfMissing::Fail).await?;
+        // The topic itself has this error only while it is being created.
+        if topic.error_code == ErrorCode::LeaderNotAvailable.code() {
+            return self.topic(name, IfMissing::Fail).await;
+        }
+        check(topic.error_code, None, format!("topic {name}"))?;
+        Ok(topic)
+    }
+
+    async fn topic_metadata(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
+        let topic = self.metadata_or_create(Some(vec![name]), if_missing).await?.topics.pop();
+        topic.ok_or_else(|| Error::Usage(format!("the broker returned no metadata of topic {name}")))
+    }
+
     /// Fetches a topic's metadata, once all of its partitions have a leader.
     ///
     /// # Errors
@@ -237,10 +256,7 @@ impl Cluster {
     pub async fn topic(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
         let deadline = Instant::now() + self.settings.timeout;
         loop {
-            let mut topics = self.metadata_or_create(Some(vec![name]), if_missing).await?.topics;
-            let topic = topics.pop();
-            let topic =
-                topic.ok_or_else(|| Error::Usage(format!("the broker returned no metadata of topic {name}")))?;
+            let topic = self.topic_metadata(name, if_missing).await?;
             let codes = topic.partitions.iter().map(|partition| partition.error_code);
             let code = Some(topic.error_code).into_iter().chain(codes).find(|code| is_unusable(*code)).unwrap_or(0);
             let is_being_created = if_missing == IfMissing::Create && code == ErrorCode::UnknownTopicOrPartition.code();

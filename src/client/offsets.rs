@@ -1,6 +1,7 @@
 //! Start offsets, end offsets and offsets by timestamp (ListOffsets).
 
 use super::{Cluster, Destination, Error, Isolation, Partition, check, topic_name};
+use crate::wire::ErrorCode;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use std::collections::{BTreeMap, HashMap};
@@ -34,8 +35,11 @@ impl Cluster {
         let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<ListOffsetsPartition>>> = BTreeMap::new();
         for ((topic, partition), moment) in &places {
             let leader = leaders.get(&(topic.clone(), *partition)).copied().unwrap_or(-1);
+            if leader < 0 && leaders.contains_key(&(topic.clone(), *partition)) {
+                check(ErrorCode::LeaderNotAvailable.code(), None, format!("{topic}-{partition}"))?;
+            }
             if leader < 0 {
-                return Err(Error::Usage(format!("partition {partition} of {topic} does not exist or has no leader")));
+                return Err(Error::Usage(format!("partition {partition} of {topic} does not exist")));
             }
             let timestamp = match moment {
                 OffsetSpec::Start => EARLIEST,

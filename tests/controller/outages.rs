@@ -150,3 +150,35 @@ fn after_a_power_failure_only_synced_topics_return_without_the_operator() {
     assert_eq!(code, Some(0), "{messages}");
     cluster.expect_records(&unsynced, &["first", "second"]);
 }
+
+#[test]
+fn commands_answer_with_what_is_known_while_a_partition_is_offline() {
+    let mut cluster = Cluster::start();
+    let mut client = Client::connect(cluster.broker(1).address());
+    let name = new_name();
+    let mut request = create_request(&name, -1, &[]);
+    request.topics[0].replication_factor = -1;
+    let on = |index: i32, broker: i32| {
+        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(vec![broker.into()])
+    };
+    request.topics[0].assignments = vec![on(0, 3), on(1, 1)];
+    let topic = Topic { name, id: client.call(&request, 7).topics[0].topic_id };
+    wait_until("the topic is known", || client.call(&metadata_request(&[&topic.name]), 12).topics[0].error_code == 0);
+    cluster.brokers[2].kill();
+    wait_until("a partition is offline", || partitions(&mut client, &topic).iter().any(|one| one.leader_id.0 < 0));
+    let klamm = |words: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+        command.args(words).args([topic.name.as_str(), "-b", cluster.broker(1).address()]);
+        run(&mut command, b"", Duration::from_secs(20))
+    };
+    let described = klamm(&["topic", "describe", "-o", "json"]);
+    assert!(
+        described.code == Some(1) && described.errors.contains("no leader for 1 partition"),
+        "{}",
+        described.errors
+    );
+    let tables: Value = serde_json::from_str(&described.output).unwrap();
+    assert_eq!([0, 1].map(|row: usize| tables["partitions"][row]["end"].as_i64()), [None, Some(0)]);
+    let trim = |partition| klamm(&["topic", "trim", "--before", "end", "--dry-run", "-p", partition]).code;
+    assert_eq!([trim("0"), trim("1")], [Some(1), Some(0)]);
+}

@@ -7,8 +7,7 @@ use super::{Confirmation, Failure, group_members, offsets_file, share_group, usa
 use crate::cli::printable;
 use crate::cli::units::{counted, plural};
 use crate::client::{
-    Cluster, Committer, Destination, Error, IfMissing, Isolation, OffsetSpec, Partition, Refused, check, text,
-    topic_name,
+    Cluster, Committer, Destination, Error, Isolation, OffsetSpec, Partition, Refused, check, text, topic_name,
 };
 use crate::config::read_text;
 use crate::wire::ErrorCode;
@@ -23,7 +22,7 @@ async fn partitions_of(cluster: &mut Cluster, topics: &[String]) -> Result<Vec<P
     let mut partitions = Vec::new();
     for wanted in topics {
         let (topic, indexes) = wanted.split_once(':').map_or((wanted.as_str(), None), |(t, list)| (t, Some(list)));
-        let found = cluster.topic(topic, IfMissing::Fail).await?;
+        let found = cluster.current_topic(topic).await?;
         let existing: Vec<i32> = found.partitions.iter().map(|partition| partition.partition_index).collect();
         let indexes: Vec<i32> = match indexes {
             None => existing,

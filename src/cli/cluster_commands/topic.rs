@@ -9,7 +9,7 @@ use super::topic_list::{self, name_of};
 use super::{ClusterCommand, Confirmation, Failure, UNREACHABLE, copy, printable, usage, with_cluster};
 use crate::cli::FAILED;
 use crate::cli::units::{counted, plural};
-use crate::client::{Cluster, Destination, IfMissing, Isolation, OffsetSpec, Partition, check, topic_name};
+use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, check, topic_name};
 use crate::wire::ErrorCode;
 use clap::Subcommand;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -188,8 +188,12 @@ async fn create_all(
 /// Prints the tables even if offsets are missing, but then the exit code is that of the failure.
 async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) -> Result<ExitCode, Failure> {
     let mut code = ExitCode::SUCCESS;
-    let topic = cluster.topic(name, IfMissing::Fail).await?;
+    let topic = cluster.current_topic(name).await?;
     let leaders: BTreeSet<BrokerId> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
+    if let offline @ 1.. = topic.partitions.iter().filter(|partition| partition.leader_id.0 < 0).count() {
+        eprintln!("klamm: no leader for {}; see klamm cluster health", counted(offline, "partition"));
+        code = ExitCode::from(FAILED);
+    }
     let (mut starts, mut ends) = (HashMap::new(), HashMap::new());
     for leader in leaders.into_iter().filter(|leader| leader.0 >= 0) {
         let led = || topic.partitions.iter().filter(|partition| partition.leader_id == leader);
@@ -247,7 +251,7 @@ async fn trim(
     wanted: &[i32],
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
-    let found = cluster.topic(topic, IfMissing::Fail).await?;
+    let found = cluster.current_topic(topic).await?;
     let indexes = found.partitions.iter().map(|partition| partition.partition_index);
     let partitions: Vec<Partition> = indexes
         .filter(|index| wanted.is_empty() || wanted.contains(index))

@@ -2,7 +2,8 @@
 
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, position, usage, with_cluster};
-use crate::client::{Cluster, Destination, IfMissing, check, text, topic_name};
+use crate::client::{Cluster, Destination, check, text, topic_name};
+use crate::wire::ErrorCode;
 use clap::Subcommand;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::describe_producers_response::ProducerState;
@@ -170,9 +171,12 @@ async fn abort(
     producer_id: i64,
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
-    let found = cluster.topic(topic, IfMissing::Fail).await?;
+    let found = cluster.current_topic(topic).await?;
     let leader = found.partitions.iter().find(|partition| partition.partition_index == index);
     let leader = leader.ok_or_else(|| usage(format!("{topic} has no partition {index}")))?.leader_id.0;
+    if leader < 0 {
+        return Ok(check(ErrorCode::LeaderNotAvailable.code(), None, format!("{topic}-{index}"))?);
+    }
     let producers = producers(cluster, leader, topic, index).await?;
     let open = producers.iter().find(|p| p.producer_id.0 == producer_id && p.current_txn_start_offset >= 0);
     let open =
