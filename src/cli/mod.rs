@@ -6,6 +6,10 @@
 //!   no broker can be reached;
 //! * results go to standard output, the log and errors to standard error.
 
+// First, so that its macros apply to the other modules.
+#[macro_use]
+mod print;
+
 mod adopt;
 mod backup;
 mod cluster_commands;

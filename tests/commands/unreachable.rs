@@ -1,9 +1,23 @@
-//! Commands in a cluster whose bootstrap server responds, while the leader of a partition does not.
+//! Commands whose peers fail: the leader of a partition does not respond, or the reader of their output is gone.
 
 use crate::shell::Shell;
 use crate::support::broker::Broker;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
+
+#[test]
+fn a_closed_pipe_causes_no_panic_and_keeps_the_exit_code() {
+    let broker = Broker::start_ours(&[]);
+    let cases: [(&[&str], i32); 3] =
+        [(&["cluster", "health"], 0), (&["topic", "list"], 0), (&["topic", "describe", "missing"], 1)];
+    for (words, code) in cases {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_klamm"));
+        command.args(words).args(["-b", broker.address()]).stdout(writer.try_clone().unwrap()).stderr(writer);
+        assert_eq!(command.status().unwrap().code(), Some(code), "{words:?}");
+    }
+}
 
 #[test]
 fn a_hanging_broker_does_not_block_the_list_of_topics() {
