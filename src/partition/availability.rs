@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * nothing here takes the append lock, whose holder may be waiting for the disk;
-//! * a replica on a full disk stops fetching before it leaves the ISR. Otherwise, the leader of an idle partition would add it again;
+//! * a replica on a full disk stops fetching before it leaves the ISR. Otherwise, the leader would add it again whenever it has reached
+//!   the high watermark;
 //! * internal topics continue on a full disk, in its reserve, because consumers need them.
 //!
 //! `replication` sets this state.
@@ -21,7 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 pub(super) struct Availability {
     disk: Disk,
     reserve: Option<Arc<DiskReserve>>,
-    is_full: AtomicBool,
+    pub(super) is_full: AtomicBool,
     /// The broker has started with stored metadata, which no controller has confirmed yet.
     is_unconfirmed: AtomicBool,
 }
@@ -91,9 +92,13 @@ impl Partition {
         self.is_giving_way() || (is_unconfirmed && self.leadership().replicas.len() > 1)
     }
 
-    /// Whether this follower must not fetch, because its disk is full and the partition works without it.
+    /// Whether this follower must not fetch, because its disk is full, and the partition works without it or has records that do not fit.
     pub fn waits_for_space(&self, local: BrokerId) -> bool {
-        self.background.availability.is_full.load(Ordering::Relaxed) && self.is_spare(&self.leadership(), local)
+        if !self.background.availability.is_full.load(Ordering::Relaxed) {
+            return false;
+        }
+        let leadership = self.leadership();
+        self.is_spare(&leadership, local) || self.refused_in.get() == leadership.epoch
     }
 
     /// Whether this replica must leave the ISR, given that its disk is full.

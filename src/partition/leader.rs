@@ -542,6 +542,17 @@ mod tests {
     }
 
     #[test]
+    fn a_follower_that_leaves_the_isr_for_a_full_disk_does_not_fetch() {
+        let (_root, _directory, partition) = led(&[1, 2]);
+        assert!(!partition.waits_for_space(BrokerId(3)));
+        partition.background.availability.is_full.store(true, std::sync::atomic::Ordering::Relaxed);
+        assert!(partition.waits_for_space(BrokerId(3)), "the others are enough");
+        assert!(!partition.waits_for_space(BrokerId(2)));
+        partition.refused_in.set(LeaderEpoch(4));
+        assert!(partition.waits_for_space(BrokerId(2)), "each fetch would bring it back into the ISR");
+    }
+
+    #[test]
     fn a_fenced_follower_is_not_proposed() {
         let (_root, _directory, partition) = led(&[1, 2]);
         allow(&partition, &[2], Duration::from_secs(30));
