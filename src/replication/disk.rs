@@ -5,13 +5,14 @@
 
 use super::session::Key;
 use super::{Replication, key};
-use crate::kraft::IsrExit;
+use crate::kraft::{DiskReport, IsrExit};
 use crate::partition::LogHealth;
 use crate::types::{LeaderEpoch, PartitionIndex};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use tracing::warn;
 
 /// How often the free space is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -36,6 +37,7 @@ impl Replication {
         // The first epoch in which each partition was led here since the disk became full.
         let mut first_epochs = HashMap::new();
         loop {
+            let was_full = self.partitions.is_disk_full();
             let partitions = self.partitions.clone();
             let checked = tokio::task::spawn_blocking(move || partitions.check_space()).await;
             // The runtime cancels the check when it stops.
@@ -43,6 +45,9 @@ impl Replication {
                 std::panic::resume_unwind(panic);
             }
             let is_full = self.partitions.is_disk_full();
+            if is_full && !was_full {
+                warn!("disk is full; other replicas take over until there is space");
+            }
             let mut exits = self.exits_of_unopened_logs();
             if is_full {
                 exits.extend(self.exits_of_open_logs(&mut first_epochs));
@@ -50,7 +55,7 @@ impl Replication {
                 first_epochs.clear();
             }
             exits.truncate(IsrExit::AT_ONCE_MAX);
-            self.member.report_disk(|report| (report.is_full, report.exits) = (is_full, exits));
+            self.member.report_disk(|report| *report = DiskReport { is_full, exits, condition: report.condition });
             sleep(CHECK_INTERVAL).await;
         }
     }
