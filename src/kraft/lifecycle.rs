@@ -108,12 +108,8 @@ impl Lifecycle {
             controllers.mark_unchanged();
             let reported = *applied.borrow_and_update();
             let disk = reports.borrow_and_update().clone();
-            let desired = match *self.desired_state.borrow_and_update() {
-                DesiredState::Unfenced if heartbeats.wants_fence(&disk, &self.published.image()) => {
-                    DesiredState::Fenced
-                }
-                desired => desired,
-            };
+            self.desired_state.mark_unchanged();
+            let desired = self.desired(&heartbeats, &disk);
             let response = tokio::select! {
                 response = heartbeats.send(self.heartbeat(epoch, desired), &disk) => response,
                 // The disk may be the reason why there is no response.
@@ -148,13 +144,11 @@ impl Lifecycle {
                 }
                 Err(error) => debug!(%error, "could not send a heartbeat to the controllers"),
             }
+            let next = self.desired(&heartbeats, &disk);
             let is_settled = matches!(
-                (*self.state.borrow(), desired),
+                (*self.state.borrow(), next),
                 (BrokerState::Serving, DesiredState::Unfenced) | (BrokerState::Fenced, DesiredState::Fenced)
             );
-            let wants_fence = *self.desired_state.borrow() == DesiredState::Fenced
-                || heartbeats.wants_fence(&disk, &self.published.image());
-            let is_settled = is_settled && wants_fence == (desired == DesiredState::Fenced);
             let pause = if is_settled { self.membership.heartbeat_interval } else { TRANSITION_INTERVAL };
             // A broker in controlled shutdown waits until all others have reported the new leaders.
             let is_stopping = |broker: &Broker| broker.in_controlled_shutdown && !broker.fenced;
@@ -169,6 +163,13 @@ impl Lifecycle {
                 changed = self.desired_state.changed() => if changed.is_err() { return None },
             }
         }
+    }
+
+    /// The state to ask for in the next heartbeat.
+    fn desired(&self, heartbeats: &Heartbeats, disk: &DiskReport) -> DesiredState {
+        let desired = *self.desired_state.borrow();
+        let gives_way = desired == DesiredState::Unfenced && heartbeats.wants_fence(disk, &self.published.image());
+        if gives_way { DesiredState::Fenced } else { desired }
     }
 
     /// Whether the metadata shows that this registration has ended. A controller alone may say so because its metadata log is older; the

@@ -77,13 +77,15 @@ mod tests {
     use super::*;
     use std::sync::{Arc, mpsc};
 
+    type Locks = (DiskMutex<()>, DiskRwLock<()>);
+
     #[test]
     fn the_only_worker_runs_other_tasks_while_some_wait_for_locks() {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
         let locks = Arc::new((DiskMutex::new(()), DiskRwLock::new(())));
         let _held = (locks.0.lock(), locks.1.write());
         let (started, starts) = mpsc::channel();
-        let waits: [fn(&(DiskMutex<()>, DiskRwLock<()>)); 5] = [
+        let waits: [fn(&Locks); 5] = [
             |locks| drop(locks.0.lock()),
             |locks| drop(locks.0.lock_unless(|| false)),
             |locks| drop(locks.1.read()),

@@ -108,7 +108,8 @@ impl DiskReserve {
                 self.begin_shortage(&mut known, 0, now, LOOK_INTERVAL_MS);
             }
             Some(Shortage { resume_bytes, until }) if is_past(until, now) && free >= resume_bytes => {
-                (known.shortage, known.asked) = (None, None);
+                known.shortage = None;
+                known.asked = None;
                 info!(path = %self.path.display(), "disk space available again; accepting records");
             }
             None | Some(_) => {}

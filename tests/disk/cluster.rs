@@ -25,10 +25,12 @@ use super::support::requests::{
 };
 use super::support::{readiness, wait_until};
 
+/// Which changes hang.
+type Hangs = fn(&Change<'_>) -> bool;
+
 #[derive(Debug, Default)]
 struct IllDisk {
-    /// Which changes hang.
-    hangs: Mutex<Option<fn(&Change<'_>) -> bool>>,
+    hangs: Mutex<Option<Hangs>>,
     thawed: Condvar,
     hanging: AtomicUsize,
     is_full: AtomicBool,
@@ -63,7 +65,7 @@ impl Node {
         Client::connect(self.broker.address())
     }
 
-    fn freeze(&self, hangs: fn(&Change<'_>) -> bool) {
+    fn freeze(&self, hangs: Hangs) {
         *self.disk.hangs.lock() = Some(hangs);
     }
 
