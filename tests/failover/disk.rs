@@ -51,7 +51,11 @@ impl Disk {
 
     /// Drops the page cache of a failed disk, and replays its journal, as a restart of the machine does.
     pub fn remount(&self) {
-        assert!(works("umount", &[&self.mount]) && self.mount(), "the file system can be mounted again");
+        // A new image, because the failed file system lives on while any process has a copy of the mounts, as `ip -n` does.
+        let copy = format!("{}.new", self.image);
+        let is_copied = works("umount", &[&self.mount]) && works("cp", &["--sparse=always", &self.image, &copy]);
+        let is_replaced = is_copied && fs::rename(copy, &self.image).is_ok();
+        assert!(is_replaced && self.mount(), "the file system can be mounted again");
     }
 
     /// From now on, all writes wait. A process cannot exit during such a write.
