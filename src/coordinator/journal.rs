@@ -118,8 +118,9 @@ pub(super) fn load<S: Shard>(partition: &Partition, now: Now) -> Result<S, LoadE
     let mut shard = S::default();
     let positions = partition.positions();
     // The high watermark of a new leader may still be behind. All records of its log will be committed, so all of them are applied.
-    let (mut from, end, high_watermark) =
-        (positions.log_start, positions.log_end.offset, positions.high_watermark.offset);
+    // Reads return them at once, because the previous coordinator may have acknowledged any of them.
+    let mut from = positions.log_start;
+    let end = positions.log_end.offset;
     let mut bytes = Vec::new();
     while from < end {
         let ReadOutcome::Records(found) =
@@ -137,7 +138,7 @@ pub(super) fn load<S: Shard>(partition: &Partition, now: Now) -> Result<S, LoadE
             from = batch.info().next_offset();
             rest = &rest[batch.bytes().len()..];
         }
-        shard.update_offsets(from, high_watermark);
+        shard.update_offsets(from, from);
     }
     Ok(shard)
 }

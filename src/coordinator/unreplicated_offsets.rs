@@ -2,6 +2,8 @@
 //!
 //! Invariants:
 //! * UnreplicatedOffsets are in log order. A change becomes visible when the high watermark covers its records.
+//! * Commits that were loaded from the log are visible at once. Kafka hides those above the new leader's high watermark, although they may
+//!   have been acknowledged.
 //! * The next operation after that drops the change, so the number of changes is bounded by what replicas have not fetched yet.
 //!
 //! Source: `TimelineHashMap`, which Kafka reads as of the last committed offset.

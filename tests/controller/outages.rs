@@ -5,12 +5,15 @@ use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
+use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetFetchRequest};
 use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
 use crate::support::process::run;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, fetch, metadata_request, new_name, set, values};
+use crate::support::requests::{
+    Topic, commit_request, create_request, fetch, metadata_request, new_name, set, topic_name, values,
+};
 use crate::support::wait_until;
 use crate::{membership, partitions, start_broker, start_controller, wait_until_in_sync, write};
 
@@ -111,6 +114,30 @@ fn the_longest_log_wins_against_the_last_leader_with_an_empty_disk() {
     cluster.expect_records(&topic, &["first", "second"]);
     wait_until_in_sync(cluster.broker(1), &topic, 3);
     assert!(cluster.controller.log().contains(UNCLEAN));
+}
+
+#[test]
+fn a_new_coordinator_returns_the_last_commit_although_its_high_watermark_is_behind() {
+    let mut cluster = Cluster::start();
+    let topic = cluster.create(&[]);
+    let group = GroupId(new_name().0);
+    let connect = |broker: &Broker| Client::connect(broker.address());
+    let find = FindCoordinatorRequest::default().with_key(group.0.clone());
+    wait_until("the group has a coordinator", || connect(cluster.broker(1)).call(&find, 3).error_code == 0);
+    // The high watermark then stays at its checkpoint while only one broker runs.
+    let offsets = Topic { name: topic_name("__consumer_offsets"), id: Default::default() };
+    set(&mut connect(cluster.broker(1)), &offsets, "min.insync.replicas", Some("2"));
+    let commit = commit_request(&group, &topic, 7);
+    let accepts = |broker: &Broker| connect(broker).call(&commit, 8).topics[0].partitions[0].error_code == 0;
+    wait_until("the offset is committed", || cluster.brokers.iter().any(accepts));
+
+    cluster.brokers.iter_mut().for_each(Broker::kill);
+    cluster.start_again(1);
+    let request = OffsetFetchRequest::default().with_group_id(group).with_topics(None);
+    let mut client = connect(cluster.broker(1));
+    wait_until("broker 1 is the coordinator", || client.call(&request, 7).error_code == 0);
+    let found = client.call(&request, 7);
+    assert_eq!(found.topics.first().map(|topic| topic.partitions[0].committed_offset), Some(7));
 }
 
 #[test]
