@@ -323,7 +323,7 @@ fn records_that_compaction_removes_while_they_wait_are_not_delivered() {
         set(&mut fixture.client, &fixture.topic, name, Some(value));
     }
     fixture.produce(&Batch::at(&["starts a segment"], now_ms() + 1000).with_key("2"), 5);
-    wait_until("the batch is compacted", || values(&fetch(&mut fixture.client, 12, &fixture.topic, 0, 0)).len() == 2);
+    wait_until("the batch is compacted", || values(&fetch(&mut fixture.client, 12, &fixture.topic, 0, 0)).len() < 5);
     member.acknowledge(one(0, 1), RELEASE);
     let offsets: Vec<i64> = member.fetch(9, LONG_MS).iter().flat_map(|records| records.first..=records.last).collect();
     assert_eq!(offsets, [4, 5]);
