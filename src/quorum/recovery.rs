@@ -3,6 +3,7 @@
 //! Invariants:
 //! * the log is only extended, and all its entries take effect: the lost majority may have committed any of them;
 //! * the new entries have an epoch that the former voters have not reached, so brokers with newer metadata detect its loss;
+//! * partitions skip leader epochs too. Otherwise a replica that returns could have other records at the same offset and epoch;
 //! * voters are removed one at a time, because brokers of Apache Kafka accept no other change;
 //! * `quorum-state` has the time of the recovery before the log changes. It keeps the former voters out (`identity.rs`);
 //! * an interrupted recovery can be repeated.
@@ -16,15 +17,16 @@ use crate::metadata::records::{MetadataRecord, ProducerIdsRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::record::{BatchBuilder, BatchView};
 use crate::storage;
-use crate::types::{BrokerEpoch, BrokerId, Offset, OffsetAndEpoch, ProducerId, TimestampMs};
+use crate::types::{BrokerEpoch, BrokerId, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs};
 use openraft::EntryPayload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// More elections than the lost voters can have had without this one.
+/// More elections than the lost voters can have had without this one, in the quorum or in a partition.
 const SKIPPED_EPOCHS: i32 = 10_000;
 /// More producer ids than they can have allocated. Brokers would take the batches of two producers with one id for duplicates.
 const SKIPPED_PRODUCER_IDS: i64 = 100_000_000;
+const BATCH_RECORDS_MAX: usize = 2000;
 
 /// The metadata log of a stopped controller, which can become the only voter.
 pub struct Recovery {
@@ -116,8 +118,14 @@ impl Recovery {
             let appended = log.append(&batch, end).map(|()| end.offset);
             appended.map_err(|source| storage::Error::Io { operation: "write", path: self.folder.clone(), source })
         };
-        let end = append(EntryPayload::Blank)?;
-        append(EntryPayload::Normal(skip_producer_ids(&image, own, end, now)))?;
+        let mut end = append(EntryPayload::Blank)?;
+        for records in skipping_records(&image, own).chunks(BATCH_RECORDS_MAX) {
+            let mut batch = BatchBuilder::new(end);
+            for record in records {
+                batch.append(now, None, Some(&record.encode(image.metadata_version())), &[]);
+            }
+            end = append(EntryPayload::Normal(Proposal { decided_on: end, batch: batch.build() }))?;
+        }
         for members in changes {
             append(EntryPayload::Membership(members))?;
         }
@@ -143,10 +151,17 @@ impl Recovery {
     }
 }
 
-fn skip_producer_ids(image: &ClusterImage, broker_id: BrokerId, at: Offset, now: TimestampMs) -> Proposal {
+/// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.
+fn skipping_records(image: &ClusterImage, broker_id: BrokerId) -> Vec<MetadataRecord> {
     let next_producer_id = ProducerId(image.next_producer_id.0.saturating_add(SKIPPED_PRODUCER_IDS));
-    let record = MetadataRecord::from(ProducerIdsRecord { broker_id, broker_epoch: BrokerEpoch(-1), next_producer_id });
-    let mut batch = BatchBuilder::new(at);
-    batch.append(now, None, Some(&record.encode(image.metadata_version())), &[]);
-    Proposal { decided_on: at, batch: batch.build() }
+    let mut records = vec![ProducerIdsRecord { broker_id, broker_epoch: BrokerEpoch(-1), next_producer_id }.into()];
+    for topic in image.topics() {
+        for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            let mut record = partition.to_record(topic.id, index);
+            record.leader_epoch.0 = record.leader_epoch.0.saturating_add(SKIPPED_EPOCHS);
+            record.partition_epoch.0 = record.partition_epoch.0.saturating_add(SKIPPED_EPOCHS);
+            records.push(record.into());
+        }
+    }
+    records
 }

@@ -92,6 +92,7 @@ fn expect_records(nodes: &[&Broker], topic: &Topic, earlier: &[&str]) {
 fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     let site = Site::new(27_000);
     let ([one, two, three], topic) = site.found();
+    klamm(&["topic", "create", "single", "-p", "3", "-r", "1", "-b", two.address()]).expect_success("topic create");
     let data = two.data();
     let recover = |more: &[&str]| klamm(&[&["cluster", "recover", "--data-dir", text(&data)][..], more].concat());
     assert_eq!(recover(&["--yes"]).code, Some(1), "the node is running");
@@ -99,9 +100,14 @@ fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     let unconfirmed = recover(&[]);
     assert_eq!(unconfirmed.code, Some(2));
     assert!(unconfirmed.errors.contains("removes these voters: 1, 3"), "{}", unconfirmed.errors);
+    let lost = unconfirmed.errors.lines().find(|line| line.contains("only the removed nodes have"));
+    assert_eq!(lost.map(|line| line.matches("single-").count()), Some(2), "{}", unconfirmed.errors);
     assert!(recover(&["--yes"]).expect_success("recover").contains("node 2 is the only voter. Start it"));
     assert!(recover(&["--yes"]).expect_success("recover").contains("already"));
     let [two] = site.start([(2, survivor)]);
+    let epochs: Vec<i32> =
+        partitions(&mut Client::connect(two.address()), &topic).iter().map(|one| one.leader_epoch).collect();
+    assert!(epochs.iter().all(|epoch| *epoch > 1000), "the former voters may have used {epochs:?}");
 
     let returned = run(&mut site.command(1, &former), b"", COMMAND_TIMEOUT);
     assert_eq!(returned.code, Some(1));
