@@ -93,7 +93,7 @@ pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_e
             return None;
         }
         let positions = partition.positions();
-        let epoch = partition.latest_epoch().filter(|_| positions.log_end.offset.0 > 0).unwrap_or(LeaderEpoch::NONE);
+        let epoch = partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE);
         Some(ReplicaLog {
             topic: partition.topic_id(),
             index: partition.topic_partition().partition,

@@ -21,7 +21,7 @@ pub const TAG: i32 = 10_001;
 /// The end of a log. The better of two logs is the greater: it has the higher epoch, or the same one and more records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
-    /// The latest leader epoch in the log; `NONE` if it is empty.
+    /// The leader epoch of the last record; `NONE` if it is empty.
     pub epoch: LeaderEpoch,
     /// The log end offset.
     pub offset: Offset,

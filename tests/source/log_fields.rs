@@ -50,6 +50,7 @@ const FIELDS: &[&str] = &[
     "member_epoch",
     "members",
     "milliseconds",
+    "missing",
     "name",
     "offset",
     "offsets",

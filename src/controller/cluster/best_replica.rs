@@ -119,7 +119,7 @@ impl ReportedLogs {
         }
         let Some((topic, partition)) = waiting.first() else { return };
         warn!(
-            %topic, %partition, partitions = waiting.len(), missing_brokers = ?Vec::from_iter(brokers),
+            %topic, %partition, partitions = waiting.len(), missing = ?Vec::from_iter(brokers),
             "partitions stay without a leader, because a replica that is not available may have acknowledged records that the others \
              lack. Start or repair its broker, or give up those records with `klamm cluster elect`"
         );

@@ -187,9 +187,11 @@ impl Partition {
         Ok(TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch: Some(self.leadership.load().epoch) })
     }
 
-    /// The latest leader epoch in the local log, on any replica.
-    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
-        self.log.latest_epoch()
+    /// The leader epoch of the last record in the local log, on any replica. If all records were deleted, the epoch at the log start.
+    pub fn last_record_epoch(&self) -> Option<LeaderEpoch> {
+        let positions = self.log.positions();
+        let last = Offset(positions.log_end.offset.0 - 1);
+        if last < Offset::ZERO { None } else { self.log.epoch_at(last.max(positions.log_start)) }
     }
 
     /// The end of a leader epoch (KIP-101), by which a reader detects that its last records were truncated here.
