@@ -5,9 +5,9 @@ use kafka_protocol::messages::MetadataResponse;
 use crate::support::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, fetch, metadata_request, produce, values};
+use crate::support::requests::{Topic, fetch, metadata_request, produce, produce_request, values};
 use crate::support::{memory_directory, wait_until};
-use crate::{batch, controller_command, replicated, start_broker, start_controller, wait_until_in_sync};
+use crate::{batch, controller_command, membership, replicated, start_broker, start_controller, wait_until_in_sync};
 
 const KAFKA_ID: i32 = 2;
 
@@ -65,6 +65,45 @@ fn a_broker_of_apache_kafka_replicates_and_survives_a_restart_of_the_controller(
         // A record whose response was lost may exist twice.
         read.dedup();
         assert_eq!(read, ["first", "second"]);
+    }
+    drop((kafka, controller));
+}
+
+#[test]
+fn after_a_crash_of_both_brokers_the_longer_log_of_apache_kafka_wins() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = controller_command(&directory, "127.0.0.1:0", &[]);
+    command.env("CLUSTER_ID", CLUSTER_ID);
+    let (controller, _) = Broker::start_by(directory, command);
+    let mut ours = start_broker(1, controller.address());
+    let Some(kafka) = ApacheKafka::try_join_at(controller.address(), KAFKA_ID, memory_directory::make(), &[]) else {
+        return;
+    };
+    let topic = replicated(&[&ours], 2);
+    write(&ours, &topic, "first");
+
+    ours.kill();
+    for partition in 0..3 {
+        let request = produce_request(9, &topic, &[(partition, batch("only on Kafka"))]).with_acks(1);
+        wait_until("Kafka leads and appends", || {
+            Client::connect(kafka.address()).call(&request, 9).responses[0].partition_responses[0].error_code == 0
+        });
+    }
+    let data = kafka.data();
+    let directory = kafka.stop();
+    // Both start as after a power failure.
+    std::fs::remove_file(data.join(".kafka_cleanshutdown")).unwrap();
+    std::fs::remove_file(ours.data().join("klamm.boot")).unwrap();
+    let settings = membership(1, controller.address());
+    ours.start_again(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    let kafka = ApacheKafka::join_at(controller.address(), KAFKA_ID, directory, &[]);
+
+    for partition in 0..3 {
+        wait_until("the record that only Kafka had is copied", || {
+            let mut read = values(&fetch(&mut Client::connect(ours.address()), 12, &topic, partition, 0));
+            read.dedup();
+            read == ["first", "only on Kafka"]
+        });
     }
     drop((kafka, controller));
 }
