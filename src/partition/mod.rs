@@ -20,6 +20,7 @@ mod flushes;
 mod follower;
 mod follower_state;
 mod full_copy;
+mod giving_way;
 mod hosted;
 mod hosted_topics;
 mod isr_queue;

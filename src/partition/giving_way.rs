@@ -1,0 +1,122 @@
+//! When a replica must not do what its metadata says: the disk hangs or is full, or the metadata is out of date.
+//!
+//! Invariants:
+//! * nothing here takes the append lock, whose holder may be waiting for the disk;
+//! * a replica on a full disk stops fetching before it leaves the ISR. Otherwise, the leader would add it again whenever it has reached
+//!   the high watermark;
+//! * internal topics continue on a full disk, in its reserve, because consumers need them.
+//!
+//! `replication` sets this state.
+
+use super::availability::Availability;
+use super::hosted::Partition;
+use super::leadership::Leadership;
+use super::manager::PartitionManager;
+use crate::runtime::Disk;
+use crate::types::{BrokerId, LeaderEpoch};
+use std::sync::atomic::Ordering;
+
+impl Partition {
+    /// The disk of the log.
+    pub fn disk(&self) -> &Disk {
+        &self.background.availability.disk
+    }
+
+    /// Sets the epoch of another leader, which the applied metadata lacks. Until it has this epoch, clients get "not the leader".
+    pub fn set_newer_epoch(&self, epoch: Option<LeaderEpoch>) {
+        let newer = epoch.unwrap_or(LeaderEpoch::NONE);
+        if self.newer_epoch.set(newer) < newer {
+            self.wake_all();
+        }
+    }
+
+    /// Whether a leader has been elected that `leadership` does not name.
+    pub(super) fn is_outdated(&self, leadership: &Leadership) -> bool {
+        leadership.epoch < self.newer_epoch.get()
+    }
+
+    /// Whether the records that this replica appends may be lost, because it has been replaced as the leader or is about to be.
+    pub(super) fn is_giving_way(&self) -> bool {
+        self.disk().is_stuck() || self.is_replaced()
+    }
+
+    /// Whether another broker leads in a [newer epoch](Partition::set_newer_epoch).
+    pub fn is_replaced(&self) -> bool {
+        self.newer_epoch.get() != LeaderEpoch::NONE && {
+            let leadership = self.leadership();
+            !leadership.is_local || self.is_outdated(&leadership)
+        }
+    }
+
+    /// Whether a leader must refuse records for now. A stored ISR may be old, so another replica may lead by now.
+    pub(super) fn refuses_records(&self) -> bool {
+        let is_unconfirmed = self.background.availability.is_unconfirmed.load(Ordering::Relaxed);
+        self.is_giving_way() || (is_unconfirmed && self.leadership().replicas.len() > 1)
+    }
+
+    /// Whether this follower must not fetch, because its disk is full, and the partition works without it or has records that do not fit.
+    pub fn waits_for_space(&self, local: BrokerId) -> bool {
+        if !self.background.availability.is_full.load(Ordering::Relaxed) {
+            return false;
+        }
+        let leadership = self.leadership();
+        self.is_spare(&leadership, local) || self.refused_in.get() == leadership.epoch
+    }
+
+    /// Whether this replica must leave the ISR, given that its disk is full.
+    ///
+    /// A replica that `min.insync.replicas` needs stays until it lacks records, because the high watermark cannot reach the last
+    /// acknowledged ones without it. Such a leader gives way only in `first_epoch`, the first in which it led with a full disk: the other
+    /// disks may be full, too.
+    pub fn must_leave_isr(&self, leadership: &Leadership, local: BrokerId, first_epoch: LeaderEpoch) -> bool {
+        if !leadership.isr.contains(&local) || leadership.isr.len() == 1 {
+            return false;
+        }
+        let was_refused = self.refused_in.get() == leadership.epoch;
+        let is_useless = if leadership.is_local {
+            leadership.epoch == first_epoch && (was_refused || !self.topic_partition().topic.is_internal())
+        } else {
+            was_refused
+        };
+        is_useless || self.is_spare(leadership, local)
+    }
+
+    /// Whether this is a replica of users' records, and the others in the ISR are enough to commit.
+    fn is_spare(&self, leadership: &Leadership, local: BrokerId) -> bool {
+        let required = (self.config().insync_replicas_min as usize).min(leadership.replicas.len());
+        let others = leadership.isr.iter().filter(|id| **id != local).count();
+        others >= required && !self.topic_partition().topic.is_internal()
+    }
+}
+
+impl PartitionManager {
+    /// The disk of the data directory.
+    pub fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
+    /// Whether the last [`check_space`](PartitionManager::check_space) found the disk full.
+    pub fn is_disk_full(&self) -> bool {
+        self.background.availability.is_full.load(Ordering::Relaxed)
+    }
+
+    /// Finds out whether the disk has space for users' records. Blocks on the disk.
+    pub fn check_space(&self) {
+        let Availability { reserve, is_full, .. } = &*self.background.availability;
+        let is_short = reserve.as_ref().is_some_and(|reserve| reserve.is_short(self.now()));
+        if is_full.swap(is_short, Ordering::Relaxed) != is_short {
+            // The fetchers look up their partitions again.
+            self.applied.send_modify(|_| {});
+        }
+    }
+
+    /// Refuses records for partitions with other replicas, until [`confirm_metadata`](PartitionManager::confirm_metadata).
+    pub fn distrust_metadata(&self) {
+        self.background.availability.is_unconfirmed.store(true, Ordering::Relaxed);
+    }
+
+    /// Accepts records again, because the applied metadata comes from the active controller.
+    pub fn confirm_metadata(&self) {
+        self.background.availability.is_unconfirmed.store(false, Ordering::Relaxed);
+    }
+}
