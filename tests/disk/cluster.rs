@@ -9,7 +9,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
-    BrokerId, DescribeQuorumRequest, ListOffsetsRequest, ProduceResponse, describe_quorum_request,
+    BrokerId, DescribeQuorumRequest, FindCoordinatorRequest, GroupId, ListOffsetsRequest, ProduceResponse,
+    describe_quorum_request,
 };
 use klamm::config::HostPort;
 use klamm::runtime::{Change, Disk, DiskWatcher, Space};
@@ -20,8 +21,8 @@ use super::broker::{InProcess, config};
 use super::support::batch::Batch;
 use super::support::raw::{Client, decode_response};
 use super::support::requests::{
-    Topic, commit_request, create_request, fetch, metadata_request, new_group, new_name, produce, produce_request,
-    topic_name, values,
+    Topic, commit_request, create_request, fetch, metadata_request, new_name, produce, produce_request, topic_name,
+    values,
 };
 use super::support::{readiness, wait_until};
 
@@ -212,7 +213,9 @@ fn a_node_whose_syncs_hang_gives_way_although_its_writes_succeed() {
 fn a_full_node_leaves_the_isrs_and_returns_and_consumers_continue_if_all_are_full() {
     let nodes = start(26_300);
     let topic = create(&nodes, &[1, 2, 3]);
-    let group = new_group(&mut nodes[0].client());
+    let group = GroupId(new_name().0);
+    let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.0.clone()]);
+    wait_until("the group has a coordinator", || nodes[0].client().call(&find, 4).coordinators[0].error_code == 0);
     nodes[1].disk.is_full.store(true, Ordering::Relaxed);
     nodes[0].wait_until_without(&topic, 2);
     nodes[1].wait_for_readiness("the disk is full");
