@@ -102,6 +102,15 @@ mod tests {
     }
 
     #[test]
+    fn a_super_user_as_openssl_prints_it_causes_a_warning() {
+        let class = format!("authorizer.class.name={}", super::CLASSES[0]);
+        for user in ["CN=a, OU=b", "CN = a", "/OU=b/CN=a"] {
+            let warnings = configured(&[&class, &format!("super.users=User:{user}")]).unwrap().warnings;
+            assert!(warnings[0].to_string().contains("RFC2253"), "{user}");
+        }
+    }
+
+    #[test]
     fn settings_of_the_authorizer_are_imported() {
         let properties = format!("authorizer.class.name={}\nsuper.users=User:a;User:b\n", super::CLASSES[1]);
         let imported = import_properties("server.properties", &properties).unwrap();

@@ -127,6 +127,15 @@ impl Warnings<'_> {
                     );
                     self.add(&["super.users"], message);
                 }
+                let has_blanks = |name: &&String| name.contains(" = ") || name.replace("\\,", "").contains(", ");
+                let is_printed = |name: &&String| name.contains('=') && (has_blanks(name) || name.starts_with('/'));
+                if let Some(name) = authorizer.super_users.iter().find(is_printed) {
+                    let message = format!(
+                        "no certificate has the name '{name}': write it without blanks between its parts, as \
+                         `openssl x509 -noout -subject -nameopt RFC2253` prints it"
+                    );
+                    self.add(&["super.users"], message);
+                }
             }
         }
     }

@@ -2,12 +2,14 @@
 
 use super::output::{Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
+use crate::cli::printable;
 use crate::cli::units::counted;
 use crate::client::{Cluster, Destination, check, text};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use std::net::IpAddr;
 use std::process::ExitCode;
 
 /// Codes of the protocol. `ANY` is a filter that matches every value.
@@ -134,6 +136,46 @@ fn principal(user: &str) -> String {
     if user.contains(':') { user.to_owned() } else { format!("User:{user}") }
 }
 
+/// Why a rule will not match what its author means. Brokers compare its parts as plain text.
+fn warnings(name: &str, pattern: i8, user: &str, host: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if name.contains('*') && (name != "*" || pattern == PREFIXED) {
+        let hint = match name.split('*').next().unwrap_or_default() {
+            "" => "for all names, use '*' without --prefix".to_owned(),
+            start => format!("for all names that start with {start}, use '{start}' with --prefix"),
+        };
+        warnings.push(format!("the * in '{name}' is no wildcard here: {hint}"));
+    }
+    let user = principal(user);
+    match user.strip_prefix("User:") {
+        None => warnings.push(format!("'{user}' matches no client of the standard authorizer: write User:NAME")),
+        Some(name) if name.contains('*') && name != "*" => {
+            warnings.push(format!("the * in '{name}' is no wildcard here: name one user, or '*' for all"));
+        }
+        Some(name) if name.contains('=') && (name.contains(" = ") || name.replace("\\,", "").contains(", ")) => {
+            warnings.push(format!(
+                "the name of a certificate has no blanks between its parts, so '{name}' matches no client"
+            ));
+        }
+        Some(_) => {}
+    }
+    match host.parse::<IpAddr>() {
+        Err(_) if host == "*" => {}
+        Err(_) => {
+            warnings.push(format!("'{host}' matches no client: use one IP address, not a host name or a network"))
+        }
+        Ok(IpAddr::V4(_)) => {}
+        Ok(IpAddr::V6(address)) => {
+            let long = || address.segments().map(|segment| format!("{segment:x}")).join(":");
+            let written = address.to_ipv4_mapped().map_or_else(long, |address| address.to_string());
+            if written != host {
+                warnings.push(format!("'{host}' matches no client: write this address as {written}"));
+            }
+        }
+    }
+    warnings
+}
+
 fn operation_code(name: &str) -> Result<i8, Failure> {
     let name = name.trim().to_ascii_lowercase().replace('_', "-");
     let found = OPERATIONS.iter().skip(2).position(|known| *known == name);
@@ -168,6 +210,9 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 let request = CreateAclsRequest::default().with_creations(rules);
                 for result in cluster.ask(Destination::Controller, |_| request).await?.results {
                     check(result.error_code, result.error_message.as_deref(), "could not create the rule")?;
+                }
+                for warning in warnings(name, resource.pattern(), user, host) {
+                    eprintln!("klamm: warning: {}", printable(warning));
                 }
                 let (verb, operations) = (if *deny { "may not" } else { "may" }, operation.join(", "));
                 let (kind, rest) = (self::name(&RESOURCE_TYPES, kind), if resource.prefix { "*" } else { "" });
@@ -250,4 +295,27 @@ async fn delete(
     }
     report_done(format_args!("deleted {}", counted(count, "rule")));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_that_cannot_match_causes_a_warning() {
+        for (name, pattern, user, host, expected) in [
+            ("team-*", LITERAL, "a", "*", "'team-' with --prefix"),
+            ("*", PREFIXED, "a", "*", "without --prefix"),
+            ("t", LITERAL, "user:a", "*", "User:NAME"),
+            ("t", LITERAL, "app-*", "*", "no wildcard"),
+            ("t", LITERAL, "CN=a, OU=b", "*", "no blanks"),
+            ("t", LITERAL, "a", "app.example.com", "host name"),
+            ("t", LITERAL, "a", "10.0.0.0/8", "network"),
+            ("t", LITERAL, "a", "::1", "0:0:0:0:0:0:0:1"),
+        ] {
+            assert!(warnings(name, pattern, user, host).concat().contains(expected), "{expected}");
+        }
+        assert!(warnings("*", LITERAL, "*", "10.0.0.1").is_empty());
+        assert!(warnings("team-", PREFIXED, r"CN=a,O=b\, Inc.", "0:0:0:0:0:0:0:1").is_empty());
+    }
 }
