@@ -3,6 +3,7 @@
 //! Files can also have the group in front, a header line, and semicolons or blanks instead of commas.
 
 use crate::client::Partition;
+use crate::types::TopicName;
 use std::collections::BTreeMap;
 
 pub(super) fn format(offsets: &BTreeMap<Partition, i64>) -> String {
@@ -15,13 +16,9 @@ pub(super) fn format(offsets: &BTreeMap<Partition, i64>) -> String {
 /// A line is invalid or contradicts another one, or there are no offsets.
 pub(super) fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>, String> {
     let mut offsets = BTreeMap::new();
+    let mut width = None;
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        let separator = line.chars().rfind(|c| [',', ';'].contains(c));
-        let fields: Vec<&str> = match separator {
-            // The name of a group can contain the separator.
-            Some(separator) => line.rsplitn(4, separator).map(|field| field.trim().trim_matches('"')).collect(),
-            None => line.split_whitespace().rev().collect(),
-        };
+        let fields = fields_from_end(line);
         let is_header = fields.first().is_some_and(|last| last.eq_ignore_ascii_case("offset"));
         if is_header || line.starts_with('#') || fields.iter().all(|field| field.is_empty()) {
             continue;
@@ -30,6 +27,13 @@ pub(super) fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>,
         let ([offset, index, topic] | [offset, index, topic, _]) = fields[..] else { return Err(invalid()) };
         let offset = offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(invalid)?;
         let index = index.parse().ok().filter(|index| *index >= 0).ok_or_else(invalid)?;
+        TopicName::new(topic).map_err(|_| invalid())?;
+        // Otherwise `orders,0,1,200` would be a line of another group.
+        if *width.get_or_insert(fields.len()) != fields.len() {
+            return Err(format!(
+                "line {number}: earlier lines have another number of fields; write offsets without separators"
+            ));
+        }
         if fields.get(3).is_none_or(|named| *named == group)
             && offsets.insert((topic.to_owned(), index), offset).is_some_and(|earlier| earlier != offset)
         {
@@ -37,6 +41,20 @@ pub(super) fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>,
         }
     }
     if offsets.is_empty() { Err(format!("there are no offsets for group {group}")) } else { Ok(offsets) }
+}
+
+/// At most four fields, the last one first. The name of a group can contain the separator, also without quotes.
+fn fields_from_end(line: &str) -> Vec<&str> {
+    let mut unquoted = line.rsplit('"').step_by(2).flat_map(|part| part.chars().rev());
+    let Some(separator) = unquoted.find(|letter| [',', ';'].contains(letter)) else {
+        return line.split_whitespace().rev().collect();
+    };
+    let mut is_quoted = false;
+    let fields = line.rsplitn(4, |letter: char| {
+        is_quoted ^= letter == '"';
+        letter == separator && !is_quoted
+    });
+    fields.map(|field| field.trim().trim_matches('"')).collect()
 }
 
 #[cfg(test)]
@@ -62,6 +80,9 @@ mod tests {
         for (text, expected) in [
             ("a,0,1\na,0", "line 2: expected"),
             ("a,0,-1", "line 1"),
+            ("a,1,5\na,0,\"1,200\"", "line 2: expected"),
+            ("a;1;5\na;0;1,200", "line 2"),
+            ("a,1,5\na,0,1,200", "line 2: earlier lines"),
             ("a,0,1\na,0,2", "another offset"),
             ("", "no offsets"),
         ] {
