@@ -2,19 +2,23 @@
 //!
 //! Invariant: credentials appear only in the `Authorization` header, never in an error.
 
-use super::{Error, Format, SchemaId, Selector};
+use super::{Error, Format, SchemaId, Selector, Tag};
 use crate::config::{Password, Store};
 use crate::security::http_client;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use std::collections::HashSet;
 use std::time::Duration;
 use ureq::Agent;
 use ureq::http::{StatusCode, Uri};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The pauses after which a request to a busy registry is repeated, unless it asks for others.
+const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(100), Duration::from_millis(400), Duration::from_secs(1)];
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
 const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 /// For one schema, directly and indirectly.
 const REFERENCES_MAX: usize = 100;
@@ -48,7 +52,7 @@ impl std::fmt::Debug for RegistryConfig {
 
 /// A schema as the registry returns it.
 pub(super) struct Source {
-    pub(super) id: SchemaId,
+    pub(super) tag: Tag,
     pub(super) format: Format,
     pub(super) text: String,
     /// The name and text of each schema that it refers to, directly or not. Each follows its own references.
@@ -59,6 +63,7 @@ pub(super) struct Source {
 #[serde(rename_all = "camelCase")]
 struct Response {
     id: Option<u32>,
+    subject: Option<String>,
     schema: String,
     schema_type: Option<String>,
     references: Option<Vec<Reference>>,
@@ -69,6 +74,15 @@ struct Reference {
     name: String,
     subject: String,
     version: i64,
+}
+
+/// Why a server has not returned what was asked for.
+enum Failure {
+    /// The user may not read this schema, but perhaps others.
+    Forbidden,
+    /// With the pause that the server asks for.
+    Busy(String, Option<Duration>),
+    Other(String),
 }
 
 /// The client of one registry.
@@ -94,31 +108,64 @@ impl Api {
 
     /// Reads a schema with its references.
     pub(super) fn source(&self, selector: &Selector) -> Result<Source, Error> {
-        let (path, id) = match selector {
-            Selector::Id(id) => (format!("/schemas/ids/{id}"), Some(*id)),
-            Selector::Subject(subject) => (version_path(subject, "latest"), None),
+        let subject = match selector {
+            Selector::Id(id) => return self.tagged(Tag::Id(*id), None),
+            Selector::Subject(subject) => subject,
         };
         let missing = || Error::NotFound(selector.to_string());
-        let response = self.get(&path)?.ok_or_else(missing)?;
-        let id = id.or(response.id.map(SchemaId)).ok_or_else(missing)?;
+        let mut response: Response = self.get(&version_path(subject, "latest"), None)?.ok_or_else(missing)?;
+        response.subject.get_or_insert_with(|| subject.clone());
+        self.complete(Tag::Id(SchemaId(response.id.ok_or_else(missing)?)), response)
+    }
+
+    /// Reads the schema of a record with its references. The registry looks for an id in the context that has `subject`.
+    pub(super) fn tagged(&self, tag: Tag, subject: Option<&str>) -> Result<Source, Error> {
+        let path = match tag {
+            Tag::Id(id) => format!("/schemas/ids/{id}"),
+            Tag::Guid(guid) => format!("/schemas/guids/{guid}"),
+        };
+        if let (Tag::Id(_), Some(subject)) = (tag, subject) {
+            let query = format!("?subject={}", utf8_percent_encode(subject, ESCAPED_IN_PATH));
+            match self.get::<Response>(&format!("{path}{query}"), Some(tag)) {
+                Ok(Some(mut response)) => {
+                    if response.subject.is_none() && response.references.as_ref().is_some_and(|all| !all.is_empty()) {
+                        // Not every registry has this route. Those that lack it have no contexts either.
+                        let subjects = self.get::<Vec<String>>(&format!("{path}/subjects{query}"), Some(tag));
+                        response.subject = subjects.ok().flatten().and_then(|all| all.into_iter().next());
+                    }
+                    return self.complete(tag, response);
+                }
+                // The producer may name its subjects in another way.
+                Ok(None) | Err(Error::Schema(..)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let response = self.get(&path, Some(tag))?.ok_or_else(|| Error::NotFound(format!("schema {tag}")))?;
+        self.complete(tag, response)
+    }
+
+    fn complete(&self, tag: Tag, response: Response) -> Result<Source, Error> {
         let format = match response.schema_type.as_deref() {
             Some("AVRO") | None => Format::Avro,
             Some("PROTOBUF") => Format::Protobuf,
             Some("JSON") => Format::Json,
-            Some(other) => return Err(Error::Schema(id, format!("its type is {other}, not AVRO, PROTOBUF or JSON"))),
+            Some(other) => return Err(Error::Schema(tag, format!("its type is {other}, not AVRO, PROTOBUF or JSON"))),
         };
-        let mut source = Source { id, format, text: response.schema, references: Vec::new() };
+        let mut source = Source { tag, format, text: response.schema, references: Vec::new() };
         // Records with a JSON Schema are readable without it.
         if format != Format::Json {
-            self.add_references(&mut source, response.references, &mut HashSet::new())?;
+            let context = context_of(response.subject.as_deref().unwrap_or_default());
+            self.add_references(&mut source, response.references, context, &mut HashSet::new())?;
         }
         Ok(source)
     }
 
+    /// `context` is that of the schema that has these references.
     fn add_references(
         &self,
         source: &mut Source,
         references: Option<Vec<Reference>>,
+        context: &str,
         seen: &mut HashSet<String>,
     ) -> Result<(), Error> {
         for Reference { name, subject, version } in references.unwrap_or_default() {
@@ -128,28 +175,54 @@ impl Api {
             let text_bytes: usize = source.references.iter().map(|(_, text)| text.len()).sum();
             if seen.len() > REFERENCES_MAX || text_bytes > TEXT_BYTES_MAX {
                 let reason = format!("it has more than {REFERENCES_MAX} references, or more than 8 MiB of them");
-                return Err(Error::Schema(source.id, reason));
+                return Err(Error::Schema(source.tag, reason));
             }
-            let response = self.get(&version_path(&subject, &version.to_string()))?.ok_or_else(|| {
-                Error::Schema(source.id, format!("it refers to version {version} of '{subject}', which does not exist"))
+            let subject = if context_of(&subject).is_empty() { format!("{context}{subject}") } else { subject };
+            let path = version_path(&subject, &version.to_string());
+            let mut found = self.get::<Response>(&path, Some(source.tag))?;
+            if found.is_none() {
+                // Records outlive the soft deletion of their schemas.
+                found = self.get(&format!("{path}?deleted=true"), Some(source.tag))?;
+            }
+            let response = found.ok_or_else(|| {
+                Error::Schema(
+                    source.tag,
+                    format!("it refers to version {version} of '{subject}', which does not exist"),
+                )
             })?;
-            self.add_references(source, response.references, seen)?;
+            self.add_references(source, response.references, context_of(&subject), seen)?;
             source.references.push((name, response.schema));
         }
         Ok(())
     }
 
-    /// The response of the first server that gives one. `None` if the schema does not exist.
-    fn get(&self, path: &str) -> Result<Option<Response>, Error> {
-        let mut last = Ok(None);
-        for server in &self.servers {
-            last =
-                server.get(&self.agent, path).map_err(|reason| Error::Unavailable { url: server.url.clone(), reason });
-            if last.is_ok() {
-                break;
+    /// The response of the first server that gives one. `None` if the schema does not exist. A refusal concerns only `tag`.
+    fn get<T: DeserializeOwned>(&self, path: &str, tag: Option<Tag>) -> Result<Option<T>, Error> {
+        let mut pauses = RETRY_PAUSES.into_iter();
+        loop {
+            let mut last = Ok(None);
+            let mut busy = None;
+            for server in &self.servers {
+                let reason = match server.get(&self.agent, path) {
+                    Ok(found) => return Ok(found),
+                    Err(Failure::Forbidden) => {
+                        let reason = "403 Forbidden: check the user's permissions at the registry".to_owned();
+                        if let Some(tag) = tag {
+                            return Err(Error::Schema(tag, reason));
+                        }
+                        reason
+                    }
+                    Err(Failure::Busy(reason, asked)) => {
+                        busy = Some(asked.unwrap_or_default().min(RETRY_PAUSE_MAX));
+                        reason
+                    }
+                    Err(Failure::Other(reason)) => reason,
+                };
+                last = Err(Error::Unavailable { url: server.url.clone(), reason });
             }
+            let Some((asked, pause)) = busy.zip(pauses.next()) else { return last };
+            std::thread::sleep(pause.max(asked));
         }
-        last
     }
 }
 
@@ -172,7 +245,7 @@ impl Server {
         Ok(Server { url: format!("{scheme}://{host}{}", uri.path().trim_end_matches('/')), authorization })
     }
 
-    fn get(&self, agent: &Agent, path: &str) -> Result<Option<Response>, String> {
+    fn get<T: DeserializeOwned>(&self, agent: &Agent, path: &str) -> Result<Option<T>, Failure> {
         let mut request = agent.get(format!("{}{path}", self.url)).header("Accept", ACCEPTED);
         if let Some(authorization) = &self.authorization {
             request = request.header("Authorization", &authorization.0);
@@ -182,10 +255,13 @@ impl Server {
         let status = response.status();
         if status.is_success() {
             let parsed = serde_json::from_slice(&body);
-            return parsed.map(Some).map_err(|_| "the response is not a schema: check the URL".to_owned());
+            return parsed
+                .map(Some)
+                .map_err(|_| Failure::Other("the response is not a schema: check the URL".to_owned()));
         }
         let error: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
         let message: String = error["message"].as_str().unwrap_or_default().chars().take(SHOWN_CHARACTERS).collect();
+        let reason = if message.is_empty() { status.to_string() } else { format!("{status}: {message}") };
         match status {
             // 40401 to 40403 mean subject, version and schema. Any other 404 means that the path is not a registry's.
             StatusCode::NOT_FOUND
@@ -193,25 +269,35 @@ impl Server {
             {
                 Ok(None)
             }
-            StatusCode::NOT_FOUND => {
-                Err(format!("{status}: check the URL; that of Apicurio ends with /apis/ccompat/v6 or v7"))
+            StatusCode::NOT_FOUND => Err(Failure::Other(format!(
+                "{status}: check the URL; that of Apicurio ends with /apis/ccompat/v6 or v7"
+            ))),
+            StatusCode::UNAUTHORIZED => Err(Failure::Other(format!("{status}: check the user and password"))),
+            StatusCode::FORBIDDEN => Err(Failure::Forbidden),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+                let seconds = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
+                Err(Failure::Busy(reason, seconds.map(Duration::from_secs)))
             }
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(format!("{status}: check the user and password")),
-            _ if message.is_empty() => Err(status.to_string()),
-            _ => Err(format!("{status}: {message}")),
+            _ => Err(Failure::Other(reason)),
         }
     }
 }
 
-fn explain(error: ureq::Error) -> String {
-    match error {
+fn explain(error: ureq::Error) -> Failure {
+    Failure::Other(match error {
         ureq::Error::Timeout(_) => "no response within the timeout".to_owned(),
         ureq::Error::Io(error) if error.to_string().contains("UnknownIssuer") => {
             format!("{error}: set the file with the certificate of the registry's CA")
         }
         ureq::Error::Io(error) => error.to_string(),
         other => other.to_string(),
-    }
+    })
+}
+
+/// The context of a subject, such as `:.test:` in `:.test:orders-value`. It is empty if the subject names none.
+fn context_of(subject: &str) -> &str {
+    let length = subject.strip_prefix(":.").and_then(|rest| rest.find(':')).map_or(0, |at| at + 3);
+    &subject[..length]
 }
 
 fn version_path(subject: &str, version: &str) -> String {

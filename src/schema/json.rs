@@ -36,6 +36,20 @@ impl JsonText {
         serde_json::to_writer(self, value).map_err(|error| error.to_string())
     }
 
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Makes the value that begins at `start` the only field of an object.
+    pub(super) fn wrap_in_object(&mut self, start: usize, name: &str) -> Result<(), String> {
+        let value = self.bytes.split_off(start);
+        self.raw("{")?;
+        self.value(name)?;
+        self.raw(":")?;
+        self.write_all(&value).map_err(|error| error.to_string())?;
+        self.raw("}")
+    }
+
     pub(super) fn finish(self) -> Result<String, String> {
         String::from_utf8(self.bytes).map_err(|error| error.to_string())
     }

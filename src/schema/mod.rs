@@ -1,6 +1,7 @@
 //! Records in Confluent's format, converted to and from JSON with the schemas of a registry. `cli` and `admin` use it.
 //!
-//! Such a key or value is a zero byte, the id of its schema in four bytes, and data in Avro, Protobuf or JSON.
+//! Such a key or value is a zero byte, the id of its schema in four bytes, and data in Avro, Protobuf or JSON. A header can name
+//! the schema instead.
 //!
 //! Invariants:
 //! * no record causes a panic, and `json` limits the size and depth of its JSON;
@@ -9,14 +10,20 @@
 
 mod api;
 mod avro;
+mod built_in;
 mod json;
+mod json_tree;
+mod proto_text;
 mod protobuf;
 mod registry;
+mod tag;
 #[cfg(test)]
 mod tests;
 
 pub use api::RegistryConfig;
+pub use json_tree::Json;
 pub use registry::{Encoder, Registry};
+pub use tag::{Part, Tag, Tagged};
 
 use std::fmt;
 
@@ -59,11 +66,13 @@ impl fmt::Display for Format {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decoded {
     /// The schema that it was written with.
-    pub id: SchemaId,
+    pub tag: Tag,
     /// The language of that schema.
     pub format: Format,
     /// The content on one line, with fields in the order of the schema.
     pub json: String,
+    /// Whether messages within it are shown as bytes, because the schema lacks their type.
+    pub has_opaque_parts: bool,
 }
 
 /// Selects a schema in a registry.
@@ -103,13 +112,13 @@ pub enum Error {
     NotFound(String),
     /// The registry returned a schema that is invalid or not supported.
     #[error("cannot use schema {0}: {1}")]
-    Schema(SchemaId, String),
+    Schema(Tag, String),
     /// The bytes do not start with a schema id.
     #[error("the data is not in Confluent's format")]
     NoSchemaId,
     /// The bytes or the JSON do not match the schema, or exceed a limit.
     #[error("the data does not match schema {0}: {1}")]
-    Data(SchemaId, String),
+    Data(Tag, String),
 }
 
 /// The schema id of a key or value in Confluent's format. Ids start at 1, so small numbers in eight bytes have none.

@@ -1,20 +1,25 @@
 //! Protobuf messages, to and from JSON.
 //!
 //! The JSON is Protobuf's canonical one, except that conditions on fields should work: fields have the names of the schema and appear with
-//! their default values, and 64-bit integers are numbers.
+//! their default values, and 64-bit integers are numbers. In a record with an `Any` whose type the schema lacks, every `Any` is an
+//! ordinary message, with `type_url` and with `value` in base64.
 //!
 //! Invariant: [`Guard`] checks each record before `prost-reflect` builds a tree of it.
 
 use super::json::{DEPTH_MAX, JsonText, too_deep};
+use super::{built_in, proto_text};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost_reflect::prost::Message as _;
 use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
-use prost_reflect::prost_types::FileDescriptorProto;
-use prost_reflect::{Cardinality, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, SerializeOptions};
+use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
+use prost_reflect::{
+    Cardinality, DescriptorPool, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, SerializeOptions,
+};
 use protox::Compiler;
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use std::collections::{HashMap, HashSet};
+use std::sync::OnceLock;
 
 /// The file name of the schema itself, which the registry does not store.
 const ROOT: &str = "schema-of-the-record.proto";
@@ -22,36 +27,9 @@ const ROOT: &str = "schema-of-the-record.proto";
 const MESSAGES_MAX: usize = 50_000;
 /// Fields and the numbers of packed fields. Each takes about 60 bytes in memory.
 const VALUES_MAX: usize = 1_000_000;
-
-/// Files that Confluent's registry has built in, so that schemas import them without a reference.
-const BUILT_IN: [(&str, &str); 7] = [
-    (
-        "confluent/meta.proto",
-        r#"package confluent; import "google/protobuf/descriptor.proto";
-        message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-        extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-        extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-        extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-        extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-        extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }"#,
-    ),
-    (
-        "confluent/type/decimal.proto",
-        "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
-    ),
-    ("google/type/date.proto", "package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }"),
-    ("google/type/decimal.proto", "package google.type; message Decimal { string value = 1; }"),
-    ("google/type/latlng.proto", "package google.type; message LatLng { double latitude = 1; double longitude = 2; }"),
-    (
-        "google/type/money.proto",
-        "package google.type; message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
-    ),
-    (
-        "google/type/timeofday.proto",
-        "package google.type;
-        message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
-    ),
-];
+const ANY: &str = "google.protobuf.Any";
+/// A copy of [`ANY`], which `prost-reflect` treats like every other message.
+const OPAQUE_ANY: &str = "OpaqueAny";
 
 /// A compiled `.proto` file.
 #[derive(Debug)]
@@ -59,6 +37,14 @@ pub(super) struct Schema {
     file: FileDescriptor,
     /// Whether the entry types of maps are spelled out. Those that the compiler generates have no index in records.
     declares_map_entries: bool,
+    opaque: OpaquePool,
+}
+
+/// A decoded record.
+#[derive(Debug)]
+pub(super) struct Content {
+    pub(super) json: String,
+    pub(super) has_opaque_parts: bool,
 }
 
 /// A message type of a schema.
@@ -67,6 +53,38 @@ pub(super) struct Message {
     descriptor: MessageDescriptor,
     /// Its index in the file, and those in the messages around it.
     indexes: Vec<usize>,
+    opaque: OpaquePool,
+}
+
+/// The types of a schema with [`OPAQUE_ANY`] in place of [`ANY`]. They are built when the first record needs them.
+#[derive(Debug, Default)]
+struct OpaquePool(OnceLock<Option<DescriptorPool>>);
+
+impl OpaquePool {
+    fn counterpart(&self, message: &MessageDescriptor) -> Option<MessageDescriptor> {
+        let build = || {
+            message.parent_pool().get_message_by_name(ANY)?;
+            let mut files: Vec<FileDescriptorProto> = message.parent_pool().file_descriptor_protos().cloned().collect();
+            for file in &mut files {
+                if file.name() == "google/protobuf/any.proto" {
+                    let copy = DescriptorProto { name: Some(OPAQUE_ANY.into()), ..file.message_type.first()?.clone() };
+                    file.message_type.push(copy);
+                }
+                file.message_type.iter_mut().for_each(make_opaque);
+            }
+            let mut pool = DescriptorPool::new();
+            pool.add_file_descriptor_protos(files).ok()?;
+            Some(pool)
+        };
+        self.0.get_or_init(build).as_ref()?.get_message_by_name(message.full_name())
+    }
+}
+
+fn make_opaque(message: &mut DescriptorProto) {
+    for field in message.field.iter_mut().filter(|field| field.type_name().strip_prefix('.') == Some(ANY)) {
+        field.type_name = Some(format!(".google.protobuf.{OPAQUE_ANY}"));
+    }
+    message.nested_type.iter_mut().for_each(make_opaque);
 }
 
 impl Schema {
@@ -74,16 +92,26 @@ impl Schema {
     pub(super) fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
         let mut files: HashMap<String, String> = references.iter().cloned().collect();
         files.insert(ROOT.to_owned(), text.to_owned());
+        files
+            .values()
+            .filter(|text| serialized(text).is_none())
+            .try_for_each(|text| proto_text::check(text))
+            .map_err(|excess| excess.to_string())?;
         let mut compiler = Compiler::with_file_resolver(Imports(files));
         compiler.open_file(ROOT).map_err(|error| error.to_string())?;
         let file = compiler.descriptor_pool().get_file_by_name(ROOT).ok_or("it is empty")?;
-        Ok(Schema { file, declares_map_entries: text.contains("map_entry") || serialized(text).is_some() })
+        let declares_map_entries = text.contains("map_entry") || serialized(text).is_some();
+        Ok(Schema { file, declares_map_entries, opaque: OpaquePool::default() })
     }
 
     /// Decodes the indexes of a message type, and a message of that type.
-    pub(super) fn decode(&self, mut data: &[u8]) -> Result<String, String> {
-        let descriptor = self.read_type(&mut data).ok_or("the schema has no message with its index")?;
-        Guard::default().check(&descriptor, data, 0)?;
+    pub(super) fn decode(&self, mut data: &[u8]) -> Result<Content, String> {
+        let mut descriptor = self.read_type(&mut data).ok_or("the schema has no message with its index")?;
+        let mut guard = Guard::default();
+        guard.check(&descriptor, data, 0)?;
+        if guard.has_unknown_any {
+            descriptor = self.opaque.counterpart(&descriptor).ok_or("the schema lacks the type of an Any")?;
+        }
         let message = DynamicMessage::decode(descriptor, data).map_err(|error| error.to_string())?;
         let options = SerializeOptions::new()
             .use_proto_field_name(true)
@@ -92,7 +120,7 @@ impl Schema {
         let mut out = JsonText::for_data(data);
         let written = message.serialize_with_options(&mut serde_json::Serializer::new(&mut out), &options);
         written.map_err(|error| error.to_string())?;
-        out.finish()
+        Ok(Content { json: out.finish()?, has_opaque_parts: guard.has_unknown_any })
     }
 
     /// The message with this full or short name, or the first one.
@@ -126,7 +154,7 @@ impl Schema {
     fn list_messages(&self, messages: Vec<MessageDescriptor>, parents: &[usize], all: &mut Vec<Message>) {
         for (index, descriptor) in self.declared(messages.into_iter()).enumerate() {
             let (children, indexes) = (descriptor.child_messages().collect(), [parents, &[index]].concat());
-            all.push(Message { descriptor, indexes: indexes.clone() });
+            all.push(Message { descriptor, indexes: indexes.clone(), opaque: OpaquePool::default() });
             self.list_messages(children, &indexes, all);
         }
     }
@@ -134,9 +162,14 @@ impl Schema {
 
 impl Message {
     pub(super) fn encode(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
-        let mut parser = serde_json::Deserializer::from_slice(json);
-        let message = DynamicMessage::deserialize(self.descriptor.clone(), &mut parser);
-        let message = message.and_then(|message| parser.end().map(|()| message)).map_err(|error| error.to_string())?;
+        let parse = |descriptor: MessageDescriptor| {
+            let mut parser = serde_json::Deserializer::from_slice(json);
+            let message = DynamicMessage::deserialize(descriptor, &mut parser);
+            message.and_then(|message| parser.end().map(|()| message))
+        };
+        let message = parse(self.descriptor.clone()).or_else(|error| {
+            self.opaque.counterpart(&self.descriptor).and_then(|opaque| parse(opaque).ok()).ok_or(error.to_string())
+        })?;
         let indexes = if self.indexes == [0] { &[] } else { &self.indexes[..] };
         for number in [indexes.len()].iter().chain(indexes) {
             encode_varint(*number as u64 * 2, out);
@@ -154,9 +187,8 @@ impl FileResolver for Imports {
             return Ok(file);
         }
         let Some(text) = self.0.get(name) else {
-            let built_in = BUILT_IN.iter().find(|(known, _)| *known == name);
-            let (_, text) = built_in.ok_or_else(|| protox::Error::file_not_found(name))?;
-            return File::from_source(name, &format!("syntax = \"proto3\"; {text}"));
+            let text = built_in::text(name).ok_or_else(|| protox::Error::file_not_found(name))?;
+            return File::from_source(name, &text);
         };
         match serialized(text) {
             Some(file) => Ok(File::from_file_descriptor_proto(FileDescriptorProto { name: Some(name.into()), ..file })),
@@ -175,6 +207,7 @@ fn serialized(text: &str) -> Option<FileDescriptorProto> {
 struct Guard {
     messages: usize,
     values: usize,
+    has_unknown_any: bool,
 }
 
 impl Guard {
@@ -188,7 +221,7 @@ impl Guard {
         if depth > DEPTH_MAX {
             return Err(too_deep());
         }
-        let is_any = descriptor.full_name() == "google.protobuf.Any";
+        let is_any = descriptor.full_name() == ANY;
         let (mut type_url, mut packed): (&[u8], &[u8]) = (&[], &[]);
         let mut single_messages = HashSet::new();
         while !data.is_empty() {
@@ -228,7 +261,8 @@ impl Guard {
         let url = String::from_utf8_lossy(type_url);
         let name = url.rsplit('/').next().unwrap_or_default();
         let inner = descriptor.parent_pool().get_message_by_name(name);
-        self.check(&inner.ok_or_else(|| format!("the schema lacks the type '{name}' of an Any"))?, packed, depth + 1)
+        self.has_unknown_any |= inner.is_none();
+        inner.map_or(Ok(()), |inner| self.check(&inner, packed, depth + 1))
     }
 }
 

@@ -6,7 +6,7 @@
 //! * records with arbitrary ids cause at most [`FAILURES_MAX`] failed requests in each [`PAUSE`].
 
 use super::api::{Api, RegistryConfig, Source};
-use super::{Decoded, Error, Format, MAGIC, PREFIX_BYTES, SchemaId, Selector, avro, json, protobuf, schema_id};
+use super::{Decoded, Error, Format, MAGIC, SchemaId, Selector, Tag, Tagged, avro, json, protobuf};
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -46,11 +46,14 @@ enum Schema {
     Json,
 }
 
+/// A schema, and the subject that selects its context.
+type Key = (Tag, Option<String>);
+
 #[derive(Debug, Default)]
 struct Cache {
     /// With the length of their text.
-    schemas: IndexMap<SchemaId, (Arc<Schema>, usize)>,
-    failures: HashMap<SchemaId, (Instant, Error)>,
+    schemas: IndexMap<Key, (Arc<Schema>, usize)>,
+    failures: HashMap<Key, (Instant, Error)>,
 }
 
 impl Registry {
@@ -67,14 +70,26 @@ impl Registry {
     /// # Errors
     /// The bytes are in another format, their schema is not available, or they do not match it.
     pub fn decode(&self, bytes: &[u8]) -> Result<Decoded, Error> {
-        let id = schema_id(bytes).ok_or(Error::NoSchemaId)?;
-        let data = &bytes[PREFIX_BYTES..];
-        let (format, json) = match &*self.schema(id)? {
-            Schema::Avro(schema) => (Format::Avro, avro::decode(schema, data)),
-            Schema::Protobuf(schema) => (Format::Protobuf, schema.decode(data)),
-            Schema::Json => (Format::Json, json::on_one_line(data)),
+        self.decode_tagged(&Tagged::from_prefix(bytes).ok_or(Error::NoSchemaId)?, None)
+    }
+
+    /// Decodes a key or value. Each context of a registry has its own ids, and `subject` lets the registry find the right one.
+    ///
+    /// # Errors
+    /// The schema is not available, or the data does not match it.
+    pub fn decode_tagged(&self, tagged: &Tagged<'_>, subject: Option<String>) -> Result<Decoded, Error> {
+        let tag = tagged.tag;
+        let whole = |format, json| Decoded { tag, format, json, has_opaque_parts: false };
+        let schema = self.schema((tag, subject))?;
+        let decoded = match &*schema {
+            Schema::Avro(schema) => avro::decode(schema, &tagged.data).map(|json| whole(Format::Avro, json)),
+            Schema::Protobuf(schema) => schema.decode(&tagged.data).map(|content| Decoded {
+                has_opaque_parts: content.has_opaque_parts,
+                ..whole(Format::Protobuf, content.json)
+            }),
+            Schema::Json => json::on_one_line(&tagged.data).map(|json| whole(Format::Json, json)),
         };
-        Ok(Decoded { id, format, json: json.map_err(|reason| Error::Data(id, reason))? })
+        decoded.map_err(|reason| Error::Data(tag, reason))
     }
 
     /// The encoder for a schema. `message` selects a message of a Protobuf schema other than the first.
@@ -83,7 +98,8 @@ impl Registry {
     /// The schema is not available, or has no such message.
     pub fn encoder(&self, selector: &Selector, message: Option<&str>) -> Result<Encoder, Error> {
         let source = self.api.source(selector)?;
-        let unusable = |reason| Error::Schema(source.id, reason);
+        let Tag::Id(id) = source.tag else { return Err(Error::NotFound(selector.to_string())) };
+        let unusable = |reason| Error::Schema(source.tag, reason);
         let target = match (compile(&source)?, message) {
             (Schema::Protobuf(schema), _) => Target::Protobuf(schema.message(message).map_err(unusable)?),
             (Schema::Avro(schema), None) => Target::Avro(schema),
@@ -92,21 +108,21 @@ impl Registry {
                 return Err(unusable(format!("it is {}, and only Protobuf schemas have messages", source.format)));
             }
         };
-        Ok(Encoder { id: source.id, target })
+        Ok(Encoder { id, target })
     }
 
-    fn schema(&self, id: SchemaId) -> Result<Arc<Schema>, Error> {
-        if let Some(cached) = self.cache.lock().get(id, Instant::now()) {
+    fn schema(&self, key: Key) -> Result<Arc<Schema>, Error> {
+        if let Some(cached) = self.cache.lock().get(&key, Instant::now()) {
             return cached;
         }
-        let loaded = self.api.source(&Selector::Id(id)).and_then(|source| {
+        let loaded = self.api.tagged(key.0, key.1.as_deref()).and_then(|source| {
             let text_bytes = source.text.len() + source.references.iter().map(|(_, text)| text.len()).sum::<usize>();
             Ok((Arc::new(compile(&source)?), text_bytes))
         });
         let mut cache = self.cache.lock();
         match &loaded {
-            Ok(entry) => cache.insert(id, entry.clone()),
-            Err(error) => drop(cache.failures.insert(id, (Instant::now(), error.clone()))),
+            Ok(entry) => cache.insert(key, entry.clone()),
+            Err(error) => drop(cache.failures.insert(key, (Instant::now(), error.clone()))),
         }
         loaded.map(|(schema, _)| schema)
     }
@@ -129,27 +145,27 @@ impl Encoder {
             Target::Protobuf(message) => message.encode(json, &mut bytes),
             Target::Json => json::on_one_line(json).map(|text| bytes.extend_from_slice(text.as_bytes())),
         };
-        encoded.map(|()| bytes).map_err(|reason| Error::Data(self.id, reason))
+        encoded.map(|()| bytes).map_err(|reason| Error::Data(Tag::Id(self.id), reason))
     }
 }
 
 impl Cache {
     /// `None` if the registry must be asked.
-    fn get(&mut self, id: SchemaId, now: Instant) -> Option<Result<Arc<Schema>, Error>> {
-        if let Some((schema, _)) = self.schemas.get(&id) {
+    fn get(&mut self, key: &Key, now: Instant) -> Option<Result<Arc<Schema>, Error>> {
+        if let Some((schema, _)) = self.schemas.get(key) {
             return Some(Ok(schema.clone()));
         }
         self.failures.retain(|_, (at, _)| now.saturating_duration_since(*at) < PAUSE);
         let outage = || self.failures.values().find(|(_, error)| matches!(error, Error::Unavailable { .. }));
-        if let Some((_, error)) = self.failures.get(&id).or_else(outage) {
+        if let Some((_, error)) = self.failures.get(key).or_else(outage) {
             return Some(Err(error.clone()));
         }
         let reason = || format!("it was not requested, because {FAILURES_MAX} other ids have just failed");
-        (self.failures.len() >= FAILURES_MAX).then(|| Err(Error::Schema(id, reason())))
+        (self.failures.len() >= FAILURES_MAX).then(|| Err(Error::Schema(key.0, reason())))
     }
 
-    fn insert(&mut self, id: SchemaId, entry: (Arc<Schema>, usize)) {
-        self.schemas.insert(id, entry);
+    fn insert(&mut self, key: Key, entry: (Arc<Schema>, usize)) {
+        self.schemas.insert(key, entry);
         while self.schemas.len() > SCHEMAS_MAX
             || self.schemas.values().map(|(_, text_bytes)| text_bytes).sum::<usize>() > TEXT_BYTES_MAX
         {
@@ -164,34 +180,38 @@ fn compile(source: &Source) -> Result<Schema, Error> {
         Format::Protobuf => protobuf::Schema::parse(&source.text, &source.references).map(Schema::Protobuf),
         Format::Json => Ok(Schema::Json),
     };
-    schema.map_err(|reason| Error::Schema(source.id, reason))
+    schema.map_err(|reason| Error::Schema(source.tag, reason))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn key(id: u32) -> Key {
+        (Tag::Id(SchemaId(id)), None)
+    }
+
     #[test]
     fn the_cache_evicts_the_oldest_schemas_by_number_and_by_size() {
         let mut cache = Cache::default();
         for id in 1..=SCHEMAS_MAX as u32 + 1 {
-            cache.insert(SchemaId(id), (Arc::new(Schema::Json), 1));
+            cache.insert(key(id), (Arc::new(Schema::Json), 1));
         }
-        assert!(cache.get(SchemaId(1), Instant::now()).is_none() && cache.get(SchemaId(2), Instant::now()).is_some());
-        cache.insert(SchemaId(5000), (Arc::new(Schema::Json), TEXT_BYTES_MAX - 1));
+        assert!(cache.get(&key(1), Instant::now()).is_none() && cache.get(&key(2), Instant::now()).is_some());
+        cache.insert(key(5000), (Arc::new(Schema::Json), TEXT_BYTES_MAX - 1));
         assert_eq!(cache.schemas.len(), 2);
     }
 
     #[test]
     fn failures_expire_and_are_limited() {
         let (mut cache, now) = (Cache::default(), Instant::now());
-        cache.failures.insert(SchemaId(1), (now, Error::NotFound("schema 1".into())));
-        assert!(matches!(cache.get(SchemaId(1), now), Some(Err(Error::NotFound(_)))));
-        assert!(cache.get(SchemaId(2), now).is_none());
-        cache.failures.extend((1..=FAILURES_MAX as u32).map(|id| (SchemaId(id), (now, Error::NoSchemaId))));
-        assert!(matches!(cache.get(SchemaId(5000), now), Some(Err(Error::Schema(..)))));
-        assert!(cache.get(SchemaId(1), now + PAUSE).is_none());
-        cache.failures.insert(SchemaId(1), (now, Error::Unavailable { url: String::new(), reason: String::new() }));
-        assert!(matches!(cache.get(SchemaId(2), now), Some(Err(Error::Unavailable { .. }))));
+        cache.failures.insert(key(1), (now, Error::NotFound("schema 1".into())));
+        assert!(matches!(cache.get(&key(1), now), Some(Err(Error::NotFound(_)))));
+        assert!(cache.get(&key(2), now).is_none());
+        cache.failures.extend((1..=FAILURES_MAX as u32).map(|id| (key(id), (now, Error::NoSchemaId))));
+        assert!(matches!(cache.get(&key(5000), now), Some(Err(Error::Schema(..)))));
+        assert!(cache.get(&key(1), now + PAUSE).is_none());
+        cache.failures.insert(key(1), (now, Error::Unavailable { url: String::new(), reason: String::new() }));
+        assert!(matches!(cache.get(&key(2), now), Some(Err(Error::Unavailable { .. }))));
     }
 }

@@ -51,7 +51,12 @@ fn avro_values_have_the_bytes_of_the_specification() {
         (DECIMAL, r#""184467440737095516.16""#, b"\x12\x01\0\0\0\0\0\0\0\0"),
         (fixed_decimal, "-0.002", b"\xff\xff\xfe"),
         (r#"{"type":"int","logicalType":"date"}"#, r#""1970-01-02""#, b"\x02"),
-        (r#"{"type":"int","logicalType":"date"}"#, "-1", b"\x01"),
+        (r#"{"type":"int","logicalType":"date"}"#, r#""1969-12-31""#, b"\x01"),
+        (r#"{"type":"long","logicalType":"timestamp-millis"}"#, r#""1969-12-31T23:59:59.999Z""#, b"\x01"),
+        (r#"{"type":"long","logicalType":"local-timestamp-millis"}"#, r#""1970-01-01T00:00:00.001""#, b"\x02"),
+        (r#"["int","long"]"#, r#"{"long":1}"#, b"\x02\x02"),
+        (r#"["int","long"]"#, "2147483648", b"\x02\x80\x80\x80\x80\x10"),
+        (r#"{"type":"map","values":"int"}"#, r#"{"z":1,"a":2}"#, b"\x04\x02z\x02\x02a\x04\0"),
         (r#"{"type":"long","logicalType":"timestamp-micros"}"#, r#""1970-01-01T00:00:00.000002Z""#, b"\x04"),
     ] {
         let (schema, json) = (record_of(kind), format!(r#"{{"a":{json}}}"#));
@@ -81,6 +86,15 @@ fn avro_errors_name_the_field() {
         (r#""int""#, r#"{"a":1,"colour":2}"#, "$: unknown field 'colour'"),
         (DECIMAL, r#"{"a":1.005}"#, "$.a: expected a decimal with at most 38 digits, 2 after the point"),
         (DECIMAL, r#"{"a":123456789012345.67}"#, "$.a: expected a string for a decimal with more than 15 digits"),
+        (DECIMAL, r#"{"a":1.0000000000000000001}"#, "$.a: expected a decimal"),
+        (DECIMAL, r#"{"a":1e-400}"#, "$.a: expected a decimal"),
+        (r#""float""#, r#"{"a":1e300}"#, "$.a: expected a number in the range of a float"),
+        (r#""double""#, r#"{"a":1e-400}"#, "$.a: expected a number in the range of a double"),
+        (
+            r#"{"type":"long","logicalType":"local-timestamp-millis"}"#,
+            r#"{"a":"2026-12-24T18:30Z"}"#,
+            "$.a: expected a time without",
+        ),
         (r#""int""#, "{", "it is not JSON"),
     ] {
         let error = avro_bytes(&record_of(kind), json).unwrap_err();
@@ -141,10 +155,10 @@ fn protobuf_records_start_with_the_indexes_of_their_type() {
         schema.message(message).unwrap().encode(json.as_bytes(), &mut bytes).map(|()| bytes)
     };
     assert_eq!(encode(None, r#"{"numbers":[1]}"#).unwrap(), b"\0\x22\x01\x01");
-    assert_eq!(schema.decode(b"\0").unwrap(), r#"{"counts":{},"children":[],"numbers":[]}"#);
+    assert_eq!(schema.decode(b"\0").unwrap().json, r#"{"counts":{},"children":[],"numbers":[]}"#);
     let leaf = encode(Some("shop.Node.Leaf"), r#"{"bigNumber":"-1"}"#).unwrap();
     assert_eq!(leaf, b"\x04\0\0\x08\x01", "the generated type of the map has no index");
-    assert_eq!(schema.decode(&leaf).unwrap(), r#"{"big_number":-1}"#);
+    assert_eq!(schema.decode(&leaf).unwrap().json, r#"{"big_number":-1}"#);
     assert!(encode(None, r#"{"colour":1}"#).unwrap_err().contains("colour"));
     assert!(schema.message(Some("Tree")).unwrap_err().ends_with("only: shop.Node, shop.Node.Leaf"));
 }
@@ -154,14 +168,14 @@ fn maps_that_a_registry_spells_out_have_an_index() {
     let text = r#"syntax = "proto3"; message A { repeated BEntry b = 1;
         message BEntry { option map_entry = true; string key = 1; int32 value = 2; } message C { int32 c = 1; } }"#;
     let schema = protobuf::Schema::parse(text, &[]).unwrap();
-    assert_eq!(schema.decode(b"\x04\0\x02\x08\x07").unwrap(), r#"{"c":7}"#);
-    assert_eq!(schema.decode(b"\0\x0a\x05\x0a\x01k\x10\x01").unwrap(), r#"{"b":{"k":1}}"#);
+    assert_eq!(schema.decode(b"\x04\0\x02\x08\x07").unwrap().json, r#"{"c":7}"#);
+    assert_eq!(schema.decode(b"\0\x0a\x05\x0a\x01k\x10\x01").unwrap().json, r#"{"b":{"k":1}}"#);
 }
 
 #[test]
 fn hostile_protobuf_is_refused_before_it_is_decoded() {
     let in_any = |inner: &[u8]| field(3, &[field(1, b"x/shop.Node"), field(2, inner)].concat());
-    assert!(protobuf_schema().decode(&[&[0][..], &in_any(&field(4, &[5]))].concat()).unwrap().contains("[5]"));
+    assert!(protobuf_schema().decode(&[&[0][..], &in_any(&field(4, &[5]))].concat()).unwrap().json.contains("[5]"));
     for (message, expected) in [
         ((0..1000).fold(Vec::new(), |inner, _| field(2, &inner)), "nested deeper"),
         ((0..1000).fold(Vec::new(), |inner, _| in_any(&inner)), "nested deeper"),
@@ -186,11 +200,176 @@ fn json_is_checked_and_put_on_one_line() {
     assert!(json::on_one_line(&vec![b'['; 1_000_000]).is_err());
 }
 
+#[test]
+fn avro_input_has_other_notations_too() {
+    let time = r#"{"type":"long","logicalType":"timestamp-millis"}"#;
+    assert_eq!(avro_bytes(time, r#""1970-01-01T02:00:00.001+02:00""#).unwrap(), b"\x02");
+    assert_eq!(avro_bytes(time, "-1").unwrap(), b"\x01");
+    for number in ["15e-1", "0.015E+2"] {
+        assert_eq!(avro_bytes(DECIMAL, number), avro_bytes(DECIMAL, "1.5"), "{number}");
+    }
+}
+
+#[test]
+fn all_files_below_google_type_can_be_imported() {
+    let imports = built_in::GOOGLE_TYPES.map(|(name, _)| format!("import \"google/type/{name}.proto\";")).concat();
+    let text = format!("syntax = \"proto3\"; {imports} message M {{ google.type.DayOfWeek day = 1; }}");
+    let schema = protobuf::Schema::parse(&text, &[]).unwrap();
+    assert_eq!(schema.decode(b"\0\x08\x01").unwrap().json, r#"{"day":"MONDAY"}"#);
+}
+
+#[test]
+fn an_any_of_an_unknown_type_keeps_its_bytes() {
+    let bytes = [vec![0], field(3, &[field(1, b"x/other.E"), field(2, b"\x08\x07")].concat())].concat();
+    let content = protobuf_schema().decode(&bytes).unwrap();
+    assert!(
+        content.has_opaque_parts && content.json.contains(r#"{"type_url":"x/other.E","value":"CAc="}"#),
+        "{content:?}"
+    );
+    let mut again = Vec::new();
+    protobuf_schema().message(None).unwrap().encode(content.json.as_bytes(), &mut again).unwrap();
+    assert_eq!(again, bytes);
+}
+
+#[test]
+fn hostile_schemas_are_refused_before_they_are_compiled() {
+    for (text, expected) in [
+        ("message A {".repeat(100_000), "nested deeper"),
+        (format!("option (a) = {{ {}", "b < /* > */ ".repeat(100_000)), "nested deeper"),
+        (format!("option (a){} = 1;", ".b".repeat(100_000)), "parts"),
+        (format!("message {} {{}}", "A".repeat(100_000)), "bytes"),
+        ("message A {}".repeat(60_000), "declarations"),
+    ] {
+        let error = protobuf::Schema::parse(&text, &[]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    let long = format!(r#"{{"type":"fixed","size":1,"name":"a","namespace":"{}"}}"#, "n".repeat(2000));
+    assert!(avro::Schema::parse(&long, &[]).is_err());
+}
+
+/// Appends a number from 0 to 63.
+fn push_small(bytes: &mut Vec<u8>, number: usize) {
+    bytes.push(number as u8 * 2);
+}
+
+/// A random schema that is no union, the kind of its type, and data for it. Its names end with `#`. Types often have the same JSON.
+fn avro_branch() -> impl Strategy<Value = (String, &'static str, Vec<u8>)> {
+    let of = |kind: &'static str, logical: &str, data: &[u8]| {
+        (format!(r#"{{"type":"{kind}"{logical}}}"#), kind, data.to_vec())
+    };
+    let leaves = vec![
+        of("null", "", b""),
+        of("boolean", "", b"\x01"),
+        of("int", "", b"\x03"),
+        of("int", r#","logicalType":"date""#, b"\x03"),
+        of("long", "", b"\x03"),
+        of("long", r#","logicalType":"timestamp-millis""#, b"\x03"),
+        of("long", r#","logicalType":"local-timestamp-micros""#, b"\x03"),
+        of("float", "", &0.1_f32.to_le_bytes()),
+        of("double", "", &0.1_f64.to_le_bytes()),
+        of("double", "", &f64::NAN.to_le_bytes()),
+        of("string", "", b"\x08AAAA"),
+        of("string", "", b"\x141970-01-01"),
+        of("bytes", "", b"\x06\0\0\0"),
+        of("bytes", r#","logicalType":"decimal","precision":4,"scale":1"#, b"\x02\x01"),
+        of("enum", r#","name":"E#","symbols":["NaN","AAAA"]"#, b"\x02"),
+        of("fixed", r#","name":"F#","size":3"#, b"\0\0\0"),
+    ];
+    prop::sample::select(leaves).prop_recursive(4, 24, 3, |inner| {
+        (avro_union(inner), 0..3_u8, prop::sample::select(vec!["a", "int", "map"])).prop_map(
+            |((union, data), shape, name)| {
+                let mut bytes = Vec::new();
+                match shape {
+                    0 => (
+                        format!(r#"{{"type":"array","items":{union}}}"#),
+                        "array",
+                        [&[2][..], &data[..], &[0][..]].concat(),
+                    ),
+                    1 => {
+                        push_small(&mut bytes, 1);
+                        push_small(&mut bytes, name.len());
+                        bytes.extend(name.bytes().chain(data).chain([0]));
+                        (format!(r#"{{"type":"map","values":{union}}}"#), "map", bytes)
+                    }
+                    _ => (
+                        format!(r#"{{"type":"record","name":"R#","fields":[{{"name":"{name}","type":{union}}}]}}"#),
+                        "record",
+                        data,
+                    ),
+                }
+            },
+        )
+    })
+}
+
+/// A union of such schemas, and data for one of its branches.
+fn avro_union(
+    branch: impl Strategy<Value = (String, &'static str, Vec<u8>)>,
+) -> impl Strategy<Value = (String, Vec<u8>)> {
+    (prop::collection::vec(branch, 1..5), any::<prop::sample::Index>()).prop_map(|(mut branches, chosen)| {
+        let mut kinds = std::collections::HashSet::new();
+        branches.retain(|(_, kind, _)| kinds.insert(*kind) || *kind == "record");
+        let index = chosen.index(branches.len());
+        let mut bytes = Vec::new();
+        push_small(&mut bytes, index);
+        bytes.extend_from_slice(&branches[index].2);
+        let schemas: Vec<String> = branches.into_iter().map(|(schema, ..)| schema).collect();
+        (format!("[{}]", schemas.join(",")), bytes)
+    })
+}
+
+const SCHEMA_TOKENS: &[&str] = &[
+    "message A {",
+    "}",
+    "option (a) = {",
+    "b <",
+    ">",
+    "[",
+    "]",
+    "{\"type\":",
+    "\"a\"",
+    ",",
+    ".a",
+    ";",
+    "\"",
+    "\\",
+    "/*",
+    "*/",
+    "//",
+    "\n",
+    "optional group G = 1 {",
+    "oneof o {",
+    "1e999",
+    "-",
+];
+
 proptest! {
+    #[test]
+    fn avro_records_survive_a_round_trip((schema, bytes) in avro_union(avro_branch())) {
+        let numbered = schema.split_inclusive('#').enumerate().map(|(at, part)| part.replace('#', &at.to_string()));
+        let schema: String = numbered.collect();
+        let json = avro::decode(&avro_schema(&schema), &bytes).unwrap();
+        prop_assert_eq!(avro_bytes(&schema, &json), Ok(bytes), "{}", json);
+    }
+
+    #[test]
+    fn any_schema_or_input_fits_the_stack_and_a_limit_of_memory(
+        runs in prop::collection::vec((prop::sample::select(SCHEMA_TOKENS), prop::sample::select(vec![1_usize, 1, 30, 3000])), 0..6),
+    ) {
+        let text: String = runs.iter().map(|(token, count)| token.repeat(*count)).collect();
+        let memory = allocation_counter::measure(|| {
+            let _ = protobuf::Schema::parse(&text, &[]);
+            let _ = avro::Schema::parse(&text, &[]);
+            let _ = avro_bytes(TREE, &text);
+        });
+        // All allocations together, which also bounds the time.
+        prop_assert!(memory.bytes_total < 64 << 20, "{:?}", memory);
+    }
+
     #[test]
     fn any_bytes_decode_to_json_or_to_an_error(bytes in prop::collection::vec(prop_oneof![0..6_u8, any::<u8>()], 0..24)) {
         static SCHEMA: std::sync::LazyLock<protobuf::Schema> = std::sync::LazyLock::new(protobuf_schema);
-        for json in [avro::decode(&avro_schema(TREE), &bytes), SCHEMA.decode(&bytes)].into_iter().flatten() {
+        for json in [avro::decode(&avro_schema(TREE), &bytes), SCHEMA.decode(&bytes).map(|content| content.json)].into_iter().flatten() {
             prop_assert!(serde_json::from_str::<serde_json::Value>(&json).is_ok(), "{json}");
         }
     }

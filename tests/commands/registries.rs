@@ -2,7 +2,7 @@
 
 use crate::support::registry::FakeRegistry;
 use klamm::config::{Password, Store};
-use klamm::schema::{Error, Format, Registry, RegistryConfig, SchemaId, Selector};
+use klamm::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
 use serde_json::json;
 use std::net::TcpListener;
 use std::time::Duration;
@@ -129,4 +129,42 @@ fn unusable_responses_name_their_cause() {
     fake.add(1, "s", "JSON", "{}");
     let error = Registry::new(&config(fake.url())).unwrap().encoder(&Selector::Id(SchemaId(1)), Some("M")).unwrap_err();
     assert!(error.to_string().contains("only Protobuf schemas have messages"), "{error}");
+}
+
+#[test]
+fn a_forbidden_schema_does_not_block_others_and_a_busy_registry_is_asked_again() {
+    let fake = FakeRegistry::start();
+    fake.add(1, "s", "AVRO", r#""string""#);
+    fake.respond("/schemas/ids/2", 403, &json!({"error_code": 40301, "message": "denied"}));
+    fake.respond("/schemas/ids/3", 429, &json!({}));
+    let registry = Registry::new(&config(fake.url())).unwrap();
+    assert!(registry.decode(b"\0\0\0\0\x02").unwrap_err().to_string().contains("403 Forbidden"));
+    assert!(registry.decode(TEXT_OF_SCHEMA_1).is_ok());
+    assert!(registry.decode(b"\0\0\0\0\x03").unwrap_err().to_string().contains("429"));
+    assert_eq!(fake.requests().len(), 2 + 4);
+}
+
+#[test]
+fn schemas_are_found_by_headers_in_contexts_and_with_deleted_references() {
+    let fake = FakeRegistry::start();
+    fake.add(1, "other", "AVRO", r#""string""#);
+    let references = json!([{"name": "Size", "subject": "size", "version": 1}]);
+    fake.respond("/schemas/ids/1?subject=t-value", 200, &json!({"schema": "\"Size\"", "references": references}));
+    fake.respond("/schemas/ids/1/subjects?subject=t-value", 200, &json!([":.test:t-value"]));
+    let size = json!({"schema": r#"{"type":"enum","name":"Size","symbols":["S","L"]}"#});
+    fake.respond("/subjects/%3A.test%3Asize/versions/1?deleted=true", 200, &size);
+    let messages =
+        json!({"schemaType": "PROTOBUF", "schema": "syntax = \"proto3\"; message A {} message B { int32 b = 1; }"});
+    fake.respond("/schemas/guids/07070707-0707-0707-0707-070707070707", 200, &messages);
+    let registry = Registry::new(&config(fake.url())).unwrap();
+    let json = |topic: &str, header: Option<&[u8]>, value: &[u8]| {
+        let headers = header.map(|header| (&b"__value_schema_id"[..], Some(header)));
+        let tagged = Tagged::find(Part::Value, value, headers.into_iter()).unwrap();
+        registry.decode_tagged(&tagged, Some(Part::Value.subject(topic))).unwrap().json
+    };
+    assert_eq!(json("t", None, b"\0\0\0\0\x01\x02"), r#""L""#);
+    assert_eq!(json("u", None, TEXT_OF_SCHEMA_1), r#""a""#);
+    assert_eq!(json("u", Some(&b"\0\0\0\0\x01"[..]), b"\x02a"), r#""a""#);
+    let guid_and_indexes = [&[1_u8][..], &[7; 16][..], &[2, 2][..]].concat();
+    assert_eq!(json("u", Some(&guid_and_indexes[..]), b"\x08\x05"), r#"{"b":5}"#);
 }

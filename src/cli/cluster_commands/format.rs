@@ -128,10 +128,11 @@ impl Format {
         let mut fields: BTreeMap<String, String> =
             to_json(shown).into_iter().map(|(name, value)| (name, value.to_string())).collect();
         for (name, prefix, decoded) in [("key", "key", &decoded.key), ("payload", "value", &decoded.value)] {
-            let Some(Decoded { id, format, json }) = decoded else { continue };
+            let Some(Decoded { tag, format, json, .. }) = decoded else { continue };
             // As text, which keeps the order of fields and the digits of numbers.
             fields.insert(name.into(), json.clone());
-            fields.insert(format!("{prefix}_schema_id"), id.to_string());
+            let (field, schema) = tag.to_json_field(prefix);
+            fields.insert(field, schema.to_string());
             fields.insert(format!("{prefix}_schema_type"), format!("\"{format}\""));
         }
         let fields: Vec<String> = fields.iter().map(|(name, json)| format!("\"{name}\":{json}")).collect();

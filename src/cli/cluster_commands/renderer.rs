@@ -9,7 +9,7 @@ use super::format::{DecodedFields, Format, PrintedRecord};
 use super::{Failure, printable, usage};
 use crate::filter::Filter;
 use crate::record::RecordView;
-use crate::schema::{self, Decoded, Registry, SchemaId, schema_id};
+use crate::schema::{self, Decoded, Part, Registry, Tag, Tagged, schema_id};
 use std::collections::HashSet;
 use std::io::Write;
 
@@ -34,15 +34,17 @@ pub(super) struct Renderer {
     /// Whether control characters in records are escaped.
     pub(super) escapes: bool,
     /// The schemas that a warning has named.
-    pub(super) warned: HashSet<SchemaId>,
+    pub(super) warned: HashSet<Tag>,
 }
 
 impl Renderer {
     /// Writes a record if it matches all conditions. Returns whether it does.
     pub(super) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
         let original = shown.record;
-        let decoded =
-            DecodedFields { key: self.decode(shown, original.key)?, value: self.decode(shown, original.value)? };
+        let decoded = DecodedFields {
+            key: self.decode(shown, Part::Key, original.key)?,
+            value: self.decode(shown, Part::Value, original.value)?,
+        };
         let (key, value) =
             (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
         let record = RecordView { key, value, ..*original };
@@ -54,7 +56,7 @@ impl Renderer {
                 && self.warned.is_empty()
                 && let Some(id) = value.and_then(schema_id)
             {
-                self.warned.insert(id);
+                self.warned.insert(Tag::Id(id));
                 eprintln!(
                     "klamm: conditions apply to the bytes of records with a schema; to decode them, add --registry URL"
                 );
@@ -76,14 +78,20 @@ impl Renderer {
         Ok(true)
     }
 
-    fn decode(&mut self, shown: &PrintedRecord<'_>, field: Option<&[u8]>) -> Result<Option<Decoded>, Failure> {
+    fn decode(
+        &mut self,
+        shown: &PrintedRecord<'_>,
+        part: Part,
+        field: Option<&[u8]>,
+    ) -> Result<Option<Decoded>, Failure> {
         let Schemas::Decode(registry) = &self.schemas else { return Ok(None) };
-        let Some((bytes, id)) = field.zip(field.and_then(schema_id)) else { return Ok(None) };
-        match registry.decode(bytes) {
+        let tagged = field.and_then(|bytes| Tagged::find(part, bytes, shown.record.headers));
+        let Some(tagged) = tagged else { return Ok(None) };
+        match registry.decode_tagged(&tagged, Some(part.subject(shown.topic))) {
             Ok(decoded) => Ok(Some(decoded)),
             Err(error @ schema::Error::Unavailable { .. }) => Err(error.into()),
             Err(error) => {
-                if self.warned.len() < WARNINGS_MAX && self.warned.insert(id) {
+                if self.warned.len() < WARNINGS_MAX && self.warned.insert(tagged.tag) {
                     let PrintedRecord { topic, partition, offset, .. } = shown;
                     eprintln!("klamm: {topic}-{partition} at offset {offset} is not decoded: {}", printable(error));
                 }
@@ -96,7 +104,7 @@ impl Renderer {
         let bytes = field.filter(|_| matches!(self.schemas, Schemas::Label))?;
         let id = schema_id(bytes)?;
         if self.warned.is_empty() {
-            self.warned.insert(id);
+            self.warned.insert(Tag::Id(id));
             eprintln!("klamm: to decode records with a schema, add --registry URL; for their bytes, add --raw");
         }
         schema::label(bytes).map(|label| format!("({label})"))

@@ -2,6 +2,7 @@
 //!
 //! Invariant: nothing is allocated for an announced length. Every item adds to the JSON, whose limit therefore ends every loop.
 
+use super::encode::selects_branch;
 use super::logical::{Decimal, TimeUnit};
 use super::schema::{Named, Schema, Type};
 use crate::schema::json::{DEPTH_MAX, JsonText, too_deep};
@@ -11,7 +12,7 @@ use base64::prelude::BASE64_STANDARD;
 const TRUNCATED: &str = "it ends too early";
 
 pub(in crate::schema) fn decode(schema: &Schema, data: &[u8]) -> Result<String, String> {
-    let mut decoder = Decoder { schema, rest: data, out: JsonText::for_data(data) };
+    let mut decoder = Decoder { schema, rest: data, out: JsonText::for_data(data), trial_steps: 0 };
     if let Type::Bytes(decimal) = schema.root {
         // Confluent's serializers write a schema of only bytes without their length.
         decoder.bytes(data.len(), decimal)?;
@@ -28,6 +29,8 @@ struct Decoder<'a> {
     schema: &'a Schema,
     rest: &'a [u8],
     out: JsonText,
+    /// The work of finding out which unions must name their branch.
+    trial_steps: usize,
 }
 
 impl<'a> Decoder<'a> {
@@ -59,12 +62,20 @@ impl<'a> Decoder<'a> {
                 decoder.out.raw(":")?;
                 decoder.value(values, depth + 1)
             }),
-            Type::Union(branches) => {
-                let index = self.index()?;
-                self.value(branches.get(index).ok_or_else(|| format!("a union has no branch {index}"))?, depth)
-            }
+            Type::Union(branches) => self.union(branches, depth),
             Type::Named(index) => self.named(*index, depth),
         }
+    }
+
+    fn union(&mut self, branches: &[Type], depth: usize) -> Result<(), String> {
+        let index = self.index()?;
+        let branch = branches.get(index).ok_or_else(|| format!("a union has no branch {index}"))?;
+        let start = self.out.bytes().len();
+        self.value(branch, depth)?;
+        if selects_branch(self.schema, branches, index, &self.out.bytes()[start..], &mut self.trial_steps)? {
+            return Ok(());
+        }
+        self.out.wrap_in_object(start, self.schema.name_of(branch))
     }
 
     fn named(&mut self, index: usize, depth: usize) -> Result<(), String> {

@@ -2,29 +2,69 @@
 //!
 //! Invariants:
 //! * a field that the schema lacks is an error, so a misspelled name never silently becomes a default;
+//! * a number is never changed beyond the precision of a float or double;
 //! * a union takes the first branch that accepts the value.
 
 use super::logical::{Decimal, TimeUnit, sign_byte};
 use super::schema::{Field, Named, Schema, Type};
 use crate::schema::json::{DEPTH_MAX, too_deep};
+use crate::schema::json_tree::Json;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::Value;
+use std::str::FromStr;
 
 /// Nested unions can need exponentially many attempts.
 const STEPS_MAX: usize = 10_000_000;
+/// Defaults can make a short input arbitrarily long.
+const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The length to which an error truncates a value.
 const SHOWN_CHARACTERS: usize = 40;
 
 pub(in crate::schema) fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
-    let json: Value = serde_json::from_slice(json).map_err(|error| format!("it is not JSON: {error}"))?;
-    let mut encoder = Encoder { schema, out, steps: 0, depth: 0, is_default: false };
+    let json = Json::parse(json).map_err(|error| format!("it is not JSON: {error}"))?;
+    let mut encoder = Encoder { schema, out, steps: 0, depth: 0, is_default: false, is_trial: false };
     let encoded = match schema.root {
         // Confluent's serializers write a schema of only bytes without their length.
         Type::Bytes(decimal) => encoder.bytes(&json, decimal).map(|bytes| encoder.out.extend(bytes)),
         _ => encoder.value(&schema.root, &json),
     };
     encoded.map_err(|Mismatch { path, reason }| format!("${path}: {reason}"))
+}
+
+/// Whether encoding the JSON of a branch would select that branch again. `steps` counts the work for all unions of a record.
+pub(super) fn selects_branch(
+    schema: &Schema,
+    branches: &[Type],
+    index: usize,
+    text: &[u8],
+    steps: &mut usize,
+) -> Result<bool, String> {
+    let key = text.strip_prefix(b"{\"").unwrap_or_default();
+    let looks_named =
+        !key.is_empty() && branches.iter().any(|branch| key.starts_with(schema.name_of(branch).as_bytes()));
+    *steps += branches.len();
+    if !looks_named && (text == b"null" || branches[..index].iter().all(|branch| matches!(branch, Type::Null))) {
+        return Ok(true);
+    }
+    let json = Json::parse(text).map_err(|error| error.to_string())?;
+    let mut out = Vec::new();
+    let mut encoder =
+        Encoder { schema, out: &mut out, steps: *steps + text.len() / 16, depth: 0, is_default: false, is_trial: true };
+    let mut rivals = named_branch(schema, branches, &json).into_iter().chain((0..index).map(|at| (at, &json)));
+    let has_rival = rivals.any(|(at, value)| encoder.value(&branches[at], value).is_ok());
+    *steps = encoder.steps;
+    if *steps > STEPS_MAX {
+        Err("telling the branches of its unions apart takes too long".into())
+    } else {
+        Ok(!has_rival)
+    }
+}
+
+/// The branch that an object with a single field names, and the value of that field.
+fn named_branch<'a>(schema: &Schema, branches: &[Type], json: &'a Json) -> Option<(usize, &'a Json)> {
+    let Json::Object(fields) = json else { return None };
+    let [(name, value)] = &fields[..] else { return None };
+    Some((branches.iter().position(|branch| schema.name_of(branch) == name.as_str())?, value))
 }
 
 struct Mismatch {
@@ -38,10 +78,10 @@ impl Mismatch {
         Mismatch { path: String::new(), reason }
     }
 
-    fn expected(wanted: &str, found: &Value) -> Mismatch {
+    fn expected(wanted: &str, found: &Json) -> Mismatch {
         let found = match found {
-            Value::Array(_) => "an array".to_owned(),
-            Value::Object(_) => "an object".to_owned(),
+            Json::Array(_) => "an array".to_owned(),
+            Json::Object(_) => "an object".to_owned(),
             other => other.to_string().chars().take(SHOWN_CHARACTERS).collect(),
         };
         Mismatch::new(format!("expected {wanted}, found {found}"))
@@ -59,32 +99,45 @@ struct Encoder<'a> {
     depth: usize,
     /// Whether the value is the default of a field. A schema writes bytes as characters up to U+00FF.
     is_default: bool,
+    /// Whether nobody reads the errors.
+    is_trial: bool,
 }
 
 impl Encoder<'_> {
-    fn value(&mut self, kind: &Type, json: &Value) -> Result<(), Mismatch> {
-        self.steps += 1;
+    fn value(&mut self, kind: &Type, json: &Json) -> Result<(), Mismatch> {
+        self.steps += 1 + json.as_str().map_or(0, str::len) / 16;
+        if self.out.len() > OUTPUT_BYTES_MAX {
+            return Err(Mismatch::new(format!("the record would be longer than {OUTPUT_BYTES_MAX} bytes")));
+        }
         if self.steps > STEPS_MAX {
             return Err(Mismatch::new("too many branches of unions are possible: name them".into()));
         }
         let expected = |wanted: &str| Mismatch::expected(wanted, json);
         match kind {
-            Type::Null => json.as_null().ok_or_else(|| expected("null"))?,
-            Type::Boolean => self.out.push(json.as_bool().ok_or_else(|| expected("true or false"))?.into()),
+            Type::Null if *json == Json::Null => {}
+            Type::Null => return Err(expected("null")),
+            Type::Boolean => {
+                let Json::Bool(value) = json else { return Err(expected("true or false")) };
+                self.out.push(u8::from(*value));
+            }
             Type::Int(unit) => {
                 let number = integer(json, *unit).filter(|number| i32::try_from(*number).is_ok());
-                self.long(number.ok_or_else(|| expected(unit.map_or("an int", |_| "a date such as 2026-12-24")))?);
+                self.long(number.ok_or_else(|| expected(unit.map_or("an int", TimeUnit::example)))?);
             }
             Type::Long(unit) => {
-                let wanted = unit.map_or("a long", |_| "a time such as 2026-12-24T18:30:00Z");
+                let wanted = unit.map_or("a long", TimeUnit::example);
                 self.long(integer(json, *unit).ok_or_else(|| expected(wanted))?);
             }
-            Type::Float => self.out.extend((float(json).ok_or_else(|| expected("a number"))? as f32).to_le_bytes()),
-            Type::Double => self.out.extend(float(json).ok_or_else(|| expected("a number"))?.to_le_bytes()),
+            Type::Float => self
+                .out
+                .extend(float::<f32>(json).ok_or_else(|| expected("a number in the range of a float"))?.to_le_bytes()),
+            Type::Double => self
+                .out
+                .extend(float::<f64>(json).ok_or_else(|| expected("a number in the range of a double"))?.to_le_bytes()),
             Type::Bytes(decimal) => self.bytes(json, *decimal).map(|bytes| self.with_length(&bytes))?,
             Type::String => self.with_length(json.as_str().ok_or_else(|| expected("a string"))?.as_bytes()),
             Type::Array(kind) => {
-                let items = json.as_array().ok_or_else(|| expected("an array"))?;
+                let Json::Array(items) = json else { return Err(expected("an array")) };
                 self.begin_block(items.len());
                 for (at, item) in items.iter().enumerate() {
                     self.nested(kind, item).map_err(|error| error.under(format_args!("[{at}]")))?;
@@ -92,7 +145,7 @@ impl Encoder<'_> {
                 self.long(0);
             }
             Type::Map(kind) => {
-                let entries = json.as_object().ok_or_else(|| expected("an object"))?;
+                let Json::Object(entries) = json else { return Err(expected("an object")) };
                 self.begin_block(entries.len());
                 for (key, value) in entries {
                     self.with_length(key.as_bytes());
@@ -106,18 +159,19 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn nested(&mut self, kind: &Type, json: &Value) -> Result<(), Mismatch> {
+    fn nested(&mut self, kind: &Type, json: &Json) -> Result<(), Mismatch> {
         self.depth += 1;
         let encoded = if self.depth > DEPTH_MAX { Err(Mismatch::new(too_deep())) } else { self.value(kind, json) };
         self.depth -= 1;
         encoded
     }
 
-    fn named(&mut self, index: usize, json: &Value) -> Result<(), Mismatch> {
+    fn named(&mut self, index: usize, json: &Json) -> Result<(), Mismatch> {
         match &self.schema.named[index].1 {
             Named::Record(fields) => self.record(fields, json)?,
             Named::Enum(symbols) => {
-                let index = symbols.iter().position(|symbol| json == symbol);
+                self.steps += symbols.len() / 16;
+                let index = symbols.iter().position(|symbol| json.as_str() == Some(symbol.as_str()));
                 let expected = || Mismatch::expected(&format!("one of {}", symbols.join(", ")), json);
                 self.long(index.ok_or_else(expected)? as i64);
             }
@@ -132,15 +186,24 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn record(&mut self, fields: &[Field], json: &Value) -> Result<(), Mismatch> {
-        let object = json.as_object().ok_or_else(|| Mismatch::expected("an object", json))?;
-        if let Some(unknown) = object.keys().find(|key| fields.iter().all(|field| field.name != **key)) {
+    fn record(&mut self, fields: &[Field], json: &Json) -> Result<(), Mismatch> {
+        let Json::Object(object) = json else { return Err(Mismatch::expected("an object", json)) };
+        self.steps += fields.len() * object.len() / 1024;
+        if self.steps > STEPS_MAX {
+            return Err(Mismatch::new("it has too many fields".into()));
+        }
+        if let Some((unknown, _)) = object.iter().find(|(key, _)| fields.iter().all(|field| field.name != *key)) {
+            if self.is_trial {
+                return Err(Mismatch::new(String::new()));
+            }
+            // Looking for a similar name is slow.
+            self.steps += fields.len() * (1 + unknown.len() / 16);
             let known = fields.iter().map(|field| field.name.as_str());
             return Err(Mismatch::new(crate::config::unknown_name("field", unknown, known)));
         }
         for Field { name, kind, default } in fields {
-            let encoded = match (object.get(name), default) {
-                (Some(value), _) => self.nested(kind, value),
+            let encoded = match (object.iter().rfind(|(key, _)| key == name), default) {
+                (Some((_, value)), _) => self.nested(kind, value),
                 (None, Some(default)) => {
                     let was_default = std::mem::replace(&mut self.is_default, true);
                     let encoded = self.nested(kind, default);
@@ -154,11 +217,9 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn union(&mut self, branches: &[Type], json: &Value) -> Result<(), Mismatch> {
+    fn union(&mut self, branches: &[Type], json: &Json) -> Result<(), Mismatch> {
         let schema = self.schema;
-        let named = json.as_object().filter(|object| object.len() == 1).and_then(|object| {
-            branches.iter().enumerate().find_map(|(at, branch)| Some((at, object.get(schema.name_of(branch))?)))
-        });
+        let named = named_branch(schema, branches, json);
         let start = self.out.len();
         let mut errors = Vec::new();
         for (at, value) in named.into_iter().chain((0..branches.len()).map(|at| (at, json))) {
@@ -180,7 +241,7 @@ impl Encoder<'_> {
         }))
     }
 
-    fn bytes(&self, json: &Value, decimal: Option<Decimal>) -> Result<Vec<u8>, Mismatch> {
+    fn bytes(&self, json: &Json, decimal: Option<Decimal>) -> Result<Vec<u8>, Mismatch> {
         let bytes = match (json.as_str(), decimal) {
             (Some(text), _) if self.is_default => text.chars().map(|c| u8::try_from(c).ok()).collect(),
             (_, Some(decimal)) => return decimal.parse(json).map_err(|wanted| Mismatch::expected(&wanted, json)),
@@ -210,15 +271,17 @@ impl Encoder<'_> {
     }
 }
 
-fn integer(json: &Value, unit: Option<TimeUnit>) -> Option<i64> {
-    json.as_i64().or_else(|| unit?.parse(json.as_str()?))
+fn integer(json: &Json, unit: Option<TimeUnit>) -> Option<i64> {
+    if let Json::Number(text) = json { text.parse().ok() } else { unit?.parse(json.as_str()?) }
 }
 
-fn float(json: &Value) -> Option<f64> {
-    match json.as_str() {
-        Some("NaN") => Some(f64::NAN),
-        Some("Infinity") => Some(f64::INFINITY),
-        Some("-Infinity") => Some(f64::NEG_INFINITY),
-        _ => json.as_f64(),
-    }
+/// `None` for a number that would become infinite or zero.
+fn float<F: FromStr + Copy + Into<f64>>(json: &Json) -> Option<F> {
+    let Json::Number(text) = json else {
+        return json.as_str().filter(|text| ["NaN", "Infinity", "-Infinity"].contains(text))?.parse().ok();
+    };
+    let number: F = text.parse().ok()?;
+    let wide: f64 = number.into();
+    let is_zero = !text.split(['e', 'E']).next()?.contains(|digit: char| matches!(digit, '1'..='9'));
+    (wide.is_finite() && (wide != 0.0 || is_zero)).then_some(number)
 }

@@ -1,24 +1,25 @@
 //! The logical types of Avro that people cannot read as their underlying type: decimals, dates and timestamps.
 
+use crate::schema::json_tree::Json;
+use crate::types::IsoTime;
 use serde_json::Value;
-use std::time::{Duration, UNIX_EPOCH};
 
-/// The first second of the year 10000.
-const SECONDS_MAX: i128 = 253_402_300_800;
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 /// Every number with this many digits survives a conversion to a double, which most JSON parsers make.
 const EXACT_DIGITS: usize = 15;
 /// Longer decimals are shown as bytes.
 const DECIMAL_BYTES_MAX: usize = 64;
 const SCALE_MAX: u64 = 150;
+const EXPONENT_MAX: isize = 1000;
 
 /// The unit of a time since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeUnit {
     Days,
-    Millis,
-    Micros,
-    Nanos,
+    /// With this many digits after the point of the seconds.
+    Utc(u32),
+    /// The same in a time zone that the data does not name.
+    Local(u32),
 }
 
 impl TimeUnit {
@@ -27,40 +28,54 @@ impl TimeUnit {
     }
 
     pub(super) fn of_long(logical_type: &str) -> Option<TimeUnit> {
-        match logical_type {
-            "timestamp-millis" => Some(TimeUnit::Millis),
-            "timestamp-micros" => Some(TimeUnit::Micros),
-            "timestamp-nanos" => Some(TimeUnit::Nanos),
+        let (kind, unit) = logical_type.rsplit_once('-')?;
+        let digits = match unit {
+            "millis" => 3,
+            "micros" => 6,
+            "nanos" => 9,
+            _ => return None,
+        };
+        match kind {
+            "timestamp" => Some(TimeUnit::Utc(digits)),
+            "local-timestamp" => Some(TimeUnit::Local(digits)),
             _ => None,
+        }
+    }
+
+    /// What an error asks for.
+    pub(super) fn example(self) -> &'static str {
+        match self {
+            TimeUnit::Days => "a date such as 2026-12-24",
+            TimeUnit::Utc(_) => "a time such as 2026-12-24T18:30:00Z",
+            TimeUnit::Local(_) => "a time without an offset, such as 2026-12-24T18:30:00",
         }
     }
 
     fn nanos(self) -> i128 {
         match self {
             TimeUnit::Days => 86_400 * NANOS_PER_SECOND,
-            TimeUnit::Millis => 1_000_000,
-            TimeUnit::Micros => 1000,
-            TimeUnit::Nanos => 1,
+            TimeUnit::Utc(digits) | TimeUnit::Local(digits) => NANOS_PER_SECOND / 10_i128.pow(digits),
         }
     }
 
-    /// `None` outside of the years 1970 to 9999.
+    /// `None` outside of the years 0 to 9999.
     pub(super) fn format(self, count: i64) -> Option<String> {
-        let nanos = i128::from(count) * self.nanos();
-        let nanos = Some(nanos).filter(|nanos| (0..SECONDS_MAX * NANOS_PER_SECOND).contains(nanos))?;
-        let time = UNIX_EPOCH + Duration::new((nanos / NANOS_PER_SECOND) as u64, (nanos % NANOS_PER_SECOND) as u32);
+        let nanos = i128::from(count).checked_mul(self.nanos())?;
         Some(match self {
-            TimeUnit::Days => humantime::format_rfc3339_seconds(time).to_string().chars().take(10).collect(),
-            TimeUnit::Millis => humantime::format_rfc3339_millis(time).to_string(),
-            TimeUnit::Micros => humantime::format_rfc3339_micros(time).to_string(),
-            TimeUnit::Nanos => humantime::format_rfc3339_nanos(time).to_string(),
+            TimeUnit::Days => IsoTime::format(nanos, 0)?.chars().take(10).collect(),
+            TimeUnit::Utc(digits) => IsoTime::format(nanos, digits as usize)? + "Z",
+            TimeUnit::Local(digits) => IsoTime::format(nanos, digits as usize)?,
         })
     }
 
+    /// Digits beyond the unit are cut off, as serializers do.
     pub(super) fn parse(self, text: &str) -> Option<i64> {
-        let text = if self == TimeUnit::Days { format!("{text}T00:00:00Z") } else { text.to_owned() };
-        let since = humantime::parse_rfc3339_weak(&text).ok()?.duration_since(UNIX_EPOCH).ok()?;
-        i64::try_from(i128::try_from(since.as_nanos()).ok()? / self.nanos()).ok()
+        let time = IsoTime::parse(text).filter(|time| match self {
+            TimeUnit::Days => !time.has_time,
+            TimeUnit::Utc(_) => time.has_time,
+            TimeUnit::Local(_) => time.has_time && !time.has_offset,
+        })?;
+        i64::try_from(time.nanos.div_euclid(self.nanos())).ok()
     }
 }
 
@@ -108,11 +123,11 @@ impl Decimal {
     }
 
     /// The shortest bytes of a JSON number, or of a string with one. Nothing is rounded.
-    pub(super) fn parse(self, json: &Value) -> Result<Vec<u8>, String> {
-        let text = match (json, json.as_f64()) {
-            (Value::String(text), _) => text.clone(),
-            (_, Some(number)) if json.is_f64() => number.to_string(),
-            _ => json.to_string(),
+    pub(super) fn parse(self, json: &Json) -> Result<Vec<u8>, String> {
+        let (text, is_float) = match json {
+            Json::String(text) => (text.clone(), false),
+            Json::Number(text) => (without_exponent(text).unwrap_or_default(), text.contains(['.', 'e', 'E'])),
+            Json::Null | Json::Bool(_) | Json::Array(_) | Json::Object(_) => (String::new(), false),
         };
         let unsigned = text.strip_prefix('-').unwrap_or(&text);
         let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
@@ -125,7 +140,8 @@ impl Decimal {
         {
             return Err(format!("a decimal with at most {} digits, {} after the point", self.precision, self.scale));
         }
-        if json.is_f64() && significant.trim_end_matches('0').len() > EXACT_DIGITS {
+        // A tool such as jq may have rounded it.
+        if is_float && significant.trim_end_matches('0').len() > EXACT_DIGITS {
             return Err(format!("a string for a decimal with more than {EXACT_DIGITS} digits"));
         }
         let mut bytes = vec![0; DECIMAL_BYTES_MAX];
@@ -142,6 +158,18 @@ impl Decimal {
         let repeats_sign = |pair: &&[u8]| pair[0] == sign_byte(&pair[1..]);
         Ok(bytes[bytes.windows(2).take_while(repeats_sign).count()..].to_vec())
     }
+}
+
+/// A JSON number such as `1.5e-2` as `0.015`.
+fn without_exponent(number: &str) -> Option<String> {
+    let Some((mantissa, exponent)) = number.split_once(['e', 'E']) else { return Some(number.to_owned()) };
+    let exponent: isize = exponent.parse().ok().filter(|exponent| (-EXPONENT_MAX..=EXPONENT_MAX).contains(exponent))?;
+    let (sign, unsigned) = mantissa.split_at(usize::from(mantissa.starts_with('-')));
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let zeros = "0".repeat(exponent.unsigned_abs());
+    let mut digits = format!("{zeros}{whole}{fraction}{zeros}");
+    digits.insert((zeros.len() + whole.len()).checked_add_signed(exponent)?, '.');
+    Some(format!("{sign}{digits}"))
 }
 
 /// The byte that extends a number in two's complement.

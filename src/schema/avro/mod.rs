@@ -2,10 +2,10 @@
 //!
 //! | Avro | JSON |
 //! |---|---|
-//! | union | the value of its branch. Input can also name the branch, as in `{"string": "a"}` |
+//! | union | the value of its branch, or `{"BRANCH": value}` if the value alone would select another branch |
 //! | bytes, fixed | base64 |
 //! | decimal | a number, or a string if it has more than 15 digits |
-//! | date, timestamp | a string in RFC 3339 from 1970 to 9999, otherwise the number |
+//! | date, timestamp | a string in RFC 3339 in the years 0 to 9999, otherwise the number. Local timestamps have no `Z` |
 //! | float, double | a number, `"NaN"`, `"Infinity"` or `"-Infinity"` |
 //!
 //! The `apache-avro` crate is not used because its limits for untrusted data are global to the process, and Klamm is also a library.

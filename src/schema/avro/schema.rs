@@ -3,8 +3,12 @@
 //! Invariants: each [`Type::Named`] is an index into [`Schema::named`], and no branch of a union is a union.
 
 use super::logical::{Decimal, TimeUnit};
+use crate::schema::json_tree::Json;
 use serde_json::Value;
 use std::collections::HashMap;
+
+/// Of a name with its namespace, which every type within that namespace repeats.
+const NAME_BYTES_MAX: usize = 1000;
 
 #[derive(Debug)]
 pub(in crate::schema) struct Schema {
@@ -40,7 +44,7 @@ pub(super) enum Named {
 pub(super) struct Field {
     pub(super) name: String,
     pub(super) kind: Type,
-    pub(super) default: Option<Value>,
+    pub(super) default: Option<Json>,
 }
 
 impl Schema {
@@ -126,6 +130,9 @@ impl Parser {
     fn define(&mut self, json: &Value, namespace: &str) -> Result<usize, String> {
         let name = json["name"].as_str().ok_or("a record, enum or fixed type has no name")?;
         let name = full_name(name, json["namespace"].as_str().unwrap_or(namespace));
+        if name.len() > NAME_BYTES_MAX {
+            return Err(format!("a name is longer than {NAME_BYTES_MAX} bytes"));
+        }
         let list = |key: &str| json[key].as_array().ok_or_else(|| format!("{name} has no {key}"));
         // The name is defined before the fields, which can refer to it.
         let index = self.named.len();
@@ -145,7 +152,8 @@ impl Parser {
                 let fields = list("fields")?.iter().map(|field| {
                     let name = field["name"].as_str().ok_or_else(|| format!("a field of {name} has no name"))?;
                     let kind = self.parse(&field["type"], namespace)?;
-                    Ok(Field { name: name.to_owned(), kind, default: field.get("default").cloned() })
+                    let default = field.get("default").and_then(|value| Json::parse(value.to_string().as_bytes()).ok());
+                    Ok(Field { name: name.to_owned(), kind, default })
                 });
                 Named::Record(fields.collect::<Result<_, String>>()?)
             }

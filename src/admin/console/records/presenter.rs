@@ -6,7 +6,7 @@ use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
 use crate::config::MaskedField;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
-use crate::schema::{self, Registry, SchemaId};
+use crate::schema::{self, Part, Registry, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
 use serde_json::Value;
 use serde_json_path::JsonPath;
@@ -19,7 +19,8 @@ const MASK: &str = "***";
 /// How a key or value in Confluent's format was decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Encoding {
-    pub(super) id: SchemaId,
+    pub(super) tag: Tag,
+    has_opaque_parts: bool,
     /// `None` without a registry.
     pub(super) decoded: Option<Result<schema::Format, schema::Error>>,
 }
@@ -32,8 +33,8 @@ impl Encoding {
     /// Such as `Avro, schema 42`.
     pub(super) fn label(&self) -> String {
         match &self.decoded {
-            Some(Ok(format)) => format!("{format}, schema {}", self.id),
-            Some(Err(_)) | None => format!("Confluent format, schema {}", self.id),
+            Some(Ok(format)) => format!("{format}, schema {}", self.tag),
+            Some(Err(_)) | None => format!("Confluent format, schema {}", self.tag),
         }
     }
 }
@@ -52,6 +53,7 @@ pub(super) struct Shown<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Presenter {
     registry: Option<Arc<Result<Registry, schema::Error>>>,
+    topic: String,
     /// Whether the records are the broker's own. They start with a version, which looks like the start of Confluent's format.
     is_internal: bool,
     masks: Vec<MaskedField>,
@@ -63,6 +65,7 @@ impl Presenter {
         let admin = &visit.services().config.admin;
         Presenter {
             registry: visit.running.registry.clone().filter(|_| admin.shows_records),
+            topic: topic.to_owned(),
             is_internal: is_internal(topic),
             masks: admin.masks.iter().filter(|mask| mask.applies_to(topic)).map(|mask| mask.field.clone()).collect(),
             hides_records: !admin.shows_records,
@@ -101,11 +104,16 @@ impl Presenter {
     /// Calls `work` with the record as viewers see it. May wait for the schema registry.
     pub(super) fn present<T>(&self, stored: &RecordView<'_>, work: impl FnOnce(&Shown<'_>) -> T) -> T {
         let ((mut key, mut key_encoding), (mut value, mut value_encoding)) =
-            (self.decode(stored.key), self.decode(stored.value));
+            (self.decode(stored, Part::Key, stored.key), self.decode(stored, Part::Value, stored.value));
         if self.masks.contains(&MaskedField::Key) {
             (key, key_encoding) = (key.and(Some(MASK.as_bytes().into())), None);
         }
-        if let Some(masked) = value.as_deref().and_then(|value| self.mask_value(value)) {
+        let is_opaque =
+            value_encoding.as_ref().is_some_and(|encoding| encoding.has_opaque_parts || !encoding.is_decoded());
+        if is_opaque && self.masks.iter().any(|mask| matches!(mask, MaskedField::Path(_))) {
+            value = Some(MASK.as_bytes().into());
+            value_encoding = None;
+        } else if let Some(masked) = value.as_deref().and_then(|value| self.mask_value(value)) {
             value = Some(masked.into());
             // The error of a value that could not be decoded may quote it.
             value_encoding = value_encoding.filter(Encoding::is_decoded);
@@ -121,17 +129,28 @@ impl Presenter {
         work(&Shown { record, key_encoding, value_encoding, stored, is_hidden: self.hides_records })
     }
 
-    fn decode<'a>(&self, stored: Option<&'a [u8]>) -> (Option<Cow<'a, [u8]>>, Option<Encoding>) {
-        let Some((bytes, id)) = stored.zip(stored.filter(|_| !self.is_internal).and_then(schema::schema_id)) else {
+    fn decode<'a>(
+        &self,
+        record: &RecordView<'_>,
+        part: Part,
+        stored: Option<&'a [u8]>,
+    ) -> (Option<Cow<'a, [u8]>>, Option<Encoding>) {
+        let tagged = stored.filter(|_| !self.is_internal).and_then(|bytes| Tagged::find(part, bytes, record.headers));
+        // With its schema in a header, a value can be readable as it is.
+        let has_prefix = stored.and_then(schema::schema_id).is_some();
+        let Some(tagged) = tagged.filter(|_| has_prefix || self.registry.is_some()) else {
             return (stored.map(Cow::from), None);
         };
-        let decoded = self.registry.as_deref().map(|registry| registry.as_ref().map_err(Clone::clone)?.decode(bytes));
+        let decoded = self.registry.as_deref().map(|registry| {
+            registry.as_ref().map_err(Clone::clone)?.decode_tagged(&tagged, Some(part.subject(&self.topic)))
+        });
+        let has_opaque_parts = matches!(&decoded, Some(Ok(decoded)) if decoded.has_opaque_parts);
         let (shown, decoded) = match decoded {
-            Some(Ok(decoded)) => (decoded.json.into_bytes().into(), Some(Ok(decoded.format))),
-            Some(Err(error)) => (bytes.into(), Some(Err(error))),
-            None => (bytes.into(), None),
+            Some(Ok(decoded)) => (Some(Cow::from(decoded.json.into_bytes())), Some(Ok(decoded.format))),
+            Some(Err(error)) => (stored.map(Cow::from), Some(Err(error))),
+            None => (stored.map(Cow::from), None),
         };
-        (Some(shown), Some(Encoding { id, decoded }))
+        (shown, Some(Encoding { tag: tagged.tag, has_opaque_parts, decoded }))
     }
 
     /// The masked value; `None` if no rule changes it.

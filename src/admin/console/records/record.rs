@@ -155,12 +155,12 @@ impl Record {
                 Some(_) | None => object.insert(name.into(), lossy(field)),
             };
         }
-        for (name, encoding) in [("key_schema_id", &self.key_encoding), ("value_schema_id", &self.value_encoding)] {
+        for (name, encoding) in [("key", &self.key_encoding), ("value", &self.value_encoding)] {
             object.extend(
                 encoding
                     .iter()
                     .filter(|encoding| encoding.is_decoded())
-                    .map(|encoding| (name.to_owned(), encoding.id.0.into())),
+                    .map(|encoding| encoding.tag.to_json_field(name)),
             );
         }
         object

@@ -15,7 +15,7 @@ use crate::admin::console::topics;
 use crate::admin::console::visit::Visit;
 use crate::handlers::produce_one;
 use crate::record::{BatchBuilder, partition_of};
-use crate::schema::{self, SchemaId, Selector};
+use crate::schema::{self, Part, SchemaId, Selector, Tagged};
 use crate::security::Operation;
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
 use axum::extract::Path;
@@ -124,7 +124,7 @@ pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
             "This record is too large to edit here. To copy it unchanged, search for it and use “Copy to a topic”.";
         return Err(Problem::bad("offset", sentence));
     }
-    let decoded = record.value.as_deref().and_then(|value| decode(visit, value));
+    let decoded = decode(visit, topic, &record);
     if decoded.is_some() {
         record.value = None;
     }
@@ -137,16 +137,24 @@ pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
         coding,
         key: record.key.as_deref().map(|key| coding.encode(key)),
         headers: record.headers.iter().map(header).collect(),
-        schema: decoded.as_ref().map(|decoded| decoded.id.0),
-        value: decoded.map(|decoded| decoded.json).or_else(|| record.value.map(|value| coding.encode(&value))),
+        schema: decoded.as_ref().map(|(id, _)| id.0),
+        value: decoded.map(|(_, json)| json).or_else(|| record.value.map(|value| coding.encode(&value))),
     })
 }
 
-/// The value as JSON, if the form can encode it again.
-fn decode(visit: &Visit, value: &[u8]) -> Option<schema::Decoded> {
-    let decoded = visit.running.registry.as_deref()?.as_ref().ok()?.decode(value).ok()?;
-    // After the schema's id, a zero selects the first message of a Protobuf schema. The form encodes no other.
-    (decoded.format != schema::Format::Protobuf || value.get(5) == Some(&0)).then_some(decoded)
+/// The schema of the value and the value as JSON, if the form can encode it again without a change.
+fn decode(visit: &Visit, topic: &str, record: &RecordContent) -> Option<(SchemaId, String)> {
+    let registry = visit.running.registry.as_deref()?.as_ref().ok()?;
+    let value = record.value.as_deref()?;
+    let id = schema::schema_id(value)?;
+    let headers = record.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref()));
+    let tagged = Tagged::find(Part::Value, value, headers)?;
+    let decoded = registry.decode_tagged(&tagged, Some(Part::Value.subject(topic))).ok()?;
+    let again = registry.encoder(&Selector::Id(id), None).ok()?.encode(decoded.json.as_bytes()).ok()?;
+    // The entries of Protobuf's maps have no order. Fields that the schema lacks would make the message shorter.
+    let is_reordered =
+        decoded.format == schema::Format::Protobuf && again.len() == value.len() && again.get(..6) == value.get(..6);
+    (again == value || is_reordered).then_some((id, decoded.json))
 }
 
 impl Page for Draft {
