@@ -51,3 +51,12 @@ fn patterns_select_topics_also_later_ones() {
         });
     }
 }
+
+#[test]
+fn produce_names_an_invalid_line_and_writes_those_before_it() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.write("lines", "{\"value\": \"a\"}\n\n{\"value\": \n{\"value\": \"c\"}\n");
+    shell.fails("klamm produce partly -J < lines", 2, "line 3: could not send");
+    assert_eq!(shell.output("klamm consume partly -e"), "a\n");
+}

@@ -4,7 +4,7 @@
 
 use super::{Failure, usage};
 use crate::client::Settings;
-use crate::schema::{Encoder, Registry, RegistryConfig, SchemaId, Selector};
+use crate::schema::{Encoder, Part, Registry, RegistryConfig, SchemaId, Selector};
 use clap::Args;
 use std::borrow::Cow;
 
@@ -88,6 +88,19 @@ impl Encoders {
             "the input was decoded with a schema: add {} to encode it again, or copy the bytes with `klamm consume --raw`",
             OPTIONS[at]
         )))
+    }
+
+    /// Checks that no header names a schema for a field that gets an id in front. Readers would take that id for data.
+    pub(super) fn check_headers(&self, headers: &[(&str, Option<&[u8]>)]) -> Result<(), Failure> {
+        for (encoder, part) in self.0.iter().zip([Part::Key, Part::Value]) {
+            if encoder.is_some() && headers.iter().any(|(name, _)| *name == part.header()) {
+                let header = part.header();
+                return Err(usage(format!(
+                    "the header {header} names a schema: remove it, or copy the bytes with `klamm consume --raw`"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Encodes a key and a value. Null stays null.

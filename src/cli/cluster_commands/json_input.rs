@@ -2,14 +2,16 @@
 //!
 //! Invariants:
 //! * a record is a tombstone only if its value is an explicit `null`;
+//! * numbers keep their digits, and fields their order;
 //! * an unknown field is an error, because its name may be misspelt.
 
+use crate::schema::Json;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value};
 
-/// The position and schema of the original record, which do not apply to the new one.
-const IGNORED: [&str; 7] = ["topic", "partition", "offset", "tstype", "broker", "key_schema_id", "value_schema_id"];
+/// The position of the original record, which does not apply to the new one.
+const IGNORED: [&str; 5] = ["topic", "partition", "offset", "tstype", "broker"];
 
 /// A header's name and optional value.
 type Header = (String, Option<Vec<u8>>);
@@ -23,7 +25,7 @@ pub(super) struct JsonRecord {
     pub(super) headers: Vec<Header>,
     /// Milliseconds since 1970.
     pub(super) timestamp: Option<i64>,
-    /// Whether `klamm consume` has decoded the key and the value with a schema. Such a field is its JSON text, even if it is a string.
+    /// Whether the key and the value were decoded with a schema. Such a field is JSON text.
     pub(super) was_decoded: [bool; 2],
 }
 
@@ -36,15 +38,24 @@ impl JsonRecord {
         let mut object: Map<String, Value> = match serde_json::from_slice(line) {
             Ok(Value::Object(object)) => object,
             Ok(_) => return Err(r#"expected an object, such as {"key": "a", "value": "b"}"#.into()),
-            Err(error) => return Err(format!("invalid JSON: {error}")),
+            Err(error) => return Err(format!("invalid JSON: {error}").replace(" at line 1 column", " at column")),
         };
-        let was_decoded = [("key_schema_type", "key"), ("value_schema_type", "payload")].map(|(marker, name)| {
-            let field = object.remove(marker).and_then(|_| object.get_mut(name));
-            field.map(|field| *field = field.to_string().into()).is_some()
+        let was_decoded = [("key", "key"), ("value", "payload")].map(|(part, name)| {
+            // `klamm consume` adds the type, and writes the JSON itself. A download of the console has it in a string.
+            let is_embedded = object.remove(&format!("{part}_schema_type")).is_some();
+            let schemas = ["id", "guid"].map(|kind| object.remove(&format!("{part}_schema_{kind}")));
+            if is_embedded && let Some(text) = Json::field_text(line, name) {
+                object.insert(name.into(), String::from_utf8_lossy(text).into());
+            }
+            let has_schema = is_embedded || schemas.iter().flatten().any(|schema| !schema.is_null());
+            has_schema && object.get(name).is_some_and(|field| !field.is_null())
         });
+        for name in ["key", "value", "payload"] {
+            restore_text(&mut object, line, name);
+        }
         let key = take_bytes(&mut object, &["key"])?.flatten();
         let value = take_bytes(&mut object, &["value", "payload"])?;
-        let headers = object.remove("headers").map_or(Ok(Vec::new()), headers)?;
+        let headers = take_headers(&mut object)?;
         let timestamp = match object.remove("ts") {
             None | Some(Value::Null) => None,
             Some(ts) => Some(ts.as_i64().ok_or("ts must be a timestamp in milliseconds since 1970")?),
@@ -61,6 +72,36 @@ impl JsonRecord {
         let value = value.ok_or(r#"the value is missing: for a tombstone, use "value": null"#)?;
         Ok(JsonRecord { key, value, headers, timestamp, was_decoded })
     }
+}
+
+/// Replaces a key or value that is not a string with its text, which a `Value` would round and reorder.
+fn restore_text(object: &mut Map<String, Value>, line: &[u8], name: &str) {
+    let Some(field) = object.get_mut(name).filter(|field| !field.is_string() && !field.is_null()) else { return };
+    if let Some(exact) = Json::field_text(line, name).and_then(|text| Json::parse(text).ok()) {
+        *field = exact.to_string().into();
+    }
+}
+
+/// Removes the headers. If some are not UTF-8, `headers_base64` has the exact bytes of all.
+fn take_headers(object: &mut Map<String, Value>) -> Result<Vec<Header>, String> {
+    let readable = object.remove("headers").map(headers).transpose()?;
+    let Some(encoded) = object.remove("headers_base64") else { return Ok(readable.unwrap_or_default()) };
+    let decode = |text: &[u8]| {
+        BASE64_STANDARD.decode(text).map_err(|error| format!("headers_base64 is not valid base64: {error}"))
+    };
+    let mut exact: Vec<Header> = Vec::new();
+    for (name, value) in headers(encoded)? {
+        let name = String::from_utf8(decode(name.as_bytes())?);
+        let name = name.map_err(|_| "the name of a header is not UTF-8: use `klamm topic copy`")?;
+        exact.push((name, value.map(|value| decode(&value)).transpose()?));
+    }
+    let lossy = |(name, value): &Header| -> Header {
+        (name.clone(), value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned().into_bytes()))
+    };
+    if readable.is_some_and(|readable| !exact.iter().map(lossy).eq(readable)) {
+        return Err("headers and headers_base64 differ: remove one of them".into());
+    }
+    Ok(exact)
 }
 
 /// Removes a field that has one of these names, with or without `_base64`. `Some(None)` is an explicit `null`.
@@ -117,7 +158,10 @@ fn headers(field: Value) -> Result<Vec<Header>, String> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::format::{Format, PrintedRecord};
     use super::*;
+    use crate::record::{BatchBuilder, BatchView};
+    use crate::types::{Offset, TimestampMs};
 
     fn parsed(line: &str) -> Result<JsonRecord, String> {
         JsonRecord::parse(line.as_bytes())
@@ -176,5 +220,44 @@ mod tests {
         let expected = [header("a", "1"), header("a", "2"), ("b".into(), None)];
         assert_eq!((&listed.headers[..], listed.timestamp), (&expected[..], Some(5)));
         assert_eq!(parsed(r#"{"value":"x","headers":{"a":["1","2"],"b":null}}"#).unwrap().headers, expected);
+    }
+
+    #[test]
+    fn numbers_and_the_order_of_fields_stay() {
+        let value = |line| String::from_utf8(parsed(line).unwrap().value.unwrap()).unwrap();
+        assert_eq!(
+            value(r#"{"value": {"z": 1.10, "a": 123456789012345678901}}"#),
+            r#"{"z":1.10,"a":123456789012345678901}"#
+        );
+        assert_eq!(value(r#"{"payload":{"z": 1},"value_schema_type":"JSON Schema"}"#), r#"{"z": 1}"#);
+    }
+
+    #[test]
+    fn a_download_of_decoded_records_needs_a_schema() {
+        let record = parsed(r#"{"key":"k","payload":"{\"a\":1}","value_schema_id":7}"#).unwrap();
+        assert_eq!((record.was_decoded, record.value), ([false, true], Some(br#"{"a":1}"#.to_vec())));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_output_of_consume_is_read_as_the_same_record(
+            key in field(),
+            value in field(),
+            headers in proptest::collection::vec((".{0,3}", field()), 0..3),
+        ) {
+            let borrowed: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+            let batch = BatchBuilder::new(Offset(0)).append(TimestampMs(5), key.as_deref(), value.as_deref(), &borrowed).build();
+            let mut records = BatchView::parse(&batch).unwrap().records(1 << 20).unwrap();
+            let record = records.next_record().unwrap().unwrap();
+            let shown = PrintedRecord { topic: "t", partition: 0, offset: 0, timestamp: 5, record: &record };
+            let mut line = Vec::new();
+            Format::Json.write(&mut line, &shown, "").unwrap();
+            let expected = JsonRecord { key, value, headers, timestamp: Some(5), was_decoded: [false; 2] };
+            assert_eq!(JsonRecord::parse(&line), Ok(expected));
+        }
+    }
+
+    fn field() -> impl proptest::strategy::Strategy<Value = Option<Vec<u8>>> {
+        proptest::option::of(proptest::collection::vec(proptest::arbitrary::any::<u8>(), 0..3))
     }
 }

@@ -111,8 +111,8 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
         arguments.delivery.check_retention(cluster, &arguments.topic).await;
         let input = Input { arguments, headers, encoders };
         let produced = input.produce_all(cluster, &mut producer).await;
-        if matches!(produced, Err(Failure::Client(Error::Usage(_)))) && input.encoders.expects_json() {
-            // The count in the next line then says where the invalid record is.
+        if matches!(produced, Err(Failure::Client(Error::Usage(_)))) {
+            // The records before the invalid one are written, so the user can continue from there.
             producer.flush(cluster).await?;
         }
         if produced.is_err() || io::stderr().is_terminal() {
@@ -184,6 +184,7 @@ impl Input<'_> {
         }
         let mut rest: Vec<u8> = Vec::new();
         let mut is_first = true;
+        let mut number = 0;
         loop {
             let block = match timeout(LINGER, read.recv()).await {
                 Err(_) => {
@@ -203,16 +204,26 @@ impl Input<'_> {
                 let is_line = self.arguments.delimiter.is_none();
                 // Like Kafka's console producer, accept Windows line endings.
                 let record = record.strip_suffix(b"\r").filter(|_| is_line).unwrap_or(record);
-                self.produce_one(cluster, producer, record).await?;
+                number += 1;
+                self.produce_one(cluster, producer, record).await.map_err(|failure| self.locate(failure, number))?;
                 from = at + delimiter.len();
                 search_from = from;
             }
             rest.drain(..from);
         }
         if !rest.is_empty() {
-            self.produce_one(cluster, producer, &rest).await?;
+            self.produce_one(cluster, producer, &rest).await.map_err(|failure| self.locate(failure, number + 1))?;
         }
         Ok(())
+    }
+
+    /// Adds the number of the line to an error in the input.
+    fn locate(&self, failure: Failure, number: u64) -> Failure {
+        let unit = if self.arguments.delimiter.is_some() { "record" } else { "line" };
+        match failure {
+            Failure::Client(Error::Usage(reason)) => usage(format!("{unit} {number}: {reason}")),
+            other => other,
+        }
     }
 
     async fn produce_one(&self, cluster: &mut Cluster, producer: &mut Producer, record: &[u8]) -> Result<(), Failure> {
@@ -235,6 +246,7 @@ impl Input<'_> {
     }
 
     async fn write(&self, cluster: &mut Cluster, producer: &mut Producer, message: Message<'_>) -> Result<(), Failure> {
+        self.encoders.check_headers(message.headers)?;
         let [key, value] = self.encoders.encode([message.key, message.value])?;
         let message = Message { key: key.as_deref(), value: value.as_deref(), ..message };
         let Some((name, time)) = self.arguments.delivery.header() else {
