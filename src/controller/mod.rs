@@ -110,6 +110,8 @@ pub struct Defaults {
     pub partitions: i32,
     /// `default.replication.factor`.
     pub replication_factor: i16,
+    /// Whether the file system of this node takes `Orders-0` and `orders-0` for the same directory.
+    pub ignores_case: bool,
 }
 
 /// Whether a command takes effect.

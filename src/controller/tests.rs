@@ -13,7 +13,7 @@ use crate::types::{BrokerId, ClusterId, LeaderEpoch, PartitionEpoch, ProducerId,
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-const DEFAULTS: Defaults = Defaults { partitions: 3, replication_factor: 1 };
+const DEFAULTS: Defaults = Defaults { partitions: 3, replication_factor: 1, ignores_case: false };
 
 fn registration(id: i32, incarnation: u128) -> BrokerRegistration {
     let endpoint = Endpoint {
@@ -122,6 +122,21 @@ fn of_colliding_names_in_a_request_only_the_first_is_accepted() {
     let (_, reply) = decide(&image(1), &[topic("x.y"), topic("x_y")]);
     assert!(reply[0].1.is_ok());
     assert!(matches!(reply[1].1, Err(TopicError::InvalidTopic(_))));
+}
+
+#[test]
+fn names_that_differ_in_case_collide_only_if_the_file_system_ignores_it() {
+    let mut image = image(1);
+    let (records, _) = decide(&image, &[topic("Orders")]);
+    image.apply(TimestampMs(7), &records).unwrap();
+    let accepted = |ignores_case| {
+        let rules =
+            TopicRules { defaults: Defaults { ignores_case, ..DEFAULTS }, config_check: &no_foo, now: TimestampMs(7) };
+        let topics = [topic("orders"), topic("a"), topic("A")];
+        let (_, reply) = decide_creation(&image, &topics, &rules, &mut MutationQuota::unlimited(), TopicId::random);
+        reply.iter().map(|(_, result)| result.is_ok()).collect::<Vec<_>>()
+    };
+    assert_eq!([accepted(false), accepted(true)], [[true, true, true], [false, true, false]]);
 }
 
 #[test]

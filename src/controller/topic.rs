@@ -127,6 +127,9 @@ fn decide_topic(
     new_id: &mut impl FnMut() -> TopicId,
 ) -> Result<Topic, TopicError> {
     let name = check_name(image, &topic.name)?;
+    if rules.defaults.ignores_case {
+        check_case(image, &name, taken)?;
+    }
     let configs = check_configs(topic, rules.config_check)?;
     let id = new_id();
     let partitions = if topic.assignments.is_empty() {
@@ -138,6 +141,19 @@ fn decide_topic(
         return Err(TopicError::InvalidTopic(format!("Topic '{name}' collides with another topic of the request")));
     }
     Ok(Topic { name, id, created_at: rules.now, partitions, configs })
+}
+
+/// `taken` has the collision keys of the request's earlier topics.
+fn check_case(image: &ClusterImage, name: &TopicName, taken: &BTreeSet<String>) -> Result<(), TopicError> {
+    let key = name.collision_key();
+    let existing =
+        image.topics().map(|topic| topic.name.as_str()).find(|other| other.eq_ignore_ascii_case(name.as_str()));
+    match existing.or_else(|| taken.iter().map(String::as_str).find(|other| other.eq_ignore_ascii_case(&key))) {
+        Some(other) => Err(TopicError::InvalidTopic(format!(
+            "Topic '{name}' collides with topic '{other}', because the file system ignores upper and lower case"
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn check_name(image: &ClusterImage, name: &str) -> Result<TopicName, TopicError> {

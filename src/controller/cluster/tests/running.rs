@@ -21,7 +21,7 @@ async fn open(path: &Path, clock: Clock, settings: ClusterSettings) -> Controlle
         list_default: Arc::new(|_, _| None),
         broker: Arc::new(|_, _, _| Ok(())),
     };
-    let defaults = Defaults { partitions: 1, replication_factor: 1 };
+    let defaults = Defaults { partitions: 1, replication_factor: 1, ignores_case: false };
     let quorum = Quorum::open(path, config).await.unwrap();
     let controller = Controller::new(quorum, clock, defaults, rules).with_cluster_settings(settings);
     controller.finalize_initial_features().await.unwrap();
