@@ -78,6 +78,23 @@ number that Kafka's protocol needs, and suggests a name if the cluster rejects a
 
 Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a rate (bits or bytes).
 
+## Conditions
+
+| `--where` | matches a record if |
+|---|---|
+| `key=TEXT`, `value=TEXT`, `header.NAME=TEXT` | the field equals the text; `!=` negates it |
+| `key~REGEX`, … | a part of the field matches the regular expression; `!~` negates it |
+| `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
+| `$.total > 100`, `$.customer.name == Ada` | the comparison is true for such a node |
+
+Integers of up to 64 bits are compared exactly, other numbers as doubles. A longer integer in a condition is refused. The expression in
+`match()` and `search()` must be a constant. Conditions have [limits](security.md#limits-for-text-from-users).
+
+## Times
+
+A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The name of a time zone without an
+offset is refused. As a position, a time before 1970 is the start of a partition.
+
 ## Schemas: Avro, Protobuf, JSON Schema
 
 With the URL of a schema registry, `consume` prints keys and values in Confluent's format as JSON, and `produce --schema` encodes JSON. The
@@ -101,17 +118,24 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 
 | type | in JSON |
 |---|---|
-| Avro union | the value of its branch; input can also name the branch, as in `{\"string\": \"a\"}` |
-| Avro decimal | a number, or a string if it has more than 15 digits |
-| Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"`; before 1970, and optionally in input, a number |
+| Avro union | the value of its branch. If that alone would select another branch, the output names it, as in `{\"long\": 1}`; input always can |
+| Avro decimal | a number, or a string if it has more than 15 digits. Input that would have to be rounded is refused |
+| Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"`; outside of the years 0 to 9999, and optionally in input, a number. Input can have an offset such as `+02:00`; a local timestamp has none |
 | bytes | base64 |
 | Protobuf message | the field names of the schema, with default values, and 64-bit integers as numbers |
+| Protobuf `Any` | `@type` and the fields of that type. If the schema lacks such a type, each `Any` of the record has `type_url`, and `value` in base64 |
 
 * `-J` prints a decoded key or value as JSON, and adds `value_schema_id` and `value_schema_type`, or the same for the key.
 * A record that does not match its schema is printed as it is, with a warning. So is one that is nested deeper than 64 levels, or whose JSON
   would exceed 32 MiB or 256 times its size. If the registry does not respond within 5 seconds, the command exits with 1.
-* The commands do not register schemas, validate against a JSON Schema, read schema IDs from headers, or send a client certificate to the
-  registry.
+* A schema is named by the five bytes before the data, or by an ID or GUID in the header `__key_schema_id` or `__value_schema_id`. For a
+  GUID, `-J` has `value_schema_guid`. `produce --schema` refuses records with such a header; copy them with `--raw`.
+* IDs are looked up with the subject `TOPIC-key` or `TOPIC-value`, so that the registry can find their context. To fix the context, end
+  the URL with `/contexts/.NAME`. References may be soft-deleted, and imports below `google/type/` need none.
+* The statuses 429 and 503 are retried three times. After a 403, only the records of that schema stay undecoded.
+* Decoding and encoding again keeps the content. It does not keep the order of Protobuf's maps, fields that a Protobuf schema lacks, or
+  Avro arrays in several blocks; `--raw` keeps every byte.
+* The commands do not register schemas, validate against a JSON Schema, or send a client certificate to the registry.
 
 ## Output and exit codes
 
@@ -120,6 +144,7 @@ show what they will delete, and ask for confirmation. `--yes` skips the question
 
 A terminal gets more than a pipe: values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag in seconds, and one line that
 confirms each change. Pipes and JSON get exact numbers, and further columns only by options such as `--sizes` and `--seconds`.
+On a terminal, control characters in records are shown as `\\u{1b}`, except for tabs and line breaks; `consume --raw` prints them unchanged.
 
 | exit code | meaning |
 |---|---|
@@ -148,8 +173,10 @@ tail -f log | klamm produce logs -z zstd
 | `value` or `payload` | The value, which is required. `null` writes a tombstone: it deletes the key from a compacted topic. |
 | `key`, `headers`, `ts` | Optional. `headers` alternates names and values; `ts` is the timestamp in milliseconds since 1970. |
 | `key_base64`, `value_base64`, `payload_base64` | The same for bytes that are not valid UTF-8. |
+| `headers_base64` | Like `headers`, with names and values in base64. `consume` adds it if a header is not UTF-8. If a line has both, they must agree. |
 
-Other fields that `klamm consume -J` and `kcat -J` write, such as `topic` and `offset`, are ignored. Any other field is an error.
+Other fields that `klamm consume -J` and `kcat -J` write, such as `topic` and `offset`, are ignored. Any other field is an error. At an
+invalid line, the command writes the records before it, prints the number of the line, and exits with 2.
 ";
 
 /// The text of `docs/cli.md`.
