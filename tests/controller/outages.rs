@@ -131,11 +131,13 @@ fn a_new_coordinator_returns_the_last_commit_although_its_high_watermark_is_behi
     let accepts = |broker: &Broker| connect(broker).call(&commit, 8).topics[0].partitions[0].error_code == 0;
     wait_until("the offset is committed", || cluster.brokers.iter().any(accepts));
 
-    cluster.brokers.iter_mut().for_each(Broker::kill);
-    cluster.start_again(1);
+    cluster.kill(1, &topic, 2);
+    cluster.kill(2, &topic, 1);
+    cluster.brokers[2].kill();
+    cluster.start_again(3);
     let request = OffsetFetchRequest::default().with_group_id(group).with_topics(None);
-    let mut client = connect(cluster.broker(1));
-    wait_until("broker 1 is the coordinator", || client.call(&request, 7).error_code == 0);
+    let mut client = connect(cluster.broker(3));
+    wait_until("broker 3 is the coordinator", || client.call(&request, 7).error_code == 0);
     let found = client.call(&request, 7);
     assert_eq!(found.topics.first().map(|topic| topic.partitions[0].committed_offset), Some(7));
 }
