@@ -161,7 +161,7 @@ impl<'a> Deployment<'a> {
         self.request("a setting is changed", &request, 1, |done| done.responses[0].error_code == 0);
     }
 
-    /// Sends a request to one healthy node after the other, until a response is accepted.
+    /// Sends a request to one node after the other, until a response is accepted.
     #[track_caller]
     pub fn request<R>(
         &mut self,
@@ -175,7 +175,8 @@ impl<'a> Deployment<'a> {
     {
         self.wait_for(what, |cluster| {
             let mut refusals = Vec::new();
-            for id in cluster.healthy() {
+            // A node with a full disk continues as a coordinator while its records fit.
+            for id in cluster.healthy().into_iter().chain(cluster.ill) {
                 match cluster.site.ask(id, request, version) {
                     Some(response) if accept(&response) => return Ok(response),
                     other => refusals.push((id, other)),
