@@ -86,7 +86,7 @@ impl SharePartition {
             }
         }
         let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
-        warn!(%group, %topic, %partition, offset = %end, %state_end, "share group was ahead of the log; delivering all records from this offset");
+        warn!(%group, %topic, %partition, offset = %end, "share group was ahead of the log; delivering all records from this offset");
         Ok((start, fitted))
     }
 
