@@ -1,5 +1,6 @@
 //! What a careless or hostile user cannot do to the console, to the broker's log, or to copies of records.
 
+use crate::cluster::{start_broker, start_controller};
 use crate::http::{each, query};
 use crate::support::batch::Batch;
 use crate::support::raw::Client;
@@ -49,7 +50,8 @@ fn a_failed_login_is_logged_without_its_password() {
 
 #[test]
 fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() {
-    let (broker, console) = start("");
+    let controller = start_controller("");
+    let (broker, console) = start_broker(1, &controller, "");
     let topic = topic_with(&broker, "t", vec![record("k", "plain", &[])]);
     topic_with(&broker, "copy", Vec::new());
     let mut client = Client::connect(broker.address());
@@ -75,6 +77,7 @@ fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() 
         }
     }
     assert_eq!(produce(&mut client, 9, &topic, 0, Batch::of(&["late"]).build()).error_code, 0);
+    wait_until("all markers are written", || console.json("/topics/t")["partitions"][0]["end_offset"] == 7);
     let listed = console.json("/topics/t/messages?from=oldest");
     assert_eq!(each(&listed["records"], "transaction"), json!([null, "aborted", "committed", "pending", null]));
     assert_eq!(console.json("/topics/t/0/1")["transaction"], "aborted");
@@ -83,4 +86,18 @@ fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() 
     let copied = console.json("/topics/copy/messages?from=oldest");
     assert_eq!(each(&copied["records"], "payload"), json!(["plain", "committed"]));
     assert_eq!(console.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
+
+    let (_without_replicas, remote) = start_broker(2, &controller, "");
+    assert_eq!(remote.json("/topics/t/messages?from=oldest")["records"], listed["records"]);
+    assert_eq!(remote.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
+}
+
+#[test]
+fn a_download_has_the_exact_bytes_of_headers() {
+    let (broker, console) = start("");
+    let mut binary = record("k", "v", &[]);
+    binary.headers = vec![("h".to_owned(), Some(vec![0xff]))];
+    topic_with(&broker, "t", vec![binary]);
+    let (_, line) = console.get("/topics/t/download?format=jsonl");
+    assert!(line.contains(r#""headers_base64":["aA==","/w=="]"#), "{line}");
 }

@@ -184,7 +184,11 @@ impl<'a> Selection<'a> {
             Some(key) if self.to.is_some() || index >= count => partition_of(key, partitions),
             Some(_) | None => PartitionIndex(index % count),
         };
-        let content = RecordContent { headers: redrive::headers_to_send(record, time.0), ..RecordContent::of(record) };
+        let headers = redrive::headers_to_send(record, time.0).into_iter();
+        let content = RecordContent {
+            headers: headers.map(|(name, value)| (name.into_bytes(), value)).collect(),
+            ..RecordContent::of(record)
+        };
         Ok(Selected::Letter(Letter { topic: topic.to_owned(), partition, content, is_visible }))
     }
 

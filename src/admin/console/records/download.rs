@@ -69,8 +69,11 @@ fn csv_record(record: &Record) -> String {
     let mut cells =
         vec![record.partition.to_string(), record.offset.to_string(), iso_time(record.time).unwrap_or_default()];
     if let Some(content) = &record.content {
-        let headers: Vec<String> =
-            content.headers.iter().map(|(name, value)| format!("{name}: {}", text(value))).collect();
+        let headers: Vec<String> = content
+            .headers
+            .iter()
+            .map(|(name, value)| format!("{}: {}", String::from_utf8_lossy(name), text(value)))
+            .collect();
         cells.extend([text(&content.key), text(&content.value), headers.join("\n")]);
     }
     cells.extend(record.cells.iter().map(|cell| cell.as_ref().map_or_else(String::new, Cell::text)));

@@ -36,7 +36,7 @@ pub(super) enum Detail {
 pub(super) struct RecordContent {
     pub(super) key: Option<Vec<u8>>,
     pub(super) value: Option<Vec<u8>>,
-    pub(super) headers: Vec<(String, Option<Vec<u8>>)>,
+    pub(super) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 impl RecordContent {
@@ -55,8 +55,7 @@ impl RecordContent {
                 Ok(_) | Err(_) => start.to_vec(),
             }
         };
-        let header =
-            |(name, value): (&[u8], Option<&[u8]>)| (String::from_utf8_lossy(&cut(name)).into_owned(), value.map(cut));
+        let header = |(name, value): (&[u8], Option<&[u8]>)| (cut(name), value.map(cut));
         RecordContent {
             key: record.key.map(cut),
             value: record.value.map(cut),
@@ -140,9 +139,10 @@ impl Record {
             position.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let Some(content) = &self.content else { return object };
         let lossy = |value: &Option<Vec<u8>>| Value::from(value.as_deref().map(String::from_utf8_lossy));
-        let headers = content.headers.iter().flat_map(|(name, value)| [name.as_str().into(), lossy(value)]);
+        let headers =
+            content.headers.iter().flat_map(|(name, value)| [Value::from(String::from_utf8_lossy(name)), lossy(value)]);
         object.insert("headers".into(), headers.collect());
-        let exact = content.headers.iter().flat_map(|(name, value)| [Some(name.as_bytes()), value.as_deref()]);
+        let exact = content.headers.iter().flat_map(|(name, value)| [Some(name.as_slice()), value.as_deref()]);
         if exact.clone().flatten().any(|bytes| std::str::from_utf8(bytes).is_err()) {
             let encoded = exact.map(|bytes| bytes.map(|bytes| BASE64_STANDARD.encode(bytes)));
             object.insert("headers_base64".into(), encoded.collect());
@@ -217,7 +217,7 @@ impl Record {
                 @if self.header_count > 0 {
                     dt { "Headers" }
                     dd { dl.headers { @for (name, value) in &content.headers {
-                        dt { (FormattedBytes::of(name.as_bytes()).text()) }
+                        dt { (FormattedBytes::of(name).text()) }
                         dd { @match value { Some(value) => (FormattedBytes::of(value).text()), None => span.note { "none" } } }
                     } } }
                 }

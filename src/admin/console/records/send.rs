@@ -37,10 +37,10 @@ pub(super) fn append(
     partition: PartitionIndex,
     at: TimestampMs,
 ) -> Result<Offset, String> {
-    let headers: Vec<(&str, Option<&[u8]>)> =
-        record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
+    let headers: Vec<(&[u8], Option<&[u8]>)> =
+        record.headers.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
     let mut batch = BatchBuilder::new(Offset::ZERO);
-    batch.append(at, record.key.as_deref(), record.value.as_deref(), &headers);
+    batch.append_with_raw_headers(at, record.key.as_deref(), record.value.as_deref(), &headers);
     if visit
         .services()
         .image()
@@ -124,13 +124,17 @@ pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
             "This record is too large to edit here. To copy it unchanged, search for it and use “Copy to a topic”.";
         return Err(Problem::bad("offset", sentence));
     }
+    if record.headers.iter().any(|(name, _)| std::str::from_utf8(name).is_err()) {
+        let sentence = "The name of a header is not text, so this record cannot be edited. Use “Copy to a topic”.";
+        return Err(Problem::bad("offset", sentence));
+    }
     let decoded = decode(visit, topic, &record);
     if decoded.is_some() {
         record.value = None;
     }
     let coding = Coding::of(&record);
-    let header = |(name, value): &(String, Option<Vec<u8>>)| {
-        format!("{name}: {}\n", coding.encode(value.as_deref().unwrap_or_default()))
+    let header = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
+        format!("{}: {}\n", String::from_utf8_lossy(name), coding.encode(value.as_deref().unwrap_or_default()))
     };
     Ok(Draft {
         topic: topic.into(),
@@ -147,7 +151,7 @@ fn decode(visit: &Visit, topic: &str, record: &RecordContent) -> Option<(SchemaI
     let registry = visit.running.registry.as_deref()?.as_ref().ok()?;
     let value = record.value.as_deref()?;
     let id = schema::schema_id(value)?;
-    let headers = record.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref()));
+    let headers = record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
     let tagged = Tagged::find(Part::Value, value, headers)?;
     let decoded = registry.decode_tagged(&tagged, Some(Part::Value.subject(topic))).ok()?;
     let again = registry.encoder(&Selector::Id(id), None).ok()?.encode(decoded.json.as_bytes()).ok()?;
@@ -193,7 +197,7 @@ fn parse(fields: &Fields) -> Result<RecordContent, Problem> {
         let (name, value) = line
             .split_once(':')
             .ok_or_else(|| Problem::bad("headers", "Enter one header per line, as NAME: VALUE."))?;
-        Ok((name.trim().to_owned(), Some(coding.decode("headers", value.trim())?)))
+        Ok((name.trim().as_bytes().to_vec(), Some(coding.decode("headers", value.trim())?)))
     };
     let headers = fields.get("headers").lines().filter(|line| !line.trim().is_empty()).map(header);
     Ok(RecordContent {
