@@ -32,7 +32,6 @@ const ROUNDS_PER_HISTORY: usize = 5;
 const CLUSTERS: usize = 4;
 
 #[test]
-#[ignore = "some disasters still fail"]
 fn three_nodes_keep_their_records_and_serve_again_after_each_disaster() {
     let _alone = ONE_AT_A_TIME.lock();
     let seed = seed();
