@@ -11,7 +11,7 @@
 
 #[macro_use]
 mod definition;
-mod fields;
+pub(super) mod fields;
 #[cfg(test)]
 mod tests;
 

@@ -332,7 +332,7 @@ impl Field for NoTaggedFields {
 }
 
 /// Passes each tagged field to `read`.
-pub(super) fn read_tagged_fields(
+pub(in crate::metadata) fn read_tagged_fields(
     input: &mut &[u8],
     mut read: impl FnMut(u32, &mut &[u8]) -> Result<(), InvalidRecord>,
 ) -> Result<(), InvalidRecord> {
@@ -370,14 +370,14 @@ impl TaggedFields {
     }
 }
 
-fn take<'a>(input: &mut &'a [u8], length: u32) -> Result<&'a [u8], InvalidRecord> {
+pub(in crate::metadata) fn take<'a>(input: &mut &'a [u8], length: u32) -> Result<&'a [u8], InvalidRecord> {
     let (taken, rest) = input.split_at_checked(length as usize).ok_or(InvalidRecord::Malformed)?;
     *input = rest;
     Ok(taken)
 }
 
 /// Reads a length; `None` stands for null.
-fn read_length(input: &mut &[u8]) -> Result<Option<u32>, InvalidRecord> {
+pub(in crate::metadata) fn read_length(input: &mut &[u8]) -> Result<Option<u32>, InvalidRecord> {
     read_unsigned(input).map(|value| value.checked_sub(1))
 }
 
