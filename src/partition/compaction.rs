@@ -20,7 +20,9 @@ use std::time::Instant;
 use tracing::{info, warn};
 
 /// A thread takes further logs into its group until they have this size together.
-const GROUP_BYTES: u64 = 64 << 20;
+const GROUP_BYTES_MIN: u64 = 64 << 20;
+/// Groups grow with the partitions of the broker, so that the time between groups stays in proportion to that for cleaning.
+const GROUP_BYTES_PER_PARTITION: u64 = 128 << 10;
 
 impl Maintenance {
     /// Whether this broker has a compacted log.
@@ -72,7 +74,9 @@ impl Maintenance {
     fn claim_dirtiest(&self, tried: &HashSet<Key>) -> Vec<Claim<'_>> {
         self.compaction.claim(|excluded| {
             let mut dirty = Vec::new();
-            for partition in self.partitions.online() {
+            let online = self.partitions.online();
+            let partitions = online.len();
+            for partition in online {
                 let key = key(&partition);
                 if excluded.contains(&key) || tried.contains(&key) {
                     continue;
@@ -83,13 +87,9 @@ impl Maintenance {
                 }
             }
             dirty.sort_by_key(|(backlog, _)| Reverse(backlog.millionths()));
-            let mut bytes = 0;
-            let group = dirty.into_iter().take_while(|(backlog, _)| {
-                let has_room = bytes < GROUP_BYTES;
-                bytes += backlog.clean_bytes + backlog.dirty_bytes;
-                has_room
-            });
-            group.map(|(_, partition)| partition).collect()
+            let sizes = dirty.iter().map(|(backlog, _)| backlog.clean_bytes + backlog.dirty_bytes);
+            let length = group_length(sizes, partitions);
+            dirty.into_iter().take(length).map(|(_, partition)| partition).collect()
         })
     }
 
@@ -117,5 +117,28 @@ impl Maintenance {
             milliseconds = since.elapsed().as_millis(), "compacted log"
         );
         Ok(true)
+    }
+}
+
+/// How many logs of these sizes form the next group, on a broker with this many partitions.
+fn group_length(sizes: impl Iterator<Item = u64>, partitions: usize) -> usize {
+    let mut room = GROUP_BYTES_MIN.max(partitions as u64 * GROUP_BYTES_PER_PARTITION);
+    let group = sizes.take_while(|size| {
+        let has_room = room > 0;
+        room = room.saturating_sub(*size);
+        has_room
+    });
+    group.count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_partitions_make_larger_groups_instead_of_more() {
+        let length = |size: u64, partitions| group_length(std::iter::repeat_n(size, partitions), partitions);
+        assert_eq!([length(1 << 30, 100), length(1 << 20, 100), length(0, 100)], [1, 64, 100]);
+        assert_eq!(10_000 / length(1 << 20, 10_000), 40_000 / length(1 << 20, 40_000));
     }
 }
