@@ -17,6 +17,7 @@ use crate::record::{RecordView, partition_of};
 use crate::redrive::{self, GROUP, Origin, Progress};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 /// Of the conditions of all partitions together.
@@ -92,10 +93,13 @@ impl<'a> Selection<'a> {
     pub(super) fn sources(&self) -> Result<Vec<Source>, Problem> {
         let (topic, committed) =
             (find(self.visit, self.topic, Operation::Read)?, groups::committed(self.visit, &GROUP.into())?);
+        let committed: HashMap<_, _> = committed.iter().map(|stored| (&stored.partition, stored)).collect();
+        let mut available = AnyPartition::of_topic(self.visit, &topic).into_iter().peekable();
         let mut weight = 0;
-        let source = |index| {
-            let partition = find_partition(self.visit, self.topic, index)?;
-            let stored = committed.iter().find(|stored| stored.partition == partition.name);
+        let source = |index: i32| {
+            let partition = available.next_if(|partition| partition.index() == index);
+            let partition = partition.map_or_else(|| find_partition(self.visit, self.topic, index), Ok)?;
+            let stored = committed.get(&partition.name);
             let stored = stored.and_then(|stored| Some(Progress::load(stored.offset?.0, &stored.metadata)));
             let mut progress = stored.unwrap_or_default();
             // Drops runs whose dead letters were deleted.
