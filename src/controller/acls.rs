@@ -5,7 +5,7 @@
 use super::Decision;
 use crate::metadata::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 use crate::metadata::{Acl, ClusterImage, Operation, PatternType, Permission, ResourceType};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -77,10 +77,117 @@ pub(super) fn decide_creation(image: &ClusterImage, acls: &[Acl], mut new_id: im
 }
 
 pub(super) fn decide_deletion(image: &ClusterImage, filters: &[AclFilter]) -> Decision<DeletedAcls> {
-    let matching = |filter: &AclFilter| image.acls.iter().filter(|acl| filter.matches(acl)).cloned().collect();
+    let lookup = Lookup::new(image.acls.iter().collect());
+    let matching = |filter: &AclFilter| lookup.candidates(filter).filter(|acl| filter.matches(acl)).cloned().collect();
     let deleted: DeletedAcls = filters.iter().map(matching).collect();
     let gone: BTreeSet<&Arc<Acl>> = deleted.iter().flatten().collect();
     let ids = gone.into_iter().filter_map(|acl| image.acls.id(acl));
     let records = ids.map(|id| RemoveAccessControlEntryRecord { id }.into());
     (records.collect(), deleted)
+}
+
+/// Finds the ACLs that a filter may select, so that many filters need not read all ACLs each. The maps have positions in `acls`.
+#[derive(Default)]
+struct Lookup<'a> {
+    acls: Vec<&'a Arc<Acl>>,
+    by_name: HashMap<&'a str, Vec<usize>>,
+    by_principal: HashMap<&'a str, Vec<usize>>,
+    by_host: HashMap<&'a str, Vec<usize>>,
+    prefix_lengths: BTreeSet<usize>,
+}
+
+impl<'a> Lookup<'a> {
+    fn new(acls: Vec<&'a Arc<Acl>>) -> Lookup<'a> {
+        let mut lookup = Lookup::default();
+        for (position, acl) in acls.iter().copied().enumerate() {
+            lookup.by_name.entry(acl.resource_name.as_str()).or_default().push(position);
+            lookup.by_principal.entry(acl.principal.as_str()).or_default().push(position);
+            lookup.by_host.entry(acl.host.as_str()).or_default().push(position);
+            if acl.pattern_type == PatternType::Prefixed {
+                lookup.prefix_lengths.insert(acl.resource_name.len());
+            }
+        }
+        Lookup { acls, ..lookup }
+    }
+
+    /// The ACLs that agree with the filter in its rarest text, in their order.
+    fn candidates(&self, filter: &AclFilter) -> impl Iterator<Item = &'a Arc<Acl>> + use<'a> {
+        let by_name = filter.resource_name.as_deref().map(|name| {
+            let mut names = BTreeSet::from([name]);
+            if filter.pattern == PatternFilter::Match {
+                names.insert("*");
+                names.extend(self.prefix_lengths.range(..name.len()).filter_map(|length| name.get(..*length)));
+            }
+            Vec::from_iter(names.into_iter().filter_map(|name| self.by_name.get(name)))
+        });
+        let by_principal =
+            filter.principal.as_deref().map(|principal| Vec::from_iter(self.by_principal.get(principal)));
+        let by_host = filter.host.as_deref().map(|host| Vec::from_iter(self.by_host.get(host)));
+        let choices = [by_name, by_principal, by_host].into_iter().flatten();
+        let mut positions: Vec<usize> =
+            match choices.min_by_key(|lists| lists.iter().map(|list| list.len()).sum::<usize>()) {
+                Some(lists) => lists.into_iter().flatten().copied().collect(),
+                None => (0..self.acls.len()).collect(),
+            };
+        positions.sort_unstable();
+        Vec::from_iter(positions.into_iter().map(|position| self.acls[position])).into_iter()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn acl(name: &str, pattern_type: PatternType, principal: &str) -> Arc<Acl> {
+        Arc::new(Acl {
+            resource_type: ResourceType::Topic,
+            resource_name: name.into(),
+            pattern_type,
+            principal: principal.into(),
+            host: "*".into(),
+            operation: Operation::Read,
+            permission: Permission::Allow,
+        })
+    }
+
+    fn filter(name: Option<&str>, pattern: PatternFilter, principal: Option<&str>) -> AclFilter {
+        AclFilter {
+            resource_type: None,
+            resource_name: name.map(String::from),
+            pattern,
+            principal: principal.map(String::from),
+            host: principal.map(|_| "*".into()),
+            operation: None,
+            permission: None,
+        }
+    }
+
+    #[test]
+    fn the_candidates_include_all_matches_in_their_order() {
+        let names = ["", "*", "a", "ab", "abc", "b", "é", "éa"];
+        let mut acls = Vec::new();
+        for (name, principal) in names.into_iter().flat_map(|name| [(name, "User:a"), (name, "User:b")]) {
+            acls.extend(PatternType::ALL.iter().map(|pattern_type| acl(name, *pattern_type, principal)));
+        }
+        let lookup = Lookup::new(acls.iter().collect());
+        for name in names.map(Some).into_iter().chain([None, Some("abcd")]) {
+            for pattern in [PatternFilter::Any, PatternFilter::Match, PatternFilter::Only(PatternType::Prefixed)] {
+                for filter in [None, Some("User:a"), Some("User:c")].map(|principal| filter(name, pattern, principal)) {
+                    let found = lookup.candidates(&filter).filter(|acl| filter.matches(acl));
+                    assert!(found.eq(acls.iter().filter(|acl| filter.matches(acl))), "{filter:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_filter_for_one_topic_or_user_reads_only_its_acls() {
+        let of_topics = (0..1000).map(|number| acl(&format!("topic-{number}"), PatternType::Literal, "User:all"));
+        let of_users = (0..1000).map(|number| acl("shared", PatternType::Literal, &format!("User:{number}")));
+        let acls: Vec<Arc<Acl>> = of_topics.chain(of_users).collect();
+        let lookup = Lookup::new(acls.iter().collect());
+        for (name, principal) in [("topic-7", "User:all"), ("shared", "User:7")] {
+            assert_eq!(lookup.candidates(&filter(Some(name), PatternFilter::Match, Some(principal))).count(), 1);
+        }
+    }
 }
