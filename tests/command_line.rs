@@ -416,6 +416,26 @@ fn health_exits_with_the_state_of_the_broker() {
 }
 
 #[test]
+fn format_refuses_options_that_cannot_work() {
+    let root = tempfile::tempdir().unwrap();
+    let data = root.path().join("data");
+    let long = "x".repeat(40_000);
+    for options in [
+        &["-t", &long][..],
+        &["-t", "c", "-I", "1@a:9093,1@b:9093,3@c:9093"],
+        &["-t", "c", "-I", "1@a:9093,-2@b:9093"],
+        &["-t", "c", "--take-over-from", "a"],
+        &["-t", "c", "--take-over-from", "1@a:9093"],
+        &["-S", "SCRAM-SHA-256=[name=a,password=]"],
+        &["-S", "SCRAM-SHA-256=[name=a,password=b,salt=]"],
+        &["-S", "SCRAM-SHA-256=[name=a,salt=YQ==,saltedpassword=YQ==]"],
+    ] {
+        let output = klamm(&[&["format", "--data-dir", data.to_str().unwrap()], options].concat());
+        assert_eq!((output.status.code(), data.exists()), (Some(2), false), "{}", errors(&output));
+    }
+}
+
+#[test]
 fn a_formatted_directory_belongs_to_its_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");

@@ -143,7 +143,17 @@ fn user(text: &str) -> Result<InitialUser, InvalidChoice> {
         decoded.map_err(|_| invalid("write salt and saltedpassword in base64"))
     };
     let credential = match (bytes("salt")?, bytes("saltedpassword")?, values.remove("password")) {
-        (Some(salt), Some(salted), None) => scram::credential(mechanism, salt, iterations, &salted),
+        (Some(salt), ..) if !(1..=i16::MAX as usize).contains(&salt.len()) => {
+            return Err(invalid("the salt must have between 1 and 32767 bytes"));
+        }
+        (.., Some("")) => return Err(invalid("the password is empty")),
+        (Some(salt), Some(salted), None) => {
+            let credential = scram::credential(mechanism, salt, iterations, &salted);
+            if salted.len() != credential.stored_key.len() {
+                return Err(invalid("saltedpassword must have 32 bytes for SCRAM-SHA-256, and 64 for SCRAM-SHA-512"));
+            }
+            credential
+        }
         (salt, None, Some(password)) => {
             scram::derive(mechanism, salt.unwrap_or_else(scram::new_salt), iterations, password)
         }

@@ -52,12 +52,19 @@ pub(super) struct Arguments {
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
     /// Prepare to replace these running controllers of Apache Kafka, each as HOST:PORT.
-    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "cluster_id")]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = address, requires = "cluster_id")]
     take_over_from: Vec<String>,
 }
 
 fn parse(text: &str) -> Result<ClusterId, &'static str> {
     ClusterId::parse(text).ok_or("write 22 characters of URL-safe base64, or another text without spaces")
+}
+
+fn address(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
+    let is_address =
+        |(host, port): (&str, &str)| !host.is_empty() && !host.contains('@') && port.parse::<u16>().is_ok();
+    text.rsplit_once(':').is_some_and(is_address).then(|| text.into()).ok_or("write each one as HOST:PORT")
 }
 
 /// Why the directory was not formatted.
@@ -179,7 +186,7 @@ fn founders(arguments: &Arguments, config: &BrokerConfig) -> Result<Founders, Fa
         return Ok(Founders::from([(own, String::new())]));
     }
     let founders = parse_initial_controllers(&arguments.initial_controllers)
-        .ok_or(Failure::Usage("--initial-controllers: write each one as ID@HOST:PORT"))?;
+        .ok_or(Failure::Usage("--initial-controllers: write each one as ID@HOST:PORT, with an ID of its own"))?;
     // Scripts often give all nodes the same options.
     if is_only_broker(config) {
         return Ok(Founders::new());

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 pub(super) const VARIABLE: &str = "KAFKA_INITIAL_CONTROLLERS";
 
-/// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form.
+/// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form, or an ID is negative or repeated.
 pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
     let without_directory = |item: &String| {
         // An IPv6 address is in brackets.
@@ -22,7 +22,8 @@ pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
         let end = item[port..].find(':').map_or(item.len(), |length| port + length);
         item[port..end].trim().parse::<u16>().ok().map(|_| item[..end].trim().to_owned())
     };
-    parse_voters(&items.iter().map(without_directory).collect::<Option<Vec<_>>>()?).ok()
+    let voters = parse_voters(&items.iter().map(without_directory).collect::<Option<Vec<_>>>()?).ok()?;
+    (voters.len() == items.len() && voters.keys().all(|id| id.0 >= 0)).then_some(voters)
 }
 
 /// Completes the settings with the value of the variable. The nodes in the list found the cluster as `controller.quorum.voters` do, and
@@ -38,7 +39,10 @@ pub(super) fn apply(mut settings: Settings, list: &str) -> Result<Settings, Erro
     }
     let place = Place::Variable(VARIABLE.into());
     let Some(controllers) = parse(&items) else {
-        return Err(Error::At { place, message: "write each controller as ID@HOST:PORT:DIRECTORY".into() });
+        return Err(Error::At {
+            place,
+            message: "write each controller as ID@HOST:PORT:DIRECTORY, with an ID of its own".into(),
+        });
     };
     settings = settings.with_both_node_ids()?;
     let bootstrap = "controller.quorum.bootstrap.servers";

@@ -179,7 +179,8 @@ pub struct ClusterId(pub Arc<str>);
 impl ClusterId {
     /// Parses an id that `meta.properties` can store. Kafka's tools generate 22 characters of URL-safe base64.
     pub fn parse(text: &str) -> Option<ClusterId> {
-        let is_valid = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && c != '\\');
+        let fits_in_requests = (1..=i16::MAX as usize).contains(&text.len());
+        let is_valid = fits_in_requests && text.chars().all(|c| c.is_ascii_graphic() && c != '\\');
         is_valid.then(|| ClusterId(text.into()))
     }
 
