@@ -1,5 +1,6 @@
 mod cluster;
 mod conversion;
+mod distorted;
 mod folder;
 mod identity;
 mod messages;
