@@ -1,7 +1,8 @@
 //! Data directories of earlier releases: this version reads all of their data and writes to them.
 //!
 //! `tests/data/released` has one directory for each release that changed a format. That release wrote it and stopped cleanly.
-//! `aced647` has format 1 of the directory and 2 of the metadata log, and `cc37901` has format 3 of the metadata log. To add one:
+//! `aced647` has format 1 of the directory and 2 of the metadata log, `cc37901` format 3 of the metadata log, and `401efa2` format 4. To add
+//! one:
 //!
 //! ```sh
 //! KLAMM_TEST_RELEASE=cc37901 KLAMM_TEST_BINARY=/path/to/klamm cargo test --test released -- --ignored
@@ -193,6 +194,11 @@ fn the_directory_of_the_first_release_is_complete_and_survives_restarts_and_kill
 #[test]
 fn the_directory_of_the_second_release_is_complete_and_survives_restarts_and_kills() {
     open_stop_and_kill("cc37901", &["alice"]);
+}
+
+#[test]
+fn the_directory_of_the_third_release_is_complete_and_survives_restarts_and_kills() {
+    open_stop_and_kill("401efa2", &["alice"]);
 }
 
 fn open_stop_and_kill(release: &str, expected_users: &[&str]) {
