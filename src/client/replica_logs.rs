@@ -99,6 +99,7 @@ impl<'a> Search<'a> {
             leader_epoch: partition.leader_epoch,
             broker,
             broker_epoch: BrokerEpoch(-1),
+            start: Offset::ZERO,
             end: LogEnd::EMPTY,
             high_watermark: Offset::ZERO,
         };
@@ -128,6 +129,7 @@ impl<'a> Search<'a> {
             Some(found) if found.error_code == NONE && found.diverging_epoch.end_offset >= 0 => {
                 let diverging = &found.diverging_epoch;
                 log.end = LogEnd { epoch: LeaderEpoch(diverging.epoch), offset: Offset(diverging.end_offset) };
+                log.start = Offset(found.log_start_offset.max(0));
                 log.high_watermark = Offset(found.high_watermark);
                 self.epochs = middle + 1..=*self.epochs.end();
             }

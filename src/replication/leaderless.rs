@@ -100,6 +100,7 @@ pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_e
             leader_epoch: leadership.epoch,
             broker,
             broker_epoch,
+            start: positions.log_start,
             end: LogEnd { epoch, offset: positions.log_end.offset },
             high_watermark: positions.high_watermark.offset,
         })

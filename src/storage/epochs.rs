@@ -135,6 +135,11 @@ impl LeaderEpochs {
         after.checked_sub(1).map(|i| self.entries[i].epoch)
     }
 
+    /// The epoch at `offset` in the file, which keeps the last one of a log without records until the next append.
+    pub(super) fn saved_epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.saved.iter().rfind(|entry| entry.start <= offset).map(|entry| entry.epoch)
+    }
+
     /// Removes the epochs that ended at or below the new log start.
     pub(super) fn truncate_from_start(&mut self, log_start: Offset) -> Result<(), Error> {
         let after = self.entries.partition_point(|e| e.start <= log_start);
@@ -258,6 +263,15 @@ mod tests {
         epochs.assign(LeaderEpoch(3), Offset(10)).unwrap();
         assert_ne!(inode(), before);
         assert_eq!(list(&LeaderEpochs::open(&Disk::system(), path.clone()).unwrap()), [(1, 0), (3, 10)]);
+    }
+
+    #[test]
+    fn the_file_keeps_the_epoch_of_a_log_whose_records_were_all_deleted() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut epochs = epochs(&directory, &[(1, 0), (2, 10)]);
+        epochs.truncate_from_start(Offset(20)).unwrap();
+        epochs.truncate_from_end(Offset(20));
+        assert_eq!((epochs.epoch_at(Offset(20)), epochs.saved_epoch_at(Offset(20))), (None, Some(LeaderEpoch(2))));
     }
 
     #[test]

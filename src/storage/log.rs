@@ -295,6 +295,12 @@ impl Log {
         self.epochs.read().epoch_at(offset)
     }
 
+    /// The same, but also for the start of a log that was opened after all its records had been deleted.
+    pub fn last_known_epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        let epochs = self.epochs.read();
+        epochs.epoch_at(offset).or_else(|| epochs.saved_epoch_at(offset))
+    }
+
     /// Begins the verification of a transaction: the answer of its coordinator is valid only together with the returned value.
     /// `None` if the producer has a transaction open in this epoch, which needs no verification.
     pub fn begin_verification(&self, producer: ProducerId, epoch: ProducerEpoch) -> Option<Verification> {

@@ -21,7 +21,7 @@ pub const TAG: i32 = 10_001;
 /// The end of a log. The better of two logs is the greater: it has the higher epoch, or the same one and more records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
-    /// The leader epoch of the last record; `NONE` if it is empty.
+    /// The leader epoch of the last record; `NONE` if there was none, or it was deleted and its epoch is unknown.
     pub epoch: LeaderEpoch,
     /// The log end offset.
     pub offset: Offset,
@@ -45,6 +45,8 @@ pub struct ReplicaLog {
     pub broker: BrokerId,
     /// The registration of its process; −1 in ElectLeaders.
     pub broker_epoch: BrokerEpoch,
+    /// The log start offset.
+    pub start: Offset,
     /// The end of the log.
     pub end: LogEnd,
     /// The last high watermark that the replica has stored.
@@ -52,7 +54,19 @@ pub struct ReplicaLog {
 }
 
 impl ReplicaLog {
-    const BYTES: usize = 56;
+    const BYTES: usize = 64;
+
+    /// The end by which this log is compared with `all` logs of its partition.
+    ///
+    /// A log whose records were all deleted may know no epoch. It is still better than those that end before it, because they have only
+    /// deleted records.
+    pub fn end_among<'a>(&self, all: impl IntoIterator<Item = &'a ReplicaLog>) -> LogEnd {
+        if self.end.epoch != LeaderEpoch::NONE || self.end == LogEnd::EMPTY {
+            return self.end;
+        }
+        let earlier = all.into_iter().filter(|log| log.end.offset <= self.end.offset);
+        LogEnd { epoch: earlier.map(|log| log.end.epoch).max().unwrap_or(LeaderEpoch::NONE), ..self.end }
+    }
 
     /// The field with these logs.
     pub fn encode(logs: &[ReplicaLog]) -> Bytes {
@@ -63,6 +77,7 @@ impl ReplicaLog {
             field.put_i32(log.leader_epoch.0);
             field.put_i32(log.broker.0);
             field.put_i64(log.broker_epoch.0);
+            field.put_i64(log.start.0);
             field.put_i32(log.end.epoch.0);
             field.put_i64(log.end.offset.0);
             field.put_i64(log.high_watermark.0);
@@ -78,6 +93,7 @@ impl ReplicaLog {
             leader_epoch: LeaderEpoch(entry.get_i32()),
             broker: BrokerId(entry.get_i32()),
             broker_epoch: BrokerEpoch(entry.get_i64()),
+            start: Offset(entry.get_i64()),
             end: LogEnd { epoch: LeaderEpoch(entry.get_i32()), offset: Offset(entry.get_i64()) },
             high_watermark: Offset(entry.get_i64()),
         };
@@ -151,6 +167,7 @@ mod tests {
             leader_epoch: LeaderEpoch(2),
             broker: BrokerId(3),
             broker_epoch: BrokerEpoch(4),
+            start: Offset(1),
             end: LogEnd { epoch: LeaderEpoch::NONE, offset: Offset(6) },
             high_watermark: Offset(5),
         };

@@ -143,6 +143,28 @@ fn a_new_coordinator_returns_the_last_commit_although_its_high_watermark_is_behi
 }
 
 #[test]
+fn a_replica_that_missed_the_deletion_of_all_records_does_not_bring_them_back() {
+    let mut cluster = Cluster::start();
+    let topic = cluster.create(&[]);
+    cluster.kill(1, &topic, 2);
+    write(&[cluster.broker(3)], &topic, "second");
+    let mut trim = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    trim.args(["topic", "trim", topic.name.as_str(), "--before", "end", "--yes", "-b", cluster.broker(3).address()]);
+    let trimmed = run(&mut trim, b"", Duration::from_secs(40));
+    assert_eq!(trimmed.code, Some(0), "{}", trimmed.errors);
+    cluster.kill(2, &topic, 1);
+    cluster.brokers[2].kill();
+    cluster.reboot(2);
+    cluster.start_again(1);
+    cluster.start_again(2);
+    cluster.wait_for_warning();
+    wait_until("the command prefers broker 2", || cluster.elect("--dry-run").1[0]["best_replicas"] == json!([2]));
+    cluster.start_again(3);
+    wait_until("the partition has a leader", || cluster.leader(&topic) >= 0);
+    assert_ne!(cluster.leader(&topic), 1);
+}
+
+#[test]
 fn two_of_three_killed_brokers_serve_again() {
     let mut cluster = Cluster::start();
     let topic = cluster.create(&[]);

@@ -118,8 +118,9 @@ impl Offline {
     fn best(&self) -> Vec<ReplicaLog> {
         let available = self.available().filter_map(|id| self.logs.iter().find(|log| log.broker == id));
         let mut logs: Vec<ReplicaLog> = available.copied().collect();
-        let end = logs.iter().map(|log| log.end).max();
-        logs.retain(|log| Some(log.end) == end);
+        let rank = |log: &ReplicaLog| (log.end_among(&self.logs), log.start);
+        let best = logs.iter().map(rank).max();
+        logs.retain(|log| Some(rank(log)) == best);
         logs
     }
 

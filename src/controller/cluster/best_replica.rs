@@ -20,7 +20,7 @@ use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
 use crate::controller::{Controller, Decision};
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
-use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, TopicId};
+use crate::types::{BrokerId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{LogEnd, ReplicaLog};
 use kafka_protocol::messages::AlterPartitionRequest;
@@ -143,13 +143,13 @@ impl Reports {
         let complete = best_electable(changes, partition, self.logs.iter().filter(|log| is_eligible(log)));
         if let Some(complete) = complete.filter(|complete| !self.is_refuted(complete.end)) {
             // A log with a later epoch is not better: its end may be a branch that was never committed.
-            let continues = |log: &&ReplicaLog| [LeaderEpoch::NONE, log.end.epoch].contains(&complete.end.epoch);
+            let continues = |log: &&ReplicaLog| log.end.epoch == complete.end.epoch || complete.end == LogEnd::EMPTY;
             let longest = best_electable(changes, partition, self.logs.iter().filter(continues))?;
             return Some(Election::Complete(longest.broker));
         }
         let best = best_electable(changes, partition, self.logs.iter())?;
-        let is_best_of_all =
-            self.missing(partition).next().is_none() && self.logs.iter().all(|log| log.end <= best.end);
+        let is_no_better = |log: &ReplicaLog| log.end_among(&self.logs) <= best.end_among(&self.logs);
+        let is_best_of_all = self.missing(partition).next().is_none() && self.logs.iter().all(is_no_better);
         (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
     }
 
@@ -159,15 +159,18 @@ impl Reports {
     }
 }
 
-/// The best of these logs whose replica can lead. Among equal ones, eligible leader replicas come first, then the order of the replicas.
+/// The best of these logs whose replica can lead. Among those with equal ends, eligible leader replicas come first, then those that
+/// have deleted the most, then the order of the replicas.
 pub(super) fn best_electable<'a>(
     changes: &Changes<'_>,
     partition: &PartitionRegistration,
     logs: impl Iterator<Item = &'a ReplicaLog>,
 ) -> Option<&'a ReplicaLog> {
-    logs.filter(|log| changes.can_lead(partition, log.broker)).max_by_key(|log| {
+    let logs: Vec<&ReplicaLog> = logs.collect();
+    logs.iter().copied().filter(|log| changes.can_lead(partition, log.broker)).max_by_key(|log| {
         let place = partition.replicas.iter().position(|id| *id == log.broker);
-        (log.end, partition.placement.eligible.contains(&log.broker), std::cmp::Reverse(place))
+        let is_eligible = partition.placement.eligible.contains(&log.broker);
+        (log.end_among(logs.iter().copied()), is_eligible, log.start, std::cmp::Reverse(place))
     })
 }
 

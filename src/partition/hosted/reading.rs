@@ -113,6 +113,12 @@ impl Partition {
         self.check_replica(read.replica, read.current_epoch)?;
         if let Some(last_fetched) = read.last_fetched_epoch {
             let positions = self.log.positions();
+            let is_emptied = positions.log_start == positions.log_end.offset && positions.log_start > Offset::ZERO;
+            if is_emptied && read.from.0 == i64::MAX && self.leadership.load().leader.is_none() {
+                // The reader compares the replicas for an election, and would take this one for a new one.
+                let epoch = self.last_record_epoch().unwrap_or(LeaderEpoch::NONE);
+                return Ok(ReadOutcome::Diverging(EpochEnd { epoch, end: positions.log_start }, positions));
+            }
             // Deleted records cannot show whether the logs diverge: the reader must not search below the log start.
             let is_there = read.from >= positions.log_start;
             let Some((epoch, end)) = self.log.end_offset_for_epoch(last_fetched).filter(|_| is_there) else {
@@ -191,7 +197,7 @@ impl Partition {
     pub fn last_record_epoch(&self) -> Option<LeaderEpoch> {
         let positions = self.log.positions();
         let last = Offset(positions.log_end.offset.0 - 1);
-        if last < Offset::ZERO { None } else { self.log.epoch_at(last.max(positions.log_start)) }
+        if last < Offset::ZERO { None } else { self.log.last_known_epoch_at(last.max(positions.log_start)) }
     }
 
     /// The end of a leader epoch (KIP-101), by which a reader detects that its last records were truncated here.

@@ -57,6 +57,7 @@ impl Outage {
             leader_epoch: self.cluster.partition("a").leader_epoch,
             broker: BrokerId(id),
             broker_epoch: self.cluster.broker(id).epoch,
+            start: Offset(0),
             end: LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(end) },
             high_watermark: Offset(0),
         }
@@ -97,6 +98,26 @@ fn after_a_power_failure_all_replicas_are_needed_and_the_highest_epoch_wins() {
         assert_eq!(outage.report(&[outage.log(2, 1, 80)]), 2);
         assert!(outage.is_unclean());
     }
+}
+
+#[test]
+fn a_log_whose_records_were_all_deleted_beats_one_that_ends_before_it() {
+    for retained in [None, Some(RetainedTopics::All)] {
+        let mut outage = Outage::new();
+        (1..=3).for_each(|id| outage.restart(id, retained.clone()));
+        let emptied = |id| ReplicaLog { start: Offset(100), high_watermark: Offset(100), ..outage.log(id, -1, 100) };
+        let logs = [outage.log(1, 0, 50), emptied(2), emptied(3)];
+        assert_eq!(outage.report(&logs), 2);
+        assert_eq!(outage.is_unclean(), retained.is_none());
+    }
+}
+
+#[test]
+fn among_logs_with_the_same_end_the_one_with_the_latest_start_wins() {
+    let mut outage = Outage::new();
+    (1..=3).for_each(|id| outage.restart(id, None));
+    let trimmed = ReplicaLog { start: Offset(30), ..outage.log(3, 0, 50) };
+    assert_eq!(outage.report(&[outage.log(1, 0, 50), outage.log(2, 0, 50), trimmed]), 3);
 }
 
 #[test]
