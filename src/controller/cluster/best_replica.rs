@@ -114,7 +114,7 @@ impl ReportedLogs {
             if !reports.is_logged && reports.has_waited(settings, now) {
                 reports.is_logged = true;
                 waiting.push((&topic.name, *index));
-                brokers.extend(reports.missing(partition).map(|id| id.0));
+                brokers.extend(reports.awaited(image, partition).map(|id| id.0));
             }
         }
         let Some((topic, partition)) = waiting.first() else { return };
@@ -130,6 +130,16 @@ impl Reports {
     /// The replicas without a report.
     fn missing<'a>(&'a self, partition: &'a PartitionRegistration) -> impl Iterator<Item = &'a BrokerId> {
         partition.replicas.iter().filter(|id| self.logs.iter().all(|log| log.broker != **id))
+    }
+
+    /// The replicas without a report, and those whose brokers are still fenced.
+    fn awaited<'a>(
+        &'a self,
+        image: &'a ClusterImage,
+        partition: &'a PartitionRegistration,
+    ) -> impl Iterator<Item = &'a BrokerId> {
+        let is_fenced = |id: &&BrokerId| image.brokers.get(id).is_some_and(|broker| broker.fenced);
+        self.missing(partition).chain(partition.replicas.iter().filter(is_fenced))
     }
 
     /// Whether brokers that were started together have had time to report. One of them may show that another one has lost records
