@@ -16,6 +16,10 @@ use super::settings::Settings;
 use super::tls_config::ClientAuth;
 use super::voters;
 
+/// How to open an unprotected listener on purpose. Without it, the node does not ask its only bootstrap server either.
+const IN_PRIVATE_NETWORK: &str = "This node also joins no other one. To form a cluster in a private network, set \
+    controller.quorum.auto.join.enable=true, and controller.quorum.bootstrap.servers to the address of the first controller";
+
 /// The settings of such a broker, besides those of a standalone one.
 #[derive(Debug)]
 pub(super) struct OwnController {
@@ -47,7 +51,7 @@ pub(super) fn read(
     }
     let reason = match (read, risk) {
         (Ok(own), None) => return Ok((own, None)),
-        (Ok(_), Some(risk)) => format!("{risk}. Listen on localhost, or {advice}"),
+        (Ok(_), Some(risk)) => format!("{risk}. Listen on localhost, or {advice}. {IN_PRIVATE_NETWORK}"),
         (Err(error), _) => error.to_string(),
     };
     Ok((None, Some(format!("started without the controller's listener, so that no broker can join: {reason}"))))

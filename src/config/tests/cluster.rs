@@ -132,6 +132,8 @@ fn a_standalone_broker_opens_its_controllers_listener_only_where_that_is_safe() 
         ),
         (":9093", &[&tls, certificate[0], certificate[1]], Err("everyone who reaches :9093 could control the cluster")),
         (":9093", &[], Err("everyone who reaches :9093 could control the cluster")),
+        (":9093", &["controller.quorum.bootstrap.servers=a:9093"], Err("controller.quorum.auto.join.enable=true")),
+        (":9093", &["controller.quorum.bootstrap.servers=a:9093", "controller.quorum.auto.join.enable=true"], Ok(())),
         ("localhost:9093", &["inter.broker.listener.name=X"], Err("other brokers need a listener")),
         ("0.0.0.0:9093", &[], Err("clients cannot connect to")),
     ] {
