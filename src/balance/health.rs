@@ -130,11 +130,14 @@ impl Survey {
         let is_missing = |id: &i32| !state.isr.contains(id) || !self.is_serving(*id);
         let missing: Vec<i32> = state.replicas.iter().copied().filter(is_missing).collect();
         let is_full = self.brokers.get(&state.leader) == Some(&Some(BrokerFault::DiskFull));
+        // Only a controller can remove a follower from the ISR. Until then, the leader waits for it.
+        let is_blocked = self.quorum == QuorumAnswer::Missing && state.isr.iter().any(|id| !self.is_serving(*id));
+        let has_too_few = state.replicas.len() - missing.len() < state.min_isr.min(state.replicas.len());
         let impact = if state.leader < 0 {
             Impact::NoLeader
         } else if !self.is_serving(state.leader) {
             Impact::LeaderDown
-        } else if is_full || state.replicas.len() - missing.len() < state.min_isr.min(state.replicas.len()) {
+        } else if is_full || is_blocked || has_too_few {
             Impact::NoWrites
         } else if !missing.is_empty() {
             Impact::UnderReplicated
@@ -206,6 +209,13 @@ mod tests {
         assert_eq!(impacts(&survey), [Impact::UnderReplicated, Impact::LeaderDown]);
         survey.brokers.insert(3, Some(BrokerFault::Fenced));
         assert_eq!(impacts(&survey), [Impact::NoWrites, Impact::LeaderDown]);
+    }
+
+    #[test]
+    fn without_a_controller_a_dead_member_of_the_isr_stops_writes() {
+        let mut survey = Survey { quorum: QuorumAnswer::Missing, ..survey(&[(1, &[1, 2, 3]), (1, &[1, 2])]) };
+        survey.brokers.insert(3, Some(down()));
+        assert_eq!(impacts(&survey), [Impact::NoWrites, Impact::UnderReplicated]);
     }
 
     #[test]
