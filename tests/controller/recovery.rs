@@ -102,7 +102,8 @@ fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     assert!(unconfirmed.errors.contains("removes these voters: 1, 3"), "{}", unconfirmed.errors);
     let lost = unconfirmed.errors.lines().find(|line| line.contains("only the removed nodes have"));
     assert_eq!(lost.map(|line| line.matches("single-").count()), Some(2), "{}", unconfirmed.errors);
-    assert!(recover(&["--yes"]).expect_success("recover").contains("node 2 is the only voter. Start it"));
+    let advice = recover(&["--yes"]).expect_success("recover");
+    assert!(advice.contains("node 2 is the only voter. Start it") && advice.contains("still has partitions"));
     assert!(recover(&["--yes"]).expect_success("recover").contains("already"));
     let [two] = site.start([(2, survivor)]);
     let epochs: Vec<i32> =

@@ -57,7 +57,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if arguments.confirmation.confirm(&preview, "Are the other voters lost permanently?")? {
         recovery.apply(Clock::system().now()).map_err(failed(path))?;
         println!(
-            "node {node_id} is the only voter. Start it, then start the other controllers with empty data directories"
+            "node {node_id} is the only voter. Start it, then the other controllers. If one of them still has partitions, move only \
+             the folder __cluster_metadata-0 out of its data directory; the others start with empty ones"
         );
     }
     Ok(ExitCode::SUCCESS)
@@ -80,7 +81,7 @@ fn preview(own: BrokerId, removed: &[BrokerId], losses: &Losses) -> String {
     let Losses { log_end, without_replica, behind, other_brokers } = losses;
     let mut lines = vec![
         format!("This makes node {own} the only voter, and removes these voters: {}.", list(removed)),
-        "They must not be running, and cannot return with their metadata logs.".into(),
+        "If they are running, they stop when this node starts. They cannot return with their metadata logs.".into(),
         "This may be lost:".into(),
         format!(
             "* changes of topics, settings, ACLs and users after offset {log_end} of the metadata log, where this node's copy ends"

@@ -145,8 +145,8 @@ fn describe(cause: &Cause) -> String {
 fn advice(cause: &Cause) -> String {
     match cause {
         Cause::Broker(id, BrokerFault::Down(_)) => format!(
-            "Start broker {id}, or check its address. If it is gone for good, run `klamm cluster rebalance --drain {id}` and \
-             `klamm cluster unregister {id}`."
+            "Start broker {id}, or check its address. If its disk is lost, start it with an empty data directory. If it is gone \
+             for good, run `klamm cluster rebalance --drain {id}` and `klamm cluster unregister {id}`."
         ),
         Cause::Broker(id, BrokerFault::OtherCluster(_)) => format!("Correct advertised.listeners of broker {id}."),
         Cause::Broker(id, BrokerFault::Fenced | BrokerFault::CutOff) => {
