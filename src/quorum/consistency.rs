@@ -18,7 +18,10 @@ pub(super) enum Contradiction {
     OwnVote(u64),
     #[error("a message between controllers has an invalid vote")]
     Vote,
-    #[error("the metadata logs of two controllers contradict each other: one of them belongs to a copy of the cluster")]
+    #[error(
+        "the metadata logs of two controllers contradict each other: a node was restored from a backup, or belongs to a copy of the \
+         cluster. See docs/recovery.md"
+    )]
     Log,
     #[error("two controllers have won the same election: one of them belongs to a copy of the cluster")]
     TwoLeaders,

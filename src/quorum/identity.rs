@@ -13,8 +13,8 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 /// How a node continues whose metadata log cannot take part in the quorum.
-const START_AGAIN: &str =
-    "To let it join again with its partitions, remove the folder __cluster_metadata-0 from its data directory";
+pub(super) const START_AGAIN: &str =
+    "To let it join again with its partitions, move the folder __cluster_metadata-0 out of its data directory";
 
 /// Why a controller does not take part in the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,7 +42,7 @@ pub(super) enum Rejection {
     Replaced(BrokerId),
     #[error(
         "this node is no longer a controller of its cluster, which `klamm cluster recover` has continued without it (reported by node \
-         {0}). {START_AGAIN}"
+         {0}). {START_AGAIN}. If the recovery was a mistake, keep that folder, and undo the recovery (docs/recovery.md)"
     )]
     Recovered(BrokerId),
     #[error(

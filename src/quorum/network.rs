@@ -53,7 +53,7 @@ pub(super) struct Contact {
     pub(super) matched: Option<u64>,
     pub(super) log_end: Option<Offset>,
     /// Why the last request has failed.
-    error: Option<String>,
+    pub(super) error: Option<String>,
 }
 
 /// Another controller.
@@ -220,7 +220,13 @@ impl RaftNetwork<Engine> for Peer {
         if self.peers.log.state().vote != request.vote {
             return Err(unreachable("this node no longer leads").into());
         }
-        Ok(self.record(&request.vote, self.append(&request).await)?)
+        let appended = self.append(&request).await;
+        if matches!(appended, Ok(AppendEntriesResponse::Conflict)) {
+            // The follower does not follow yet, so its last error may come again.
+            self.update_contact(&request.vote, |contact| contact.responded_at = Some(Instant::now()));
+            return Ok(AppendEntriesResponse::Conflict);
+        }
+        Ok(self.record(&request.vote, appended)?)
     }
 
     async fn vote(

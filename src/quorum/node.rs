@@ -86,6 +86,8 @@ pub(super) struct Role {
     pub(super) is_stopping: AtomicBool,
     /// Whether the disk hangs, so that this node must not lead.
     pub(super) has_stuck_disk: AtomicBool,
+    /// Whether a leader has sent entries that do not fit the committed ones.
+    pub(super) was_contradicted: AtomicBool,
     /// Whether this node has had the role that it asks for.
     pub(super) has_joined: watch::Sender<bool>,
     /// Held during a change of the members.

@@ -7,7 +7,7 @@
 use super::consistency::{Contradiction, check_entries, check_members, check_one_leader, check_vote};
 use super::engine::{LogId, Vote};
 use super::error::VoterError;
-use super::identity::Rejection;
+use super::identity::{Rejection, START_AGAIN};
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
 use super::node::Node;
 use super::settings::DISMISSED;
@@ -17,7 +17,9 @@ use openraft::entry::RaftPayload;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use serde::Serialize;
 use std::fmt::Display;
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
+use tracing::error;
 
 /// Encodes a response, or the reason for a refusal.
 pub(super) fn response<T: Serialize>(result: Result<T, impl Display>) -> Bytes {
@@ -93,7 +95,15 @@ impl Node {
         if last.is_some_and(|last| Some(last.index) < acknowledged) && self.has_vote(self.members().membership()) {
             self.failure.report(Rejection::LostLog.to_string());
         }
-        check_entries(vote, entries.into_iter().chain(committed)).map_err(|error| error.to_string())
+        let checked = check_entries(vote, entries.into_iter().chain(committed));
+        if checked.is_err() && !self.role.was_contradicted.swap(true, Ordering::Relaxed) {
+            error!(
+                "this node cannot follow the active controller, which lacks metadata that is committed here. Another node was \
+                 restored from a backup, or belongs to a copy of the cluster. {START_AGAIN}. To keep its newer metadata instead, \
+                 see docs/recovery.md"
+            );
+        }
+        checked.map_err(|error| error.to_string())
     }
 
     async fn append(

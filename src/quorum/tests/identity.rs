@@ -2,6 +2,7 @@
 
 use super::network::{Network, TIMEOUT, address, wait_until};
 use super::*;
+use std::sync::atomic::Ordering;
 use tokio::time::{sleep, timeout};
 
 const A: [&str; 3] = ["a1", "a2", "a3"];
@@ -137,6 +138,45 @@ async fn a_voter_that_was_restored_alone_stops() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_voter_with_metadata_that_restored_voters_lack_reports_it_and_keeps_it() {
+    let network = Network::with_cluster(&A).await;
+    let ahead = network.expect_agreement(&A).await;
+    let others: Vec<&str> = A.into_iter().filter(|name| *name != ahead).collect();
+    network.copy(others[0], "backup");
+    network.stop(others[1]).await;
+    for _ in 0..3 {
+        network.expect_agreement(&[ahead, others[0]]).await;
+    }
+    let newest = network.node(ahead).image();
+    network.stop(others[0]).await;
+    network.stop(ahead).await;
+    network.copy("backup", others[0]);
+    for name in &others {
+        network.start(name, network.settings(name, &A)).await;
+    }
+    for _ in 0..5 {
+        network.expect_agreement(&others).await;
+    }
+    let leader = network.node(network.expect_agreement(&others).await);
+    let returned = network.start(ahead, network.settings(ahead, &A)).await;
+    let leader = &leader.0.node;
+    let node = &returned.0.node;
+    let has_error = || {
+        let contact = leader.peers.contact(&node.voter, leader.vote().leader_id.term);
+        contact.error.is_some_and(|error| error.contains("restored from a backup"))
+    };
+    wait_until("the leader has the error", has_error).await;
+    assert!(node.role.was_contradicted.load(Ordering::Relaxed));
+    // The leader would log the error again each time that it had forgotten it.
+    for _ in 0..200 {
+        sleep(TIMEOUT / 100).await;
+        assert!(has_error());
+    }
+    assert!(returned.image().position.offset <= newest.position.offset);
+    network.finish().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_survivor_becomes_the_only_voter_and_the_former_voters_stop() {
     let network = Network::with_cluster(&A).await;
     let before = network.node("a2").image();
@@ -162,6 +202,7 @@ async fn a_survivor_becomes_the_only_voter_and_the_former_voters_stop() {
     for name in ["a1", "a3"] {
         let reason = network.expect_failure(name).await;
         assert!(reason.contains("`klamm cluster recover` has continued without it"), "{reason}");
+        assert!(reason.contains("If the recovery was a mistake"), "{reason}");
         network.wipe(name);
     }
     assert_eq!(survivor.image().position, end);
