@@ -78,6 +78,19 @@ fn health_names_a_frozen_broker_its_partitions_and_a_lost_controller() {
 }
 
 #[test]
+fn health_does_not_blame_a_new_disk_whose_replica_waits_for_a_leader() {
+    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let [mut one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    create(&one, "a", &[&[1, 2]], &[]);
+    expect_healthy(&one);
+    one.kill();
+    two.kill();
+    let two = start_broker(2, controller.address());
+    let output = expect_ill(two.address(), &["broker 1 is down", "offline, without a leader: a-0"]);
+    assert!(!output.contains("broker 2"), "{output}");
+}
+
+#[test]
 fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered() {
     let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
     let [one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));

@@ -9,6 +9,7 @@ use crate::cli::cluster_commands::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
 use crate::wire::ErrorCode;
 use futures_util::future::{join, join_all, select_ok};
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
@@ -163,7 +164,13 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
         }
         _ if listed.is_fenced => failed(BrokerFault::Fenced),
         _ => {
-            let offline = offline_at(id, &metadata);
+            let mut offline = offline_at(id, &metadata);
+            if disk_fault.is_none() && !offline.is_empty() {
+                // An empty replica in a new directory counts as offline while it waits for a leader.
+                let working = working_logs(&listed.address, settings, &offline).await.unwrap_or_default();
+                let has_leader = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader >= 0);
+                offline.retain(|name| has_leader(name) || !working.contains(name));
+            }
             Report { fault: disk_fault.or((!offline.is_empty()).then_some(BrokerFault::DiskFailed)), offline }
         }
     }
@@ -177,6 +184,26 @@ fn offline_at(id: i32, metadata: &MetadataResponse) -> Vec<(String, i32)> {
         offline.filter_map(|partition| Some((topic.name.as_ref()?.to_string(), partition.partition_index)))
     });
     of_topics.collect()
+}
+
+/// Those of these partitions whose logs the broker can use.
+async fn working_logs(
+    address: &str,
+    settings: &Settings,
+    partitions: &[(String, i32)],
+) -> Result<BTreeSet<(String, i32)>, Error> {
+    let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|of_topic| {
+        let indexes = of_topic.iter().map(|(_, index)| *index).collect();
+        DescribableLogDirTopic::default().with_topic(topic_name(&of_topic[0].0)).with_partitions(indexes)
+    });
+    let topics: Vec<DescribableLogDirTopic> = topics.collect();
+    let request = |_| DescribeLogDirsRequest::default().with_topics(Some(topics));
+    let described = converse(address, settings, async |connection| connection.ask(request).await).await?;
+    let mut working = BTreeSet::new();
+    for topic in described.results.iter().flat_map(|directory| &directory.topics) {
+        working.extend(topic.partitions.iter().map(|one| (topic.name.to_string(), one.partition_index)));
+    }
+    Ok(working)
 }
 
 async fn ask_disk(address: &str, settings: &Settings) -> Option<BrokerFault> {
