@@ -179,14 +179,19 @@ impl Partition {
         self.track_full_copy(epoch, &before, fetched.high_watermark, now);
         // Consumers may read from this follower.
         self.notify_progress(&before, &after);
-        let start = fetched.log_start.min(self.positions().high_watermark.offset);
+        self.follow_log_start(fetched.log_start);
+        Ok(())
+    }
+
+    /// Deletes the committed records below the log start offset of the leader.
+    pub fn follow_log_start(&self, leader_start: Offset) {
+        let start = leader_start.min(self.positions().high_watermark.offset);
         if start > self.positions().log_start
             && let Err(error) = self.log().advance_log_start(start)
         {
             let TopicPartition { topic, partition } = self.topic_partition();
             warn!(%topic, %partition, offset = %start, %error, "could not advance the log start offset to the leader's");
         }
-        Ok(())
     }
 
     fn track_full_copy(&self, epoch: LeaderEpoch, before: &Positions, leader_end: Offset, now: TimestampMs) {

@@ -1,4 +1,4 @@
-//! Asks a leader for the start and the end of its logs, after fetches were out of range.
+//! Asks a leader for the start and the end of its logs, after fetches were out of range or while followers wait for disk space.
 //!
 //! Source: `AbstractFetcherThread.fetchOffsetAndTruncate`, `RemoteLeaderEndPoint`.
 
@@ -23,9 +23,18 @@ pub(super) async fn ask(
     follower: BrokerId,
     partitions: &[(&TopicPartition, LeaderEpoch)],
 ) -> Result<Vec<Result<Range<Offset>, ErrorCode>>, Error> {
-    let starts = list_offsets(connection, follower, partitions, EARLIEST).await?;
+    let starts = starts(connection, follower, partitions).await?;
     let ends = list_offsets(connection, follower, partitions, LATEST).await?;
     Ok(starts.into_iter().zip(ends).map(|(start, end)| Ok(start?..end?)).collect())
+}
+
+/// The start of the leader's log of each partition, in the same order.
+pub(super) async fn starts(
+    connection: &mut Connection,
+    follower: BrokerId,
+    partitions: &[(&TopicPartition, LeaderEpoch)],
+) -> Result<Vec<Result<Offset, ErrorCode>>, Error> {
+    list_offsets(connection, follower, partitions, EARLIEST).await
 }
 
 /// How a follower whose fetch was out of range gets back into the `offsets` of the leader's log.

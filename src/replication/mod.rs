@@ -17,6 +17,7 @@ pub(crate) mod isr;
 mod leader_offsets;
 pub(crate) mod leaderless;
 mod outdated;
+mod paused_followers;
 mod session;
 mod stalls;
 
@@ -65,6 +66,7 @@ impl Replication {
         tokio::select! {
             () = self.run_fetchers() => {}
             () = self.save_log_starts() => {}
+            () = self.trim_paused_followers() => {}
         }
     }
 

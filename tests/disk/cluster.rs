@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
-    BrokerId, DescribeQuorumRequest, FindCoordinatorRequest, GroupId, ListOffsetsRequest, ProduceResponse,
-    describe_quorum_request,
+    BrokerId, DeleteRecordsRequest, DescribeQuorumRequest, FindCoordinatorRequest, GroupId, ListOffsetsRequest,
+    ProduceResponse, describe_quorum_request,
 };
 use klamm::config::HostPort;
 use klamm::runtime::{Change, Disk, DiskWatcher, Space};
@@ -240,5 +241,25 @@ fn a_full_node_leaves_the_isrs_and_returns_and_consumers_continue_if_all_are_ful
     wait_until("an offset is committed", || {
         let commit = commit_request(&group, &topic, 2);
         nodes.iter().any(|node| node.client().call(&commit, 8).topics[0].partitions[0].error_code == 0)
+    });
+}
+
+#[test]
+fn a_full_node_that_has_left_the_isr_deletes_the_records_that_its_leader_deletes() {
+    let nodes = start(26_400);
+    let topic = create(&nodes, &[1]);
+    let on_follower = || fetch(&mut nodes[1].client(), 12, &topic, 0, 1);
+    wait_until("the follower has the high watermark", || on_follower().high_watermark == 1);
+    nodes[1].disk.is_full.store(true, Ordering::Relaxed);
+    nodes[0].wait_until_without(&topic, 2);
+    write(&nodes, &nodes[0], &topic, "second");
+
+    let to_end = DeleteRecordsPartition::default().with_offset(2);
+    let to_end = DeleteRecordsTopic::default().with_name(topic.name.clone()).with_partitions(vec![to_end]);
+    // Without a timeout, the leader does not wait for its followers.
+    nodes[0].client().call(&DeleteRecordsRequest::default().with_topics(vec![to_end]), 2);
+    wait_until("the follower has deleted its record", || {
+        let found = fetch(&mut nodes[1].client(), 12, &topic, 0, 0);
+        found.error_code == ResponseError::OffsetOutOfRange.code()
     });
 }
