@@ -3,6 +3,7 @@
 //! Invariant: a broker counts as working only if it has said so itself. The metadata of another broker may be old.
 
 use super::overview::{PartitionState, is_caught_up};
+use crate::types::is_internal;
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -129,7 +130,8 @@ impl Survey {
     fn examine(&self, name: &(String, i32), state: &PartitionState) -> Option<IllPartition> {
         let is_missing = |id: &i32| !state.isr.contains(id) || !self.is_serving(*id);
         let missing: Vec<i32> = state.replicas.iter().copied().filter(is_missing).collect();
-        let is_full = self.brokers.get(&state.leader) == Some(&Some(BrokerFault::DiskFull));
+        // Internal topics continue in the reserve.
+        let is_full = !is_internal(&name.0) && self.brokers.get(&state.leader) == Some(&Some(BrokerFault::DiskFull));
         // Only a controller can remove a follower from the ISR. Until then, the leader waits for it.
         let is_blocked = self.quorum == QuorumAnswer::Missing && state.isr.iter().any(|id| !self.is_serving(*id));
         let has_too_few = state.replicas.len() - missing.len() < state.min_isr.min(state.replicas.len());
@@ -236,6 +238,9 @@ mod tests {
         assert!(survey.diagnose().is_healthy());
         survey.brokers.insert(1, Some(BrokerFault::DiskFull));
         assert_eq!(impacts(&survey), [Impact::NoWrites]);
+        let (_, led_by_full) = survey.partitions.pop_first().unwrap();
+        survey.partitions.insert(("__consumer_offsets".into(), 0), led_by_full);
+        assert_eq!(impacts(&survey), [], "internal topics continue in the reserve");
     }
 
     #[test]
