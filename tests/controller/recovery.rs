@@ -104,6 +104,7 @@ fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     assert_eq!(lost.map(|line| line.matches("single-").count()), Some(2), "{}", unconfirmed.errors);
     let advice = recover(&["--yes"]).expect_success("recover");
     assert!(advice.contains("node 2 is the only voter. Start it") && advice.contains("still has partitions"));
+    assert!(advice.contains("klamm txn hanging"), "{advice}");
     assert!(recover(&["--yes"]).expect_success("recover").contains("already"));
     let [two] = site.start([(2, survivor)]);
     let epochs: Vec<i32> =

@@ -22,6 +22,10 @@ const ELECTIONS_PER_REQUEST: usize = 1000;
 /// How long a broker may take to describe its logs.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What else to check after records may have been lost.
+pub(super) const AFTER_LOSS: &str = "If records were lost, transactions may hang and groups may be ahead of their partitions: check \
+     `klamm txn hanging` and `klamm lag` (docs/recovery.md)";
+
 #[derive(Args, Clone, Debug)]
 pub(in crate::cli) struct Arguments {
     /// Elect leaders only in this topic.
@@ -64,6 +68,7 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Ou
         for some in electable.chunks(ELECTIONS_PER_REQUEST) {
             is_complete &= elect(cluster, some).await?;
         }
+        eprintln!("{AFTER_LOSS}");
     }
     Ok(if is_complete { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }
