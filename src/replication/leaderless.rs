@@ -64,7 +64,11 @@ impl Replication {
                     Ok(log) => logs.push(ReplicaLog { broker_epoch: broker.epoch, ..log }),
                     Err(Error::Refused(refused)) if has_other_metadata(refused.code) => {}
                     Err(error) if repeated_errors.is_new(&format!("broker {id}")) => {
-                        warn!(broker = %id, %error, "could not compare the logs of partitions without a leader; retrying");
+                        warn!(
+                            broker = %id, %error,
+                            "could not compare the logs of partitions without a leader; retrying. With an authorizer, this broker's user \
+                             needs Read on the topics"
+                        );
                     }
                     Err(_) => {}
                 }
