@@ -18,7 +18,8 @@ use super::voters;
 
 /// How to open an unprotected listener on purpose. Without it, the node does not ask its only bootstrap server either.
 const IN_PRIVATE_NETWORK: &str = "This node also joins no other one. To form a cluster in a private network, set \
-    controller.quorum.auto.join.enable=true, and controller.quorum.bootstrap.servers to the address of the first controller";
+    process.roles=broker,controller, controller.quorum.auto.join.enable=true, and controller.quorum.bootstrap.servers to the address of \
+    the first controller";
 
 /// The settings of such a broker, besides those of a standalone one.
 #[derive(Debug)]

@@ -115,6 +115,7 @@ fn a_standalone_broker_opens_its_controllers_listener_only_where_that_is_safe() 
     let map = |protocol: &str| format!("listener.security.protocol.map=CONTROL:{protocol},PLAINTEXT:PLAINTEXT");
     let (sasl, tls) = (map("SASL_PLAINTEXT"), map("SSL"));
     let certificate = ["ssl.keystore.location=/node.pem", "ssl.keystore.type=PEM"];
+    let one_address = ["process.roles=broker,controller", "controller.quorum.bootstrap.servers=a:9093"];
     for (address, more, expected) in [
         ("localhost:9093", &[][..], Ok(())),
         ("[::1]:9093", &[], Ok(())),
@@ -132,8 +133,8 @@ fn a_standalone_broker_opens_its_controllers_listener_only_where_that_is_safe() 
         ),
         (":9093", &[&tls, certificate[0], certificate[1]], Err("everyone who reaches :9093 could control the cluster")),
         (":9093", &[], Err("everyone who reaches :9093 could control the cluster")),
-        (":9093", &["controller.quorum.bootstrap.servers=a:9093"], Err("controller.quorum.auto.join.enable=true")),
-        (":9093", &["controller.quorum.bootstrap.servers=a:9093", "controller.quorum.auto.join.enable=true"], Ok(())),
+        (":9093", &one_address, Err("controller.quorum.auto.join.enable=true")),
+        (":9093", &[one_address[0], one_address[1], "controller.quorum.auto.join.enable=true"], Ok(())),
         ("localhost:9093", &["inter.broker.listener.name=X"], Err("other brokers need a listener")),
         ("0.0.0.0:9093", &[], Err("clients cannot connect to")),
     ] {
