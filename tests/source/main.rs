@@ -35,7 +35,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("redrive", &[&["record", "wire", "filter"]]),
     ("schema", &[&["types", "config", "security"]]),
     ("client", &[LOWEST, &["config", "record", "wire", "security", "schema"]]),
-    ("balance", &["types"]),
+    ("balance", &[&["types"]]),
     ("storage", &[LOWEST, &["runtime", "metrics", "config", "record"]]),
     ("quorum", &[LOWEST, &["runtime", "metrics", "record", "metadata", "storage"]]),
     ("kraft", &[LOWEST, &["runtime", "config", "record", "metadata", "wire", "client", "storage"]]),
