@@ -22,11 +22,13 @@ use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use std::collections::HashSet;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
 /// The timeout of requests to a controller.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a standalone broker waits for a controller that may not exist.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Keeps a standalone broker standalone unless `process.roles` is set. In earlier versions, the addresses of controllers had no effect on
@@ -169,6 +171,21 @@ fn controller_addresses(config: &BrokerConfig, cluster: &ClusterConfig) -> Vec<S
     let Some(own) = &config.controller else { return cluster.controllers.clone() };
     let voters = own.voters.iter().filter(|(id, _)| **id != config.node_id).map(|(_, address)| address);
     voters.chain(&own.bootstrap).cloned().collect()
+}
+
+/// Checks that a standalone broker with a new data directory does not found a cluster beside the one that its settings name.
+///
+/// # Errors
+/// A controller responds at its bootstrap address.
+pub(super) async fn expect_no_other_controller(config: &BrokerConfig) -> Result<(), Error> {
+    let Some((address, way)) = &config.other_controller else { return Ok(()) };
+    let settings = connection_settings(config, way);
+    let Ok(Ok(cluster_id)) = timeout(PROBE_TIMEOUT, fetch_cluster_id(address, &settings)).await else { return Ok(()) };
+    Err(Error::Cluster(format!(
+        "a controller of cluster {cluster_id} runs at {address} (controller.quorum.bootstrap.servers), but this node would found another \
+         cluster, because its controller's listener is not protected. To join in a private network, set \
+         controller.quorum.auto.join.enable=true; to run alone, remove the address"
+    )))
 }
 
 /// Asks the controllers for the cluster ID, for a new data directory. Retries until one responds.

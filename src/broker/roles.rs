@@ -16,7 +16,7 @@ use super::{
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, Controller};
 use crate::partition::PartitionManager;
-use crate::quorum::{Quorum, QuorumConfig};
+use crate::quorum::{Found, Quorum, QuorumConfig};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{DataDirectory, MetadataOwner};
 use crate::types::{ClusterId, TopicId};
@@ -112,6 +112,9 @@ impl Node<'_> {
         let is_for_cluster = |owner: MetadataOwner| !owner.predecessors.is_empty() || owner.initial_voters.len() > 1;
         if formatted(config).is_some_and(is_for_cluster) {
             return Err(Error::OfController { path: config.data_dir.clone() });
+        }
+        if matches!(Quorum::find(&config.metadata_folder())?, Found::Nothing) {
+            membership::expect_no_other_controller(config).await?;
         }
         let cluster_id = cluster_id.unwrap_or_else(|| new_cluster_id(config));
         directory.release_startup_reserve()?;

@@ -62,6 +62,8 @@ pub struct BrokerConfig {
     pub cluster: Option<ClusterConfig>,
     /// How the node controls a cluster. `None`: a broker.
     pub controller: Option<ControllerConfig>,
+    /// The address at which a standalone broker's settings may name the controller of an existing cluster, and how to connect to it.
+    pub(crate) other_controller: Option<(String, super::OutgoingConfig)>,
     /// The cluster ID for a new data directory. `None`: a generated one.
     pub cluster_id: Option<ClusterId>,
     /// The ID of a cluster that this node founds. Unlike `cluster_id`, it does not keep the node from joining a cluster with another one.

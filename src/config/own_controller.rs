@@ -9,14 +9,15 @@
 
 use super::cluster::{self, ClusterConfig};
 use super::error::Error;
-use super::listener::Listener;
+use super::listener::{HostPort, Listener};
 use super::node_listeners::{ListenersFor, listeners};
+use super::outgoing::OutgoingConfig;
 use super::roles::{self, ControllerConfig};
 use super::settings::Settings;
 use super::tls_config::ClientAuth;
 use super::voters;
 
-/// How to open an unprotected listener on purpose. Without it, the node does not ask its only bootstrap server either.
+/// How to open an unprotected listener on purpose.
 const IN_PRIVATE_NETWORK: &str = "This node also joins no other one. To form a cluster in a private network, set \
     process.roles=broker,controller, controller.quorum.auto.join.enable=true, and controller.quorum.bootstrap.servers to the address of \
     the first controller";
@@ -56,6 +57,15 @@ pub(super) fn read(
         (Err(error), _) => error.to_string(),
     };
     Ok((None, Some(format!("started without the controller's listener, so that no broker can join: {reason}"))))
+}
+
+/// For a broker that runs without its controller's listener: how to reach its only bootstrap server, if that may be another node.
+pub(super) fn other_controller(settings: &Settings, for_clients: &[Listener]) -> Option<(String, OutgoingConfig)> {
+    let OwnController { listeners, controller, .. } = read_listeners(settings, for_clients).ok()??;
+    let address = controller.single_bootstrap?;
+    let parsed = HostPort::parse(&address).ok()?;
+    let is_own = parsed.is_loopback() && listeners.iter().any(|listener| listener.bind.port == parsed.port);
+    (!is_own).then_some((address, controller.to_controllers))
 }
 
 fn read_listeners(settings: &Settings, for_clients: &[Listener]) -> Result<Option<OwnController>, Error> {

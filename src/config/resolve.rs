@@ -48,6 +48,8 @@ impl BrokerConfig {
         let has_both_roles = cluster.is_none() && controller.is_none();
         let (own, about_listener) =
             if has_both_roles { own_controller::read(&settings, &listeners)? } else { (None, None) };
+        let is_closed = own.is_none() && about_listener.is_some();
+        let other_controller = is_closed.then(|| own_controller::other_controller(&settings, &listeners)).flatten();
         if let Some(OwnController { listeners: for_nodes, cluster: with_others, controller: of_cluster }) = own {
             listeners.extend(for_nodes);
             (cluster, controller) = (Some(with_others), Some(of_cluster));
@@ -120,6 +122,7 @@ impl BrokerConfig {
             warnings: settings.ignored(cluster.is_some() || controller.is_some()),
             cluster,
             controller,
+            other_controller,
             cluster_id: None,
             proposed_cluster_id: None,
             dynamic: DynamicSettings::default(),

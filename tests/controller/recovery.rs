@@ -229,6 +229,18 @@ fn a_controller_with_one_bootstrap_address_joins_the_controller_there() {
 }
 
 #[test]
+fn a_node_with_an_unprotected_listener_founds_no_cluster_beside_its_bootstrap_server() {
+    let controller = start_controller(empty(), "127.0.0.1:0", &[]);
+    let bootstrap = format!("controller.quorum.bootstrap.servers={}", controller.address());
+    let directory = empty();
+    let settings = ["process.roles=broker,controller", "controller.listener.names=CONTROLLER", &bootstrap];
+    let mut command = command(&directory.path().join(DATA), &settings);
+    let refused = run(command.args(["--listen", "CONTROLLER://:0"]), b"", COMMAND_TIMEOUT);
+    assert!(refused.errors.contains("this node would found another cluster"), "{}", refused.errors);
+    assert!(!directory.path().join(METADATA).exists());
+}
+
+#[test]
 fn the_only_controller_advertises_its_address_in_the_voters() {
     let directory = empty();
     let command =
