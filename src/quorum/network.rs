@@ -221,10 +221,12 @@ impl RaftNetwork<Engine> for Peer {
             return Err(unreachable("this node no longer leads").into());
         }
         let appended = self.append(&request).await;
-        if matches!(appended, Ok(AppendEntriesResponse::Conflict)) {
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let is_caught_up = last >= request.leader_commit && matches!(appended, Ok(AppendEntriesResponse::Success));
+        if appended.is_ok() && !is_caught_up {
             // The follower does not follow yet, so its last error may come again.
             self.update_contact(&request.vote, |contact| contact.responded_at = Some(Instant::now()));
-            return Ok(AppendEntriesResponse::Conflict);
+            return Ok(appended.map_err(unreachable)?);
         }
         Ok(self.record(&request.vote, appended)?)
     }
