@@ -191,18 +191,20 @@ impl Replay {
 
     fn apply(&mut self, offset: Offset, time: TimestampMs, record: MetadataRecord) -> Result<(), ReplayError> {
         let inconsistent = |reason: Inconsistent| ReplayError::Inconsistent { offset, reason: reason.to_string() };
-        let Some(record) = self.hold_back(time, record) else { return Ok(()) };
-        match self.image.apply_record(time, &record).map_err(inconsistent)? {
-            Effect::Changed => self.is_changed = true,
-            Effect::Unchanged => {}
-            Effect::Ignored(what) => {
-                self.ignored.insert(what);
+        // The next record is the last. One partition may release all others of its topic, which is too deep for a recursion.
+        let mut due = vec![(time, record)];
+        while let Some((time, record)) = due.pop() {
+            let Some(record) = self.hold_back(time, record) else { continue };
+            match self.image.apply_record(time, &record).map_err(inconsistent)? {
+                Effect::Changed => self.is_changed = true,
+                Effect::Unchanged => {}
+                Effect::Ignored(what) => {
+                    self.ignored.insert(what);
+                }
             }
-        }
-        if let MetadataRecord::Partition(PartitionRecord { topic_id, partition, .. }) = record {
-            let next = (topic_id, PartitionIndex(partition.0 + 1));
-            for (time, record) in self.early.remove(&next).unwrap_or_default() {
-                self.apply(offset, time, record)?;
+            if let MetadataRecord::Partition(PartitionRecord { topic_id, partition, .. }) = record {
+                let next = (topic_id, PartitionIndex(partition.0 + 1));
+                due.extend(self.early.remove(&next).unwrap_or_default().into_iter().rev());
             }
         }
         Ok(())

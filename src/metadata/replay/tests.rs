@@ -105,6 +105,28 @@ fn a_metadata_transaction_takes_effect_when_it_ends_kip_868() {
     assert_eq!(open.changed_image().unwrap().topics().len(), 1);
 }
 
+/// A `PartitionRecord` for [`TOPIC`], with broker 1 as the only replica.
+fn partition(index: i32) -> Vec<u8> {
+    let (replicas, none, leader, epochs) = ([2, 0, 0, 0, 1], [1], [0, 0, 0, 1], [0; 8]);
+    let (index, topic) = (index.to_be_bytes(), &TOPIC[5..21]);
+    let fields: [&[u8]; 10] = [&[1, 3, 0], &index, topic, &replicas, &replicas, &none, &none, &leader, &epochs, &[0]];
+    fields.concat()
+}
+
+#[test]
+fn many_partitions_may_arrive_in_descending_order() {
+    let mut replay = replay();
+    replay.batches(&batch(&[TOPIC])).unwrap();
+    for index in (1..10_000).rev() {
+        replay.batches(&batch(&[&partition(index)])).unwrap();
+    }
+    let election = [&[1, 5, 0, 0, 0, 0, 7][..], &TOPIC[5..21], &[1, 1, 4, 0, 0, 0, 1][..]].concat();
+    replay.batches(&batch(&[&election, &partition(0)])).unwrap();
+    let partitions = &replay.image().topic("t").unwrap().partitions;
+    assert_eq!(partitions.len(), 10_000);
+    assert_eq!(partitions[7].leader_epoch.0, 1, "a change follows the record of its partition");
+}
+
 #[test]
 fn an_unknown_record_ends_the_replay_with_a_hint() {
     let error = replay().batches(&batch(&[TOPIC, &[1, 99, 0, 0]])).unwrap_err();
