@@ -2,7 +2,9 @@
 //!
 //! Invariants:
 //! * a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` demands;
-//! * a fetch names the leader epoch of the last record. Later epochs without records are no divergence; the next append drops them.
+//! * a fetch names the leader epoch of the last record. Later epochs without records are no divergence; the next append drops them;
+//! * outside the ISR, a log whose records were all deleted names its last epoch too. So the leader finds a divergence before it counts the
+//!   fetch, and the follower does not start again at a lower offset while it joins the ISR.
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
@@ -26,7 +28,7 @@ pub struct FetchState {
     pub epoch: LeaderEpoch,
     /// The log end offset, where the fetch starts.
     pub end: Offset,
-    /// The leader epoch of the last record, if there is one.
+    /// The leader epoch of the last record, if there is one. Outside the ISR, a deleted record counts.
     pub last_epoch: Option<LeaderEpoch>,
     /// The log start offset that survives a crash.
     pub log_start: Offset,
@@ -86,18 +88,28 @@ impl Partition {
     }
 
     /// The state for the next fetch; `None` if this broker is the leader, there is none, or the log must be synced first.
-    pub fn fetch_state(&self) -> Option<FetchState> {
+    pub fn fetch_state(&self, local: BrokerId) -> Option<FetchState> {
         let leadership = self.leadership();
         let leader = leadership.leader.filter(|_| !leadership.is_local)?;
         let positions = Some(self.positions()).filter(|positions| self.durability.end() >= positions.log_end.offset)?;
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
+        let last_epoch = match last {
+            Some(last) => self.log().epoch_at(Offset(last)),
+            None if leadership.isr.contains(&local) => None,
+            None => self.last_deleted_epoch(leadership.epoch),
+        };
         Some(FetchState {
             leader,
             epoch: leadership.epoch,
             end: positions.log_end.offset,
-            last_epoch: last.and_then(|last| self.log().epoch_at(Offset(last))),
+            last_epoch,
             log_start: self.log().saved_log_start(),
         })
+    }
+
+    /// The epoch at the end of an empty log, if the leader of `current` can compare it with its own.
+    fn last_deleted_epoch(&self, current: LeaderEpoch) -> Option<LeaderEpoch> {
+        self.last_record_epoch().filter(|last| *last <= current)
     }
 
     /// How a response of the leader of `epoch` continues the log on the broker `local`.
@@ -110,9 +122,9 @@ impl Partition {
     ) -> Continuation {
         let positions = self.positions();
         let (end, leader_start) = (positions.log_end.offset, fetched.log_start.max(Offset::ZERO));
-        // An empty log has no epoch to compare. After an unclean election, the leader may have written other records below its end.
+        // After an unclean election, the leader may have written other records below the end of an empty log. Only an epoch rules that out.
         let may_lack_start = positions.log_start == end && (Offset::ZERO..end).contains(&fetched.log_start);
-        if may_lack_start && !self.leadership().isr.contains(&local) {
+        if may_lack_start && !self.leadership().isr.contains(&local) && self.last_deleted_epoch(epoch).is_none() {
             return Continuation::Refetch(Truncation::FullyAndStartAt(leader_start));
         }
         let Ok(first) = BatchView::parse(fetched.records).map(|batch| *batch.info()) else {

@@ -445,7 +445,11 @@ mod tests {
             let elected = metadata::PartitionRegistration { leader, leader_epoch, ..metadata(&[1, 2], epoch) };
             partition.apply_metadata(&elected, BrokerId(1)).unwrap();
         }
-        assert_eq!(partition.fetch_state().unwrap().last_epoch, Some(LeaderEpoch(4)), "epoch 5 has no records");
+        assert_eq!(
+            partition.fetch_state(BrokerId(1)).unwrap().last_epoch,
+            Some(LeaderEpoch(4)),
+            "epoch 5 has no records"
+        );
     }
 
     /// Lets both followers copy two records, and deletes the first one on the leader.

@@ -229,9 +229,10 @@ impl Fetcher {
             }
             !is_due
         });
+        let local = self.replication.member.membership().node_id;
         for key in std::mem::take(&mut self.changed) {
             let partition = self.partitions.get(&key).filter(|_| !self.delayed.contains_key(&key));
-            let from = partition.and_then(|partition| partition.fetch_state());
+            let from = partition.and_then(|partition| partition.fetch_state(local));
             let requested = from.filter(|from| from.leader == self.id.0).map(|from| self.fetch_partition(key.1, &from));
             self.session.set(key, requested);
         }

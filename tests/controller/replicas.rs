@@ -141,6 +141,25 @@ fn a_log_that_starts_inside_a_batch_is_copied_and_its_start_survives_kills() {
 }
 
 #[test]
+fn a_follower_that_retention_has_emptied_before_its_leader_keeps_its_end() {
+    let mut pair = Pair::start();
+    let topic = pair.create(&[("retention.ms", "1"), ("retention.bytes", "0")]);
+    write(&pair.one, &topic, Batch::of(&["a", "b"]));
+    pair.two.stop();
+    with_settings(2, &pair.controller, |settings| {
+        pair.two.start_again(&[settings, &["log.retention.check.interval.ms=100"]].concat())
+    });
+    wait_until("the follower has deleted its records", || pair.two.log().contains("deleted a segment"));
+    pair.two.stop();
+    wait_for(&pair.one, &topic, 1, 1);
+    pair.start_again(2);
+    wait_for(&pair.one, &topic, 1, 2);
+    write(&pair.one, &topic, Batch::of(&["c"]));
+    assert_eq!(cat(&pair.one, &topic, "-0"), "0:0=a 0:1=b 0:2=c ");
+    assert_eq!(cat(&pair.two, &topic, "-0"), "0:2=c ");
+}
+
+#[test]
 fn a_replica_that_has_missed_a_tombstone_copies_the_log_again() {
     let mut pair = Pair::start();
     let topic = pair.create(&[

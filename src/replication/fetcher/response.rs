@@ -89,7 +89,8 @@ impl Fetcher {
         let partition = self.partitions.get(&key)?.clone();
         self.changed.insert(key);
         let requested = self.session.epoch_of(&key)?;
-        let from = partition.fetch_state().filter(|from| from.leader == self.id.0 && from.epoch == requested)?;
+        let local = self.replication.member.membership().node_id;
+        let from = partition.fetch_state(local).filter(|from| from.leader == self.id.0 && from.epoch == requested)?;
         Some(Fetched { partition, from, found })
     }
 
@@ -101,8 +102,10 @@ impl Fetcher {
             None if found.diverging_epoch.end_offset >= 0 => {
                 let (epoch, end) = (found.diverging_epoch.epoch, found.diverging_epoch.end_offset);
                 let end = partition.truncation_offset(LeaderEpoch(epoch), Offset(end));
-                if end < fetched.from.end {
-                    let leader_start = Offset(found.log_start_offset.max(0));
+                let leader_start = Offset(found.log_start_offset.max(0));
+                if fetched.from.last_epoch.is_some() && partition.log_start() == fetched.from.end {
+                    work.truncations.push(fetched.truncation(Truncation::FullyAndStartAt(leader_start)));
+                } else if end < fetched.from.end {
                     work.truncations.push(fetched.truncation(Truncation::To { end, leader_start }));
                 } else {
                     self.stall(partition, Cause::NothingToTruncate);

@@ -155,9 +155,9 @@ impl Tasks {
     async fn fetch(&self, fetcher: Fetcher) -> Option<()> {
         let partition = self.process.partition()?;
         partition.wait_until_durable().await;
-        let from = partition.fetch_state()?;
+        let from = partition.fetch_state(fetcher.id)?;
         let outcome = self.world.call((fetcher.id, from.leader), move |leader| serve_fetch(leader, fetcher, from));
-        match outcome.await?.filter(|_| partition.fetch_state() == Some(from))? {
+        match outcome.await?.filter(|_| partition.fetch_state(fetcher.id) == Some(from))? {
             ReadOutcome::Diverging(shared, positions) => {
                 let end = partition.truncation_offset(shared.epoch, shared.end);
                 self.world.record(format_args!("node {} truncates to {end}", fetcher.id));
