@@ -117,6 +117,11 @@ impl DiskReserve {
         known.shortage.is_some()
     }
 
+    /// Whether a shortage has begun and not ended. Does not ask the operating system.
+    pub(super) fn has_shortage(&self) -> bool {
+        self.known.lock().shortage.is_some()
+    }
+
     /// The granted space was allocated.
     pub(super) fn note_taken(&self, grant: Grant) {
         if grant.ends_shortage && self.known.lock().shortage.take().is_some() {

@@ -44,9 +44,11 @@ impl Log {
                 Ok(fits)
             })?;
         }
-        let log_start = self.positions().log_start;
+        let positions = self.positions();
+        // On a full disk, no append would ever close the active segment.
+        let active_end = self.shared.disk_reserve.has_shortage().then_some(positions.log_end.offset);
         count += appender.delete_while(now, "log start offset", |_, _, next_base| {
-            Ok(next_base.is_some_and(|next| next <= log_start))
+            Ok(next_base.or(active_end).is_some_and(|end| end <= positions.log_start))
         })?;
         Ok(count)
     }

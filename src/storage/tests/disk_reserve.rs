@@ -86,6 +86,23 @@ fn refused(result: Result<Offset, AppendError>) -> bool {
 }
 
 #[test]
+fn a_full_disk_loses_the_active_segment_once_all_its_records_are_deleted() {
+    let mut disk = Disk::unmapped(MIB as u32);
+    disk.tuning.reserve_bytes = 64 * MIB;
+    let filling = Filling::new();
+    let directory = open_directory(&disk, &filling).unwrap();
+    let log = disk.open_log(&directory).unwrap();
+    append_now(&log, &disk, &batch_at(disk.clock.now().0, 2, 1000)).unwrap();
+    filling.free.store(64 * MIB, Ordering::Relaxed);
+    assert!(directory.disk_reserve().is_short(disk.clock.now()));
+    for (start, deleted) in [(1, 0), (2, 1), (2, 0)] {
+        log.advance_log_start(Offset(start)).unwrap();
+        assert_eq!(log.delete_old_segments(disk.clock.now()).unwrap(), deleted);
+    }
+    assert_eq!((log.size_bytes(), log.positions().log_end.offset), (0, Offset(2)));
+}
+
+#[test]
 fn users_records_do_not_use_the_reserve_and_internal_topics_do() {
     for mut disk in [Disk::mapped(MIB as u32), Disk::unmapped(MIB as u32)] {
         disk.tuning.reserve_bytes = 64 * MIB;
