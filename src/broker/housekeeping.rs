@@ -151,7 +151,7 @@ pub(super) async fn sync_old(maintenance: Arc<Maintenance>) {
     }
 }
 
-/// Writes a checkpoint when recovery points have moved after large flushes.
+/// Writes a checkpoint when recovery points have moved after large flushes, and in a cluster when logs were opened or removed.
 pub(super) async fn checkpoint_recovery_points(maintenance: Arc<Maintenance>) {
     loop {
         maintenance.recovery_points_moved().await;

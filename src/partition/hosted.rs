@@ -90,7 +90,7 @@ pub struct Partition {
 #[derive(Clone, Debug)]
 pub(super) struct Background {
     pub(super) flushes: Arc<FlushQueue<Partition>>,
-    /// A sync has moved a recovery point, which must be written to its checkpoint file.
+    /// A sync has moved a recovery point, or a log was opened or removed, so the checkpoint files must be written.
     pub(super) recovery_points: Arc<Notify>,
     /// Files must be deleted, now or later.
     pub(super) deletions: Arc<Notify>,

@@ -95,7 +95,7 @@ impl Maintenance {
         self.checkpoint();
     }
 
-    /// Waits until a large sync has advanced a recovery point, which must then be written to its checkpoint file.
+    /// Waits until a checkpoint is due: a large sync has advanced a recovery point, or a broker of a cluster has opened or removed a log.
     pub async fn recovery_points_moved(&self) {
         self.partitions.background.recovery_points.notified().await;
     }

@@ -41,6 +41,14 @@ impl PartitionManager {
         }
     }
 
+    /// Asks for a checkpoint after a log was opened or removed. By its lines, the next process of a cluster's broker tells whether a folder
+    /// is [missing](crate::storage::DataDirectory::lacks_folders).
+    pub(super) fn note_changed_folders(&self) {
+        if self.registration.lock().is_some() {
+            self.background.recovery_points.notify_one();
+        }
+    }
+
     /// After a failed write or sync, the page cache may lack acknowledged records. Blocks on the disk.
     pub(super) fn remove_registration(&self) {
         if let Some(mut file) = self.registration.lock().take() {

@@ -305,11 +305,11 @@ impl DataDirectory {
         Registration::read(&self.path)
     }
 
-    /// Whether a partition that had records at the last checkpoint has no folder, for example because somebody has deleted it.
+    /// Whether a partition of the last checkpoint has no folder, for example because somebody has deleted it. One that was empty then
+    /// counts too, because it may have got records since.
     pub fn lacks_folders(&self) -> bool {
         let checkpoints = self.checkpoints.lock();
-        let mut had_records = checkpoints.high_watermarks.iter().filter(|(_, offset)| **offset > Offset::ZERO);
-        had_records.any(|(partition, _)| !self.path.join(partition.to_string()).exists())
+        checkpoints.high_watermarks.keys().any(|partition| !self.path.join(partition.to_string()).exists())
     }
 
     /// The position up to which a process that did not store the controllers' metadata log has applied it. If none was saved, it is derived

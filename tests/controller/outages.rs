@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
-use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetFetchRequest};
+use kafka_protocol::messages::{DeleteTopicsRequest, FindCoordinatorRequest, GroupId, OffsetFetchRequest};
 use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
@@ -83,6 +83,12 @@ impl Cluster {
         });
     }
 
+    /// Whether the checkpoint of a broker's high watermarks lists the topic.
+    fn is_in_checkpoint(&self, id: usize, topic: &Topic) -> bool {
+        let checkpoint = fs::read_to_string(self.broker(id).data().join("replication-offset-checkpoint"));
+        checkpoint.is_ok_and(|text| text.contains(topic.name.as_str()))
+    }
+
     fn wait_for_warning(&self) {
         wait_until("the controller names the command", || self.controller.log().contains(WAITING));
     }
@@ -114,6 +120,39 @@ fn the_longest_log_wins_against_the_last_leader_with_an_empty_disk() {
     cluster.expect_records(&topic, &["first", "second"]);
     wait_until_in_sync(cluster.broker(1), &topic, 3);
     assert!(cluster.controller.log().contains(UNCLEAN));
+}
+
+#[test]
+fn a_killed_replica_whose_new_folder_was_deleted_is_not_complete() {
+    let mut cluster = Cluster::start();
+    let topic = cluster.create(&[]);
+    wait_until("the checkpoint lists the new topic", || cluster.is_in_checkpoint(3, &topic));
+    cluster.kill(1, &topic, 2);
+    cluster.kill(2, &topic, 1);
+    cluster.brokers[2].kill();
+    fs::remove_dir_all(cluster.broker(3).data().join(format!("{}-0", topic.name.as_str()))).unwrap();
+    cluster.start_again(3);
+    cluster.wait_for_warning();
+    cluster.start_again(2);
+    cluster.start_again(1);
+    cluster.expect_records(&topic, &["first"]);
+}
+
+#[test]
+fn a_deleted_topic_does_not_count_as_a_lost_folder() {
+    let mut cluster = Cluster::start();
+    let deleted = cluster.create(&[]);
+    let topic = cluster.create(&[]);
+    wait_until("the checkpoint lists the new topic", || cluster.is_in_checkpoint(2, &deleted));
+    let request = DeleteTopicsRequest::default().with_topic_names(vec![deleted.name.clone()]).with_timeout_ms(10_000);
+    assert_eq!(Client::connect(cluster.broker(1).address()).call(&request, 5).responses[0].error_code, 0);
+    wait_until("the checkpoint omits the deleted topic", || !cluster.is_in_checkpoint(2, &deleted));
+    cluster.kill(1, &topic, 2);
+    cluster.kill(2, &topic, 1);
+    cluster.brokers[2].kill();
+    cluster.start_again(2);
+    cluster.start_again(1);
+    cluster.expect_records(&topic, &["first"]);
 }
 
 #[test]
