@@ -35,6 +35,8 @@ use uuid::Uuid;
 /// The metadata of a cluster whose broker 1 was registered with epoch 15 (see `tests/recorded_cluster.rs`).
 const LOG: &[u8] = include_bytes!("data/kafka-4.3-cluster-metadata.log");
 const BROKER_EPOCH: i64 = 15;
+/// A broker contacts others only if the metadata has its advertised address. Nothing connects to this port.
+const ADVERTISED_PORT: u16 = 9;
 const NONE: i16 = 0;
 
 /// Broker 2, which coordinates all transactions.
@@ -126,12 +128,12 @@ fn versions() -> ApiVersionsResponse {
     ApiVersionsResponse::default().with_api_keys(served.to_vec())
 }
 
-/// A `RegisterBrokerRecord`, version 1, of broker 2, which is not fenced.
-fn registration(port: u16) -> Vec<u8> {
+/// A `RegisterBrokerRecord`, version 1, of a broker that is not fenced.
+fn registration(id: i32, epoch: i64, port: u16) -> Vec<u8> {
     let mut record = vec![1, 0, 1];
-    record.put_i32(2);
+    record.put_i32(id);
     record.put_slice(Uuid::new_v4().as_bytes());
-    record.put_i64(100);
+    record.put_i64(epoch);
     record.put_u8(2); // one endpoint
     put_text(&mut record, "PLAINTEXT");
     put_text(&mut record, "127.0.0.1");
@@ -205,11 +207,14 @@ impl Cluster {
         let new = |name: &str| Topic { name: topic_name(name), id: Uuid::new_v4() };
         let t = new("t");
         let topics = [(&t, 1), (&new("__consumer_offsets"), 1), (&new("__transaction_state"), 2)];
-        let mut records = vec![registration(coordinator.start()), acl()];
+        let mut records =
+            vec![registration(1, BROKER_EPOCH, ADVERTISED_PORT), registration(2, 100, coordinator.start()), acl()];
         records.extend(topics.iter().flat_map(|(name, broker)| topic(name, *broker)));
         let controller = Controller::start("recorded", metadata(records), BROKER_EPOCH);
         let joins = format!("controller.quorum.bootstrap.servers={}", controller.address());
-        let broker = Broker::start_ours(&[&["process.roles=broker", "node.id=1", &joins], settings].concat());
+        let advertised = format!("advertised.listeners=PLAINTEXT://127.0.0.1:{ADVERTISED_PORT}");
+        let broker =
+            Broker::start_ours(&[&["process.roles=broker", "node.id=1", &joins, &advertised], settings].concat());
         let client = Client::connect(broker.address());
         Cluster { id: "one", coordinator, broker, client, topic: t }
     }
