@@ -94,7 +94,11 @@ impl ReportedLogs {
         let mut changes = Changes::new(image, settings);
         for ((id, index), reports) in &self.0 {
             let Some((topic, partition)) = find(image, *id, *index) else { continue };
-            if reports.missing(partition).next().is_some() && !reports.has_waited(settings, now) {
+            // A broker reports its logs a moment before it is unfenced.
+            let is_starting = |id: &BrokerId| !changes.can_lead(partition, *id);
+            let is_awaited =
+                reports.missing(partition).next().is_some() || partition.placement.eligible.iter().any(is_starting);
+            if is_awaited && !reports.has_waited(settings, now) {
                 continue;
             }
             if let Some(election) = reports.choose(&changes, topic, partition) {

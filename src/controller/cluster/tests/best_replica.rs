@@ -133,6 +133,19 @@ fn a_replica_that_lost_nothing_leads_without_the_others() {
 }
 
 #[test]
+fn a_complete_replica_that_is_still_fenced_is_awaited() {
+    let mut outage = Outage::new();
+    outage.restart(1, None);
+    outage.restart(3, None);
+    outage.restart(2, Some(RetainedTopics::All));
+    outage.cluster.fence(2);
+    assert_eq!(outage.report(&[1, 2, 3].map(|id| outage.log(id, 1, 80))), NO_LEADER);
+    outage.cluster.beat(2, |request| request);
+    assert_eq!(outage.report(&[]), 2);
+    assert!(!outage.is_unclean());
+}
+
+#[test]
 fn evidence_counts_only_for_its_topics_its_process_and_its_directory() {
     let other_topic =
         |outage: &Outage| outage.registration(2, Some(RetainedTopics::Synced([TopicId::random()].into())));
