@@ -1,4 +1,4 @@
-//! Counts the allocations of a broker that runs in this process, on its own threads.
+//! Counts the allocations of a broker that runs in this process, on its own threads, and the bytes that a thread holds.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -15,9 +15,26 @@ struct Counting;
 thread_local! {
     /// The counter for the blocks that this thread allocates, if any.
     static COUNT: Cell<Option<&'static AtomicU64>> = const { Cell::new(None) };
+    /// The bytes that this thread allocated, less those that it freed. Blocks of other threads can make it negative.
+    static LIVE: Cell<isize> = const { Cell::new(0) };
+    static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
-fn count_allocation() {
+/// Returns the most bytes that this thread had allocated at the same time during `work`.
+pub fn peak_bytes(work: impl FnOnce()) -> usize {
+    LIVE.set(0);
+    PEAK.set(0);
+    work();
+    PEAK.get() as usize
+}
+
+fn count_release(size: usize) {
+    LIVE.set(LIVE.get().wrapping_sub_unsigned(size));
+}
+
+fn count_allocation(size: usize) {
+    LIVE.set(LIVE.get().wrapping_add_unsigned(size));
+    PEAK.set(PEAK.get().max(LIVE.get()));
     let _ = COUNT.try_with(|count| {
         if let Some(count) = count.get() {
             count.fetch_add(1, Ordering::SeqCst);
@@ -28,21 +45,24 @@ fn count_allocation() {
 // SAFETY: every call goes to the system's allocator unchanged, and the counter allocates nothing.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count_allocation();
+        count_allocation(layout.size());
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        count_release(layout.size());
         unsafe { System.dealloc(block, layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        count_allocation();
+        count_allocation(layout.size());
         unsafe { System.alloc_zeroed(layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        count_allocation();
+        // The block may be copied, so both sizes count for a moment.
+        count_allocation(size);
+        count_release(layout.size());
         unsafe { System.realloc(block, layout, size) }
     }
 }

@@ -14,6 +14,7 @@ mod support;
 
 mod allocations;
 mod limits;
+mod peaks;
 mod scenarios;
 mod threads;
 mod tracer;

@@ -1,4 +1,4 @@
-// Prints what kafka-4.3-assignments.tsv holds, from the classes of Apache Kafka on the class path; tests/golden.rs runs it.
+// Prints what kafka-4.3-assignments.tsv holds, from the classes of Apache Kafka on the class path; tests/interop/golden.rs runs it.
 //
 //   java -cp JARS Assignments.java CASES
 //

@@ -1,4 +1,4 @@
-// Prints what the files beside this one hold, from the classes of Apache Kafka on the class path; tests/golden.rs runs it.
+// Prints what the files beside this one hold, from the classes of Apache Kafka on the class path; tests/interop/golden.rs runs it.
 //
 //   java -cp JARS Golden.java settings                          kafka-4.3-settings.tsv
 //   java -cp JARS Golden.java clients                           kafka-4.3-client-settings.tsv

@@ -1,4 +1,4 @@
-// Prints what Java and Apache Kafka read in odd texts of configurations, for kafka-4.3-texts.tsv; tests/golden.rs runs it.
+// Prints what Java and Apache Kafka read in odd texts of configurations, for kafka-4.3-texts.tsv; tests/interop/golden.rs runs it.
 //
 //   java -cp JARS Texts.java
 //

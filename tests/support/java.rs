@@ -1,4 +1,4 @@
-//! Runs Apache Kafka's tools, which Maven downloads according to `tests/clients/pom.xml`.
+//! Runs Apache Kafka's tools, which Maven downloads according to `tests/interop/clients/pom.xml`.
 //!
 //! * Tests are skipped only if there is no JDK or Maven. A failed download fails the test.
 //! * A [`Session`] runs many tools in one virtual machine. A tool that needs standard input gets its own virtual machine.
@@ -83,7 +83,7 @@ impl Tools {
         session
     }
 
-    /// Compiles a program of `tests/clients` and returns the command that runs it.
+    /// Compiles a program of `tests/interop/clients` and returns the command that runs it.
     pub fn program(&self, name: &str) -> Command {
         let source = kept::client_files().join(format!("{name}.java"));
         let recipe = std::fs::read_to_string(&source).expect("the program is in the repository");

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// The directory with the client programs.
 pub fn client_files() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/clients")
 }
 
 /// Returns `target/<kind>/<name>`. Calls `fill` first if the directory is missing or was filled with another recipe.

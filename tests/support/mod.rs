@@ -22,6 +22,7 @@ pub mod python;
 pub mod queue;
 pub mod random;
 pub mod raw;
+pub mod refusal;
 pub mod registry;
 pub mod requests;
 pub mod secured;

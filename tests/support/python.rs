@@ -1,4 +1,4 @@
-//! Runs the Python programs of `tests/clients/`, each in a virtual environment with pinned packages.
+//! Runs the Python programs of `tests/interop/clients/`, each in a virtual environment with pinned packages.
 //!
 //! Tests are skipped only if there is no Python 3. A failed installation fails the test.
 
@@ -14,7 +14,7 @@ const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// For all cases of a program; the program itself limits each case to 30 seconds.
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(240);
 
-/// Runs `tests/clients/<program>.py` against a new broker, in the environment of `requirements-<environment>.txt`.
+/// Runs `tests/interop/clients/<program>.py` against a new broker, in the environment of `requirements-<environment>.txt`.
 pub fn run_cases(environment: &str, program: &str) {
     run_cases_on(Broker::start, environment, program);
 }
@@ -31,7 +31,7 @@ pub fn run_cases_on(start: impl FnOnce() -> Broker, environment: &str, program: 
     println!("{}", finished.expect_success(&format!("{program} with {environment}")));
 }
 
-/// The command that runs `tests/clients/<program>.py` in the environment of `requirements-<environment>.txt`. Returns `None` and prints a
+/// The command that runs `tests/interop/clients/<program>.py` in the environment of `requirements-<environment>.txt`. Returns `None` and prints a
 /// notice if there is no Python.
 pub fn program_in(environment: &str, program: &str) -> Option<Command> {
     if !works("python3", &["-c", "import sys; sys.exit(sys.version_info < (3, 8))"]) {

@@ -1,6 +1,6 @@
 //! A simulated disk on top of files in memory. It can be full, fail at any change, and lose the writes that were not synced.
 //!
-//! Changes of folders count as durable at once; `tests/disk` covers their loss.
+//! Changes of folders count as durable at once; `tests/offline/disk` covers their loss.
 
 use crate::runtime::{Change, DiskWatcher};
 use parking_lot::Mutex;

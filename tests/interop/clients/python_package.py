@@ -1,0 +1,148 @@
+"""What the Python package does for a test suite; run by pytest where its wheel is installed, by tests/interop/clients/package.rs."""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import klamm as package
+import pytest
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.errors import TopicAuthorizationFailedError
+
+# Clients wait that long before they ask for what they do not know yet.
+QUICK = {"retry_backoff_ms": 5}
+
+
+@pytest.fixture(scope="session")
+def klamm_options() -> dict[str, Any]:
+    return {"topics": {"orders": 3, "payments": None}, "settings": {"num.partitions": 2}}
+
+
+def send(broker: package.Broker, topic: str, value: bytes) -> int:
+    producer = KafkaProducer(bootstrap_servers=broker.bootstrap, **QUICK)
+    try:
+        return producer.send(topic, value, partition=0).get(10).offset
+    finally:
+        producer.close()
+
+
+def read(broker: package.Broker, topic: str, group: str | None = None) -> bytes:
+    settings = {"auto_offset_reset": "earliest", "consumer_timeout_ms": 10_000, "group_id": group, **QUICK}
+    consumer = KafkaConsumer(bootstrap_servers=broker.bootstrap, **settings)
+    try:
+        consumer.assign([TopicPartition(topic, 0)])
+        value = next(consumer).value
+        if group:
+            consumer.commit()
+        return value
+    finally:
+        consumer.close()
+
+
+@pytest.mark.parametrize("number", range(100))
+def test_each_test_has_a_broker_of_its_own(klamm: package.Broker, number: int) -> None:
+    value = b"%d" % number
+    assert send(klamm, "orders", value) == 0
+    assert read(klamm, "orders") == value
+
+
+@pytest.mark.parametrize("number", range(3))
+def test_the_broker_of_the_session_is_empty_in_each_test(klamm_session: package.Broker, number: int) -> None:
+    consumer = KafkaConsumer(bootstrap_servers=klamm_session.bootstrap, group_id="g", **QUICK)
+    assert consumer.topics() == {"orders", "payments"}
+    assert [len(consumer.partitions_for_topic(topic)) for topic in ("orders", "payments")] == [3, 2]
+    assert consumer.committed(TopicPartition("orders", 0)) is None
+    consumer.close()
+    send(klamm_session, "others", b"of this test")
+    assert send(klamm_session, "orders", b"%d" % number) == 0
+    assert read(klamm_session, "orders", "g") == b"%d" % number
+
+
+@pytest.mark.asyncio
+async def test_a_test_may_be_a_coroutine(klamm: package.Broker) -> None:
+    async with AIOKafkaProducer(bootstrap_servers=klamm.bootstrap, **QUICK) as producer:
+        await producer.send_and_wait("orders", b"one", partition=0)
+    settings = {"auto_offset_reset": "earliest", "group_id": "g", **QUICK}
+    async with AIOKafkaConsumer("orders", bootstrap_servers=klamm.bootstrap, **settings) as consumer:
+        assert (await consumer.getone()).value == b"one"
+
+
+def test_threads_start_and_stop_brokers_side_by_side() -> None:
+    def use(number: int) -> str:
+        with package.Broker(topics={"t": 1}) as broker:
+            assert (send(broker, "t", b"%d" % number), read(broker, "t")) == (0, b"%d" % number)
+            return broker.bootstrap
+
+    with ThreadPoolExecutor(8) as threads:
+        assert len(list(threads.map(use, range(16)))) == 16
+
+
+def test_clients_speak_tls_and_log_in() -> None:
+    with package.Broker(tls=True, users={"alice": 'al"ice\\', "bob": "b=b;"}) as broker:
+        for name, password, mechanism in [("alice", 'al"ice\\', "PLAIN"), ("bob", "b=b;", "SCRAM-SHA-256")]:
+            producer = KafkaProducer(
+                bootstrap_servers=broker.bootstrap,
+                security_protocol="SASL_SSL",
+                ssl_cafile=broker.authority,
+                sasl_mechanism=mechanism,
+                sasl_plain_username=name,
+                sasl_plain_password=password,
+                **QUICK,
+            )
+            producer.send("orders", name.encode()).get(10)
+            producer.close()
+
+
+def test_an_error_says_what_the_broker_said() -> None:
+    with pytest.raises(package.BrokerError, match="did you mean 'num.partitions'"):
+        package.Broker(settings={"num.partition": 3})
+    with pytest.raises(package.BrokerError, match="topic a/b"):
+        package.Broker(topics={"a/b": 1})
+    broker = package.Broker()
+    os.kill(broker._process.pid, signal.SIGKILL)
+    broker._process.wait()
+    with pytest.raises(package.BrokerError, match="does not answer"):
+        broker.reset()
+    with pytest.raises(package.BrokerError, match="console at /"):
+        broker.stop()
+
+
+# Its child goes on when it is killed itself, as a worker of `multiprocessing` may.
+OWNER = """
+import os, signal, time, klamm
+broker = klamm.Broker()
+child = os.fork()
+if child == 0:
+    os.close(1)
+    time.sleep(60)
+print(broker._process.pid, child, flush=True)
+os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+def test_a_broker_ends_with_a_process_that_is_killed() -> None:
+    owner = subprocess.run([sys.executable, "-c", OWNER], stdout=subprocess.PIPE, timeout=20)
+    broker, child = map(int, owner.stdout.split())
+    try:
+        with os.fdopen(os.pidfd_open(broker)) as ended:
+            assert select.select([ended], [], [], 10)[0], "it goes on"
+    except ProcessLookupError:
+        pass  # It was quicker.
+    finally:
+        os.kill(child, signal.SIGKILL)
+
+
+def test_the_next_request_fails_on_demand(klamm: package.Broker) -> None:
+    klamm.fail_next("Produce", "TOPIC_AUTHORIZATION_FAILED")
+    with pytest.raises(TopicAuthorizationFailedError):
+        send(klamm, "orders", b"refused")
+    assert send(klamm, "orders", b"accepted") == 0
+    with pytest.raises(package.BrokerError, match="is not a supported API"):
+        klamm.fail_next("Produce&fault=1s", "disconnect")

@@ -1,0 +1,187 @@
+//! Clusters with TLS and SASL.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::{
+    AddPartitionsToTxnRequest, AlterUserScramCredentialsRequest, BrokerId, CreateAclsRequest, FindCoordinatorRequest,
+    ProducerId, WriteTxnMarkersRequest,
+};
+use klamm::client::salted_password;
+
+use super::{ALONE, FEATURES, Node, controllers, replicate_both_ways};
+use crate::support::acls::{ALLOW, CLUSTER, LITERAL, allow_only_localhost, operation};
+use crate::support::apache_kafka::{ApacheKafka, CLUSTER_ID};
+use crate::support::broker::{Broker, command};
+use crate::support::certificates::Authority;
+use crate::support::process::run;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, fetch_request, metadata_request, new_name, text, the_partition};
+use crate::support::wait_until;
+
+/// The security settings of all nodes: PLAIN for controllers, SCRAM for brokers, and certificates for both.
+fn secured(folder: &Path) -> Vec<String> {
+    let path = folder.display();
+    let module = "org.apache.kafka.common.security";
+    let own = |name: &str| format!("username=\"{name}\" password=\"{name}-secret\"");
+    vec![
+        "listener.security.protocol.map=CONTROLLER:SASL_SSL,INSIDE:SASL_SSL,PLAINTEXT:PLAINTEXT".into(),
+        "controller.listener.names=CONTROLLER".into(),
+        "inter.broker.listener.name=INSIDE".into(),
+        "sasl.mechanism.controller.protocol=PLAIN".into(),
+        "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512".into(),
+        "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512".into(),
+        // Frequent reauthentication.
+        "connections.max.reauth.ms=2000".into(),
+        "listener.name.controller.sasl.enabled.mechanisms=PLAIN".into(),
+        "listener.name.inside.sasl.enabled.mechanisms=SCRAM-SHA-512".into(),
+        format!(
+            "listener.name.controller.plain.sasl.jaas.config={module}.plain.PlainLoginModule required {} user_node=\"node-secret\" user_limited=\"limited-secret\";",
+            own("node")
+        ),
+        format!(
+            "listener.name.inside.scram-sha-512.sasl.jaas.config={module}.scram.ScramLoginModule required {};",
+            own("admin")
+        ),
+        "ssl.keystore.type=PEM".into(),
+        format!("ssl.keystore.location={path}/node.pem"),
+        "ssl.truststore.type=PEM".into(),
+        format!("ssl.truststore.location={path}/authority.pem"),
+        "listener.name.controller.ssl.client.auth=required".into(),
+        "listener.name.inside.ssl.client.auth=required".into(),
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".into(),
+        "allow.everyone.if.no.acl.found=true".into(),
+        "super.users=User:node".into(),
+    ]
+}
+
+/// Creates the user `admin` for connections between brokers, and allows `admin` and `limited` only cluster actions.
+fn create_broker_users(client: &mut Client) {
+    const SHA_512: i8 = 2;
+    let (salt, salted) = salted_password("SCRAM-SHA-512", "admin-secret", 4096);
+    let admin = ScramCredentialUpsertion::default()
+        .with_name(text("admin"))
+        .with_mechanism(SHA_512)
+        .with_iterations(4096)
+        .with_salt(salt.into())
+        .with_salted_password(salted.into());
+    let answer = client.call(&AlterUserScramCredentialsRequest::default().with_upsertions(vec![admin]), 0);
+    assert_eq!(answer.results[0].error_code, 0, "{answer:?}");
+    let grant = |user: &str| {
+        AclCreation::default()
+            .with_resource_type(CLUSTER)
+            .with_resource_name(text("kafka-cluster"))
+            .with_resource_pattern_type(LITERAL)
+            .with_principal(text(user))
+            .with_host(text("*"))
+            .with_operation(operation::CLUSTER_ACTION)
+            .with_permission_type(ALLOW)
+    };
+    let answer =
+        client.call(&CreateAclsRequest::default().with_creations(["User:admin", "User:limited"].map(grant).into()), 3);
+    assert!(answer.results.iter().all(|result| result.error_code == 0), "{answer:?}");
+}
+
+/// Checks that the leader of this topic rejects requests for brokers from an unauthorized client.
+fn check_broker_requests_are_rejected(broker: &Node, topic: &Topic) {
+    const FOLLOWER: BrokerId = BrokerId(2);
+    let mut client = Client::connect_from([127, 0, 0, 2].into(), &broker.address);
+    let copying = fetch_request(12, topic, &[(0, 0)]).with_replica_id(FOLLOWER);
+    let copied = the_partition(client.call(&copying, 12), 12, topic);
+    assert_eq!(copied.error_code, ResponseError::TopicAuthorizationFailed.code());
+
+    let transaction = AddPartitionsToTxnTransaction::default().with_transactional_id(text("t").into());
+    let answer = client.call(&AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]), 4);
+    assert_eq!(answer.error_code, ResponseError::ClusterAuthorizationFailed.code());
+
+    let marked = WritableTxnMarkerTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+    let marker = WritableTxnMarker::default().with_producer_id(ProducerId(1)).with_topics(vec![marked]);
+    let answer = client.call(&WriteTxnMarkersRequest::default().with_markers(vec![marker]), 1);
+    assert_eq!(answer.markers[0].topics[0].partitions[0].error_code, ResponseError::ClusterAuthorizationFailed.code());
+}
+
+/// Checks that a broker without permission to create topics creates them with the permissions of its client.
+fn create_topics_for_clients(client: &mut Client) {
+    let name = new_name();
+    client.call(&metadata_request(&[&name]).with_allow_auto_topic_creation(true), 12);
+    wait_until("the topic exists", || client.call(&metadata_request(&[&name]), 12).topics[0].error_code == 0);
+    let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("group")]);
+    wait_until("the group has a coordinator", || client.call(&find, 4).coordinators[0].error_code == 0);
+}
+
+#[test]
+fn a_broker_joins_a_cluster_with_tls_and_sasl_and_logs_wrong_credentials_once() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be made");
+    let authority = Authority::new("authority");
+    std::fs::write(folder.path().join("authority.pem"), authority.pem()).expect("the file can be written");
+    authority.sign_broker(&folder.path().join("node.pem"), 90);
+    let secured = secured(folder.path());
+    let secured: Vec<&str> = secured.iter().map(String::as_str).collect();
+    let Some(kafka) = ApacheKafka::start("a secured cluster", &[&secured[..], ALONE].concat(), FEATURES) else {
+        return;
+    };
+    allow_only_localhost(kafka.address());
+    create_broker_users(&mut Client::connect(kafka.address()));
+
+    let controllers = controllers(&kafka);
+    let settings = |id| [&["process.roles=broker", id, &controllers][..], &secured, ALONE].concat();
+    let start = |id, more: &[&str]| {
+        let directory = tempfile::tempdir().expect("a temporary directory can be made");
+        let mut command = command(&directory.path().join("data"), &[&settings(id)[..], more].concat());
+        command.args(["--listen", "INSIDE://127.0.0.1:0"]);
+        (directory, command)
+    };
+    let limited = "listener.name.controller.plain.sasl.jaas.config=a.PlainLoginModule required username=\"limited\" password=\"limited-secret\";";
+    let [klamm, second] = [("node.id=2", &[][..]), ("node.id=3", &[limited][..])].map(|(id, more)| {
+        let (directory, mut command) = start(id, more);
+        // A user who is only allowed cluster actions cannot read the cluster ID from the controllers.
+        command.env("CLUSTER_ID", CLUSTER_ID);
+        Broker::start_by(directory, command).0
+    });
+    let (one, two, three) = (Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &second));
+    let [theirs, ours] = replicate_both_ways([&one, &two], &["one", "two", "three"]);
+    check_broker_requests_are_rejected(&one, &theirs);
+    check_broker_requests_are_rejected(&two, &ours);
+    replicate_both_ways([&two, &three], &["one", "two", "three"]);
+    create_topics_for_clients(&mut three.client());
+    for log in [klamm.log(), second.log()] {
+        assert!(!log.contains("WARN"), "{log}");
+    }
+
+    // The controllers check the permissions of the client, not those of the forwarding broker. This user may act as a broker, but not
+    // create topics.
+    let path = folder.path().display();
+    let mut create = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    create.args(["topic", "create", "forbidden", "-b", &klamm.address_of("INSIDE")]);
+    for setting in [
+        "security.protocol=SASL_SSL",
+        "sasl.mechanism=SCRAM-SHA-512",
+        "sasl.username=admin",
+        "sasl.password=admin-secret",
+        &format!("ssl.ca.location={path}/authority.pem"),
+        &format!("ssl.certificate.location={path}/node.pem"),
+    ] {
+        create.args(["-X", setting]);
+    }
+    let refused = run(&mut create, b"", Duration::from_secs(20));
+    assert!(refused.errors.contains("TOPIC_AUTHORIZATION_FAILED"), "{}{}", refused.output, refused.errors);
+
+    // A broker with a wrong password logs the reason once, and retries without further warnings.
+    let wrong = "listener.name.controller.plain.sasl.jaas.config=a.PlainLoginModule required username=\"node\" password=\"wrong\";";
+    let (directory, mut command) = start("node.id=4", &[wrong]);
+    let path = directory.path().join("log");
+    let output = std::fs::File::create(&path).expect("the log can be made");
+    command.env("KLAMM_LOG", "info,klamm::broker=debug").stdout(Stdio::null()).stderr(output);
+    let mut rejected = command.spawn().expect("the broker can be started");
+    let log = || std::fs::read_to_string(&path).unwrap_or_default();
+    wait_until("the broker has retried several times", || log().matches("SASL_AUTHENTICATION_FAILED").count() > 3);
+    rejected.kill().and_then(|()| rejected.wait()).expect("the broker can be killed");
+    let log = log();
+    assert!(log.matches("WARN").count() == 1 && log.contains("or sasl.jaas.config"), "{log}");
+}

@@ -1,0 +1,466 @@
+//! The commands for clusters, run against Klamm and against Apache Kafka.
+//!
+//! * Tests that do not start their own broker use the one that `KLAMM_TEST_BOOTSTRAP` names, if any.
+//! * One test runs every example in the help texts as printed.
+
+use crate::support::apache_kafka::ApacheKafka;
+use crate::support::broker::Broker;
+use crate::support::process::{Finished, run};
+use crate::support::requests::new_name;
+use crate::support::secured::{NOTHING_MORE, Secured};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+/// Runs `klamm` with these arguments and this broker address.
+fn klamm(address: &str, arguments: &[&str], input: &str) -> Finished {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    command.args(arguments).env("KLAMM_BROKERS", address).env("XDG_CONFIG_HOME", "/nonexistent");
+    run(&mut command, input.as_bytes(), Duration::from_secs(60))
+}
+
+/// Runs `klamm`, expects success, and returns the output.
+fn output(address: &str, arguments: &[&str], input: &str) -> String {
+    klamm(address, arguments, input).expect_success(&format!("klamm {arguments:?}"))
+}
+
+fn json(address: &str, arguments: &[&str]) -> Value {
+    let arguments: Vec<&str> = arguments.iter().copied().chain(["-o", "json"]).collect();
+    serde_json::from_str(&output(address, &arguments, "")).expect("the output is JSON")
+}
+
+/// Runs the commands of a typical first day with a cluster.
+fn use_a_cluster(address: &str) {
+    let (topic, copy, group) = (new_name().to_string(), new_name().to_string(), new_name().to_string());
+    let (topic, copy, group) = (topic.as_str(), copy.as_str(), group.as_str());
+    output(address, &["topic", "create", topic, "-p", "3", "-c", "retention.ms=86400000"], "");
+    assert_eq!(klamm(address, &["topic", "create", topic], "").code, Some(1), "the topic exists already");
+    output(address, &["topic", "create", topic, "--if-not-exists"], "");
+    let listed = json(address, &["topic", "list", &format!("^{topic}$")]);
+    assert_eq!(listed, json!([{"topic": topic, "partitions": 3, "replicas": 1}]));
+
+    let pairs: String = (0..300).map(|i| format!("k{}:{i}\n", i % 7)).collect();
+    output(address, &["produce", topic, "-K:", "-H", "source=test", "-z", "lz4"], &pairs);
+    let read = output(address, &["consume", topic, "-e", "-f", "%k %s %h\\n"], "");
+    assert_eq!(read.lines().count(), 300);
+    assert!(read.lines().all(|line| line.ends_with(" source=test")));
+    let of_key = output(address, &["consume", topic, "-e", "--where", "key=k3"], "");
+    let expected: String = (0..300).filter(|i| i % 7 == 3).map(|i| format!("{i}\n")).collect();
+    assert_eq!(of_key, expected, "records with the same key are in one partition, in order");
+
+    output(address, &["topic", "copy", topic, copy, "-p", "5"], "");
+    assert_eq!(output(address, &["consume", copy, "-e", "--where", "key=k3"], ""), expected);
+    let described = json(address, &["topic", "describe", copy]);
+    assert_eq!(described["partitions"].as_array().unwrap().len(), 5);
+    let expected_setting = json!({"setting": "retention.ms", "value": "86400000", "source": "topic"});
+    assert!(described["settings"].as_array().unwrap().contains(&expected_setting), "{described}");
+
+    let first = output(address, &["consume", topic, "-g", group, "-n", "100"], "");
+    let rest = output(address, &["consume", topic, "-g", group, "-e"], "");
+    let mut all: Vec<u32> = first.lines().chain(rest.lines()).map(|line| line.parse().unwrap()).collect();
+    all.sort_unstable();
+    assert_eq!(all, (0..300).collect::<Vec<_>>(), "a group continues at its committed offset");
+    assert_eq!(klamm(address, &["lag", group, "--max", "0"], "").code, Some(0));
+    output(address, &["group", "seek", group, "--to", "start", "--yes"], "");
+    assert_eq!(klamm(address, &["lag", group, "--max", "299"], "").code, Some(1));
+    let behind = json(address, &["group", "describe", group]);
+    let lags = behind["partitions"].as_array().unwrap().iter().map(|row| row["lag"].as_i64().unwrap());
+    assert_eq!(lags.sum::<i64>(), 300);
+    let misspelt = klamm(address, &["lag", &group[..group.len() - 1], "--max", "1000"], "");
+    assert!(misspelt.code == Some(1) && misspelt.errors.contains(group), "{}", misspelt.errors);
+    output(address, &["group", "delete", group, "--yes"], "");
+    assert_eq!(klamm(address, &["lag", group], "").code, Some(1), "the group is deleted");
+    let groups = json(address, &["group", "list"]);
+    assert!(groups.as_array().unwrap().iter().all(|row| row["group"] != group));
+
+    let json_lines = output(address, &["consume", topic, "-e", "-J", "-o", "-2"], "");
+    output(address, &["produce", copy, "-J"], &json_lines);
+    let copied = output(address, &["consume", copy, "-e", "-o", "-9", "-f", "%k %s %T %h\\n"], "");
+    let original = output(address, &["consume", topic, "-e", "-o", "-2", "-f", "%k %s %T %h\\n"], "");
+    assert!(original.lines().all(|line| copied.lines().any(|copied| copied == line)), "{original}\n{copied}");
+
+    output(address, &["topic", "alter", topic, "-c", "retention.ms=", "-c", "max.message.bytes=2000"], "");
+    let settings = json(address, &["config", "show", "topic", topic]);
+    assert!(settings.as_array().unwrap().iter().any(|row| row["value"] == "2000"), "{settings}");
+    let refused = klamm(address, &["produce", topic], &"x".repeat(5000));
+    assert!(refused.code == Some(1) && refused.errors.contains("MESSAGE_TOO_LARGE"), "{}", refused.errors);
+    output(address, &["topic", "add-partitions", topic, "-p", "4"], "");
+    output(address, &["topic", "trim", topic, "--before", "end", "--yes"], "");
+    assert_eq!(output(address, &["consume", topic, "-e"], ""), "");
+
+    output(address, &["quota", "set", "--client-id", topic, "consumer_byte_rate=1000000"], "");
+    // Apache Kafka's controller applies the quota before its broker does.
+    crate::support::wait_until("the quota is listed", || {
+        let quotas = json(address, &["quota", "list"]);
+        quotas.as_array().unwrap().iter().any(|row| row["client_id"] == topic && row["value"] == 1_000_000.0)
+    });
+    output(address, &["quota", "set", "--client-id", topic, "consumer_byte_rate="], "");
+
+    for asked in [&["cluster", "info"][..], &["cluster", "health"], &["cluster", "features"], &["cluster", "quorum"]] {
+        json(address, asked);
+    }
+    assert_eq!(json(address, &["txn", "hanging"]), json!([]));
+    json(address, &["txn", "list"]);
+    let measured = json(address, &["bench", "e2e", "-n", "10"]);
+    assert_eq!(measured[0]["records"], 10);
+    let measured = json(address, &["bench", "produce", "--time", "200ms", "--rate", "1000", "--batch", "1"]);
+    assert!((1..=220).contains(&measured[0]["records"].as_u64().unwrap()), "{measured}");
+    assert_eq!(json(address, &["bench", "consume", copy])[0]["records"], 306);
+
+    let unconfirmed = klamm(address, &["topic", "delete", topic], "");
+    assert_eq!(unconfirmed.code, Some(2), "the deletion was not confirmed");
+    output(address, &["topic", "delete", topic, copy, "--yes"], "");
+    let missing = klamm(address, &["topic", "describe", topic], "");
+    assert!(missing.code == Some(1) && missing.errors.contains("UNKNOWN_TOPIC_OR_PARTITION"), "{}", missing.errors);
+}
+
+/// Enables ACLs. Unauthenticated clients are super users.
+const WITH_ACLS: [&str; 3] = [
+    "group.initial.rebalance.delay.ms=0",
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users=User:ANONYMOUS",
+];
+
+#[test]
+fn commands_work_with_klamm() {
+    let broker = Broker::start_with(&WITH_ACLS);
+    use_a_cluster(broker.address());
+    manage_acls(broker.address());
+}
+
+#[test]
+fn commands_work_with_apache_kafka() {
+    let settings = [&WITH_ACLS[..], &["offsets.topic.replication.factor=1"]].concat();
+    let Some(kafka) = ApacheKafka::start("the command line with Apache Kafka", &settings, &[]) else { return };
+    use_a_cluster(kafka.address());
+    manage_acls(kafka.address());
+}
+
+fn manage_acls(address: &str) {
+    output(
+        address,
+        &["acl", "create", "--user", "alice", "--operation", "read,describe", "--topic", "in-", "--prefix"],
+        "",
+    );
+    output(
+        address,
+        &["acl", "create", "--user", "bob", "--operation", "all", "--cluster", "--deny", "--host", "10.0.0.1"],
+        "",
+    );
+    let rule = |operation: &str| {
+        json!({"user": "alice", "host": "*", "permission": "allow", "operation": operation, "on": "topic", "name": "in-",
+               "pattern": "prefix"})
+    };
+    let mut rules = json(address, &["acl", "list", "--user", "alice"]);
+    rules.as_array_mut().unwrap().sort_by_key(|row| row["operation"].to_string());
+    assert_eq!(rules, json!([rule("describe"), rule("read")]));
+    assert_eq!(json(address, &["acl", "list", "--cluster"])[0]["permission"], "deny");
+    output(address, &["acl", "delete", "--topic", "in-", "--yes"], "");
+    assert_eq!(json(address, &["acl", "list", "--user", "alice"]), json!([]));
+    output(address, &["acl", "delete", "--user", "bob", "--yes"], "");
+}
+
+#[test]
+fn group_members_share_a_topic_and_take_over_partitions() {
+    let broker = Broker::start();
+    let topic = new_name().to_string();
+    output(broker.address(), &["topic", "create", &topic, "-p", "4"], "");
+    let member = || {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+        command.args(["consume", &topic, "-g", "shared", "-f", "%p %s\\n", "-b", broker.address()]);
+        command.stdout(Stdio::piped()).spawn().unwrap()
+    };
+    let (mut first, mut second) = (member(), member());
+    crate::support::wait_until("both are members", || {
+        // The group does not exist before its first member joins.
+        let described = klamm(broker.address(), &["group", "describe", "shared", "-o", "json"], "");
+        let group: Value = serde_json::from_str(&described.output).unwrap_or_default();
+        let members = group["members"].as_array().into_iter().flatten();
+        members.map(|member| member["partitions"].as_u64()).collect::<Vec<_>>() == [Some(2), Some(2)]
+    });
+    (0..4).for_each(|i| drop(output(broker.address(), &["produce", &topic, "-p", &i.to_string()], "a\n")));
+    let lines = |member: &mut std::process::Child, count| {
+        let lines = BufReader::new(member.stdout.as_mut().unwrap()).lines().take(count);
+        let mut lines: Vec<String> = lines.map(Result::unwrap).collect();
+        lines.sort();
+        lines
+    };
+    let mut read = [lines(&mut first, 2), lines(&mut second, 2)].concat();
+    read.sort();
+    assert_eq!(read, ["0 a", "1 a", "2 a", "3 a"]);
+    // On Ctrl-C, the consumer commits its offsets and leaves the group.
+    kill_process(Pid::from_child(&first), Signal::INT).unwrap();
+    assert!(first.wait().unwrap().success());
+    (0..4).for_each(|i| drop(output(broker.address(), &["produce", &topic, "-p", &i.to_string()], "b\n")));
+    assert_eq!(lines(&mut second, 4), ["0 b", "1 b", "2 b", "3 b"]);
+    second.kill().unwrap();
+    second.wait().unwrap();
+}
+
+#[test]
+fn consumers_continue_after_a_restart_of_the_broker() {
+    let mut broker = Broker::start_ours(&[]);
+    let topic = new_name().to_string();
+    output(broker.address(), &["topic", "create", &topic], "");
+    output(broker.address(), &["produce", &topic], "before\n");
+    let mut consumers = [[].as_slice(), &["-g", "steady"]].map(|group| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+        command.args(["consume", &topic, "-b", broker.address()]).args(group);
+        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
+        let lines = BufReader::new(process.stdout.take().unwrap()).lines().map(Result::unwrap);
+        (process, lines)
+    });
+    consumers.iter_mut().for_each(|(_, lines)| assert_eq!(lines.next().unwrap(), "before"));
+    broker.stop();
+    broker.start_again_in_place();
+    output(broker.address(), &["produce", &topic], "after\n");
+    for (process, lines) in &mut consumers {
+        // A group member may read records again that it had not committed.
+        assert_eq!(lines.find(|line| line != "before").unwrap(), "after");
+        process.kill().unwrap();
+        process.wait().unwrap();
+    }
+}
+
+#[test]
+fn produce_delivers_its_input_once_despite_a_restart_of_the_broker() {
+    let mut broker = Broker::start_ours(&[]);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    command.args(["produce", "log", "-b", broker.address()]).env("XDG_CONFIG_HOME", "/nonexistent");
+    let mut producer = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut input, mut errors) = (producer.stdin.take().unwrap(), BufReader::new(producer.stderr.take().unwrap()));
+    writeln!(input, "0").unwrap();
+    crate::support::wait_until("the first line is written", || {
+        let read = klamm(broker.address(), &["consume", "log", "-e"], "");
+        read.output == "0\n"
+    });
+    broker.stop();
+    writeln!(input, "1").unwrap();
+    let mut message = String::new();
+    errors.read_line(&mut message).unwrap();
+    assert!(message.contains("could not reach a broker") && message.contains("Retrying"), "{message}");
+    (2..1000).for_each(|i| writeln!(input, "{i}").unwrap());
+    broker.start_again_in_place();
+    drop(input);
+    let mut rest = String::new();
+    errors.read_to_string(&mut rest).unwrap();
+    assert!(producer.wait().unwrap().success() && rest.is_empty(), "the message is not repeated: {rest}");
+    let expected: String = (0..1000).map(|i| format!("{i}\n")).collect();
+    assert_eq!(output(broker.address(), &["consume", "log", "-e"], ""), expected, "all lines arrive once and in order");
+}
+
+#[test]
+fn damaged_records_are_neither_printed_nor_copied() {
+    let mut broker = Broker::start_ours(&["group.initial.rebalance.delay.ms=0"]);
+    // Each line is a separate batch.
+    ["first\n", "second\n", "third\n"]
+        .iter()
+        .for_each(|line| drop(output(broker.address(), &["produce", "orders"], line)));
+    broker.stop();
+    let folder = broker.data().join("orders-0");
+    let segment = folder.join("00000000000000000000.log");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let at = memchr::memmem::find(&bytes, b"second").unwrap();
+    bytes[at] = b'S';
+    std::fs::write(&segment, bytes).unwrap();
+    broker.start_again_in_place();
+
+    for arguments in [&["consume", "orders", "-e"][..], &["consume", "orders", "-g", "billing"]] {
+        let ended = klamm(broker.address(), arguments, "");
+        assert_eq!((ended.code, ended.output.as_str()), (Some(1), "first\n"), "{}", ended.errors);
+        assert!(ended.errors.contains("orders-0 at offset 1: the checksum"), "{}", ended.errors);
+    }
+    assert_eq!(
+        json(broker.address(), &["lag", "billing"])[0]["committed"],
+        1,
+        "the offset after the first record is committed"
+    );
+    assert_eq!(klamm(broker.address(), &["topic", "copy", "orders", "copy"], "").code, Some(1));
+    assert!(!output(broker.address(), &["consume", "copy", "-e"], "").to_lowercase().contains("second"));
+    assert_eq!(output(broker.address(), &["consume", "orders", "-e", "-o", "2"], ""), "third\n");
+    let written = klamm("", &["log", "cat", folder.to_str().unwrap()], "");
+    assert_eq!((written.code, written.output.as_str()), (Some(1), "first\nthird\n"), "{}", written.errors);
+}
+
+#[test]
+fn log_inspect_lists_batches_and_log_cat_prints_records() {
+    let broker = Broker::start_ours(&[]);
+    output(broker.address(), &["produce", "orders", "-K:"], "a:1\nb:2\n");
+    let folder = broker.data().join("orders-0");
+    let folder = folder.to_str().unwrap();
+    assert_eq!(output("", &["log", "cat", folder, "-f", "%t %p %o %k=%s\\n"], ""), "orders 0 0 a=1\norders 0 1 b=2\n");
+    let listed = output("", &["log", "inspect", folder, "-J"], "");
+    let batch: Value = serde_json::from_str(&listed).unwrap();
+    assert_eq!((&batch["records"], &batch["crc"]), (&json!(2), &json!("ok")));
+    assert_eq!(klamm("", &["log", "cat", "/nonexistent"], "").code, Some(1));
+}
+
+#[test]
+fn klamm_authenticates_and_reports_the_reason_of_a_failure() {
+    let secured = Secured::start(NOTHING_MORE);
+    let file = |name: &str| secured.file(name).display().to_string();
+    let trusted = format!("ssl.ca.location={}", file("authority.pem"));
+    let ask = |listener: &str, settings: &[&str]| {
+        let address = secured.broker.address_of(listener);
+        let protocol = format!("security.protocol={}", listener.to_lowercase());
+        let settings = settings.iter().copied().chain([protocol.as_str()]).flat_map(|setting| ["-X", setting]);
+        klamm(&address, &["topic", "list"].into_iter().chain(settings).collect::<Vec<_>>(), "")
+    };
+    let login = |user: &str, mechanism: &str| {
+        [format!("sasl.username={user}"), format!("sasl.password={user}-secret"), format!("sasl.mechanism={mechanism}")]
+    };
+    for (listener, user, mechanism) in [
+        ("SASL_SSL", "alice", "SCRAM-SHA-512"),
+        ("SASL_SSL", "carol", "PLAIN"),
+        ("SASL_PLAINTEXT", "alice", "SCRAM-SHA-256"),
+    ] {
+        let [user, password, mechanism] = login(user, mechanism);
+        ask(listener, &[&trusted, &user, &password, &mechanism]).expect_success(&mechanism);
+    }
+    let certificate = format!("ssl.keystore.location={}", file("client.pem"));
+    ask("SSL", &[&trusted, &certificate]).expect_success("a certificate");
+
+    let [alice, _, mechanism] = login("alice", "SCRAM-SHA-256");
+    let complain = |listener: &str, settings: &[&str], words: &str| {
+        let ended = ask(listener, settings);
+        assert!(!ended.succeeded && ended.errors.contains(words), "{settings:?}: {}", ended.errors);
+    };
+    complain("SASL_SSL", &[&trusted, &alice, "sasl.password=wrong", &mechanism], "SASL_AUTHENTICATION_FAILED");
+    complain("SASL_SSL", &[&alice, "sasl.password=alice-secret", &mechanism], "ssl.ca.location");
+    let expired = format!("ssl.keystore.location={}", file("expired.pem"));
+    complain("SSL", &[&trusted, &expired], "CertificateExpired");
+    let open = secured.broker.address_of("PLAINTEXT");
+    output(&open, &["user", "set", "erin"], "erin-secret\n");
+    let users = json(&open, &["user", "list"]);
+    assert_eq!(users.as_array().unwrap().iter().filter(|row| row["user"] == "erin").count(), 2, "{users}");
+    let [user, password, mechanism] = login("erin", "SCRAM-SHA-512");
+    ask("SASL_SSL", &[&trusted, &user, &password, &mechanism]).expect_success("a new user");
+    output(&open, &["user", "delete", "erin", "--yes"], "");
+    complain("SASL_SSL", &[&trusted, &user, &password, &mechanism], "SASL_AUTHENTICATION_FAILED");
+
+    let plain = secured.broker.address_of("SASL_SSL");
+    let ended = klamm(&plain, &["topic", "list"], "");
+    assert!(ended.code == Some(3) && ended.errors.contains("security.protocol"), "{}", ended.errors);
+}
+
+#[test]
+fn an_unreachable_broker_exits_with_3() {
+    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let ended = klamm(&free, &["topic", "list"], "");
+    assert!(ended.code == Some(3) && ended.errors.contains(&free), "{}", ended.errors);
+}
+
+/// Returns the examples from the help of all commands, one line each.
+fn examples(arguments: &[&str]) -> Vec<String> {
+    let help = output("", &[arguments, &["--help"]].concat(), "");
+    let mut found: Vec<String> = Vec::new();
+    if let Some((_, examples)) = help.split_once("\nExample") {
+        let lines = examples.lines().skip(1).filter(|line| line.contains("klamm"));
+        found.extend(lines.map(|line| line.trim().to_owned()));
+    }
+    let commands =
+        help.split_once("\nCommands:\n").map_or("", |(_, rest)| rest.split("\n\n").next().unwrap_or_default());
+    for command in commands.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
+        if !command.is_empty() && command != "help" {
+            found.extend(examples(&[arguments, &[command]].concat()));
+        }
+    }
+    found
+}
+
+#[test]
+fn the_examples_in_the_help_run() {
+    let broker = Broker::start_ours(&[&WITH_ACLS[..], &["num.partitions=2"]].concat());
+    let folder = tempfile::tempdir().unwrap();
+    for (name, text) in [("pairs.txt", "a:1\n"), ("receipt.pdf", "%PDF"), ("log", "line\n")] {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+    std::os::unix::fs::symlink(broker.data(), folder.path().join("klamm-data")).unwrap();
+    let program = std::path::Path::new(env!("CARGO_BIN_EXE_klamm")).parent().unwrap();
+    let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
+    let value = r#"{"total": 120}"#;
+    for topic in ["orders", "payments", "sessions", "a"] {
+        output(broker.address(), &["produce", topic, "-K:"], &format!("k:{value}\n"));
+    }
+    output(broker.address(), &["consume", "orders", "-g", "billing", "-n", "1"], "");
+    let examples = examples(&[]);
+    assert!(examples.len() > 20, "{examples:#?}");
+    std::thread::scope(|scope| {
+        for example in &examples {
+            let (broker, folder, path) = (&broker, &folder, &path);
+            scope.spawn(move || {
+                let mut shell = Command::new("timeout");
+                shell
+                    .args(["30", "bash", "-c", example])
+                    .current_dir(folder.path())
+                    .stdout(Stdio::piped())
+                    .stdin(Stdio::null());
+                shell.env("PATH", path).env("KLAMM_BROKERS", broker.address());
+                shell.env("XDG_CONFIG_HOME", folder.path()).env("KLAMM_ADMIN_LISTEN", "");
+                // The example gets its own process group, so that an endless one can be killed with all its children.
+                let mut child = shell.process_group(0).spawn().unwrap();
+                let follows = example.contains("tail -f")
+                    || example.contains("--watch")
+                    || example.contains("klamm consume") && !example.contains("-e") && !example.contains("--last");
+                if follows {
+                    let mut line = String::new();
+                    let is_silent = example.starts_with("tail -f");
+                    if !is_silent {
+                        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+                        assert!(!line.is_empty(), "{example}");
+                    }
+                    kill_process_group(Pid::from_child(&child), Signal::KILL).unwrap();
+                    child.wait().unwrap();
+                    return;
+                }
+                let status = child.wait_with_output().unwrap().status;
+                // Other examples produce records meanwhile, so the group may have a lag.
+                let lags = example.contains("klamm lag") && status.code() == Some(1);
+                assert!(status.success() || lags, "{example}: {status}");
+            });
+        }
+    });
+}
+
+/// The output of `klamm dev` has everything that a client needs to connect. Other clients are rejected.
+#[test]
+fn klamm_dev_supports_tls_and_authenticates_its_users() {
+    let mut broker = Command::new(env!("CARGO_BIN_EXE_klamm"))
+        .args(["dev", "--tls", "--sasl", "alice:alice-secret", "--sasl", "bob:a:b", "--topics", "orders:1"])
+        .args(["--json", "--exit-with-stdin"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let mut line = String::new();
+    BufReader::new(broker.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+    let addresses: Value = serde_json::from_str(&line).unwrap();
+    let (address, authority) = (addresses["brokers"].as_str().unwrap(), addresses["authority"].as_str().unwrap());
+    let list = |user: &str, password: &str, mechanism: &str| {
+        let settings = [
+            "security.protocol=SASL_SSL".to_owned(),
+            format!("ssl.ca.location={authority}"),
+            format!("sasl.mechanism={mechanism}"),
+            format!("sasl.username={user}"),
+            format!("sasl.password={password}"),
+        ];
+        let settings = settings.iter().flat_map(|setting| ["-X", setting]);
+        klamm(address, &["topic", "list"].into_iter().chain(settings).collect::<Vec<_>>(), "")
+    };
+    for (user, password, mechanism) in [
+        ("alice", "alice-secret", "PLAIN"),
+        ("alice", "alice-secret", "SCRAM-SHA-512"),
+        ("bob", "a:b", "SCRAM-SHA-256"),
+    ] {
+        assert!(list(user, password, mechanism).expect_success(user).contains("orders"));
+    }
+    assert_ne!(list("alice", "a:b", "PLAIN").code, Some(0));
+    assert_ne!(klamm(address, &["topic", "list"], "").code, Some(0));
+    drop(broker.stdin.take());
+    assert!(broker.wait().unwrap().success());
+    assert!(!std::path::Path::new(authority).exists());
+}

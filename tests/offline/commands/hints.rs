@@ -1,0 +1,30 @@
+//! Hints after mistakes, and the wording of messages.
+
+use crate::commands::shell::Shell;
+use crate::support::broker::Broker;
+
+#[test]
+fn words_of_other_tools_get_a_fitting_tip() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    for (line, expected) in [
+        ("klamm group reset-offsets g --to-earliest", "use '--to start'"),
+        ("klamm rm orders", "'klamm topic rm'"),
+        ("klamm consume orders -o json", "for JSON, use -J"),
+        ("klamm consume -r '*'", "expression: repetition operator missing expression; write .* for any text"),
+    ] {
+        shell.fails(line, 2, expected);
+        assert!(!shell.run(line).errors.contains("similar"), "{line}");
+    }
+}
+
+#[test]
+fn a_count_of_one_has_the_singular() {
+    let broker = Broker::start_ours(&[]);
+    let shown = Shell::new(broker.address()).output(
+        "exec 2>&1; klamm topic create a -p 1; echo 1 | klamm produce a; klamm topic copy a b
+        klamm group seek g -t a --to end -y; klamm group offset-delete g -t a --dry-run; klamm group rm g --dry-run
+        klamm topic trim a --before end --dry-run; klamm topic rm a --dry-run",
+    );
+    assert!(shown.contains("1 record") && !shown.contains("1 records") && !shown.contains("1 partitions"), "{shown}");
+}

@@ -1,0 +1,13 @@
+//! Everyday tasks on the command line, and the schemas behind `produce` and `consume`.
+
+mod debug;
+mod everyday;
+mod hints;
+mod lag;
+mod profiles;
+mod queues;
+mod records;
+mod registries;
+mod schemas;
+mod shell;
+mod unreachable;

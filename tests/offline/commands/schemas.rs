@@ -1,0 +1,132 @@
+//! Schemas in `klamm produce` and `klamm consume`.
+
+use crate::commands::everyday::QUICK_GROUPS;
+use crate::commands::shell::Shell;
+use crate::support::broker::Broker;
+use crate::support::process::run;
+use crate::support::python::program_in;
+use crate::support::registry::{Apicurio, FakeRegistry};
+use serde_json::json;
+use std::time::Duration;
+
+const ORDER: &str =
+    r#"{"type":"record","name":"Order","fields":[{"name":"total","type":"int"},{"name":"item","type":"string"}]}"#;
+
+#[test]
+fn records_of_confluents_serializers_go_through_apicurio_and_back() {
+    let Some(_) = program_in("schemas", "schemas") else { return };
+    let Some(apicurio) = Apicurio::start("schemas in a real registry") else { return };
+    let broker = Broker::start_ours(&[]);
+    let client = |action: &str| {
+        let mut command = program_in("schemas", "schemas").unwrap();
+        run(command.args([apicurio.url(), broker.address(), action]), b"", Duration::from_secs(120))
+            .expect_success(action)
+    };
+    client("write");
+    let shell = Shell::new(broker.address());
+    shell.output(&format!("klamm profile set default schema.registry.url={}", apicurio.url()));
+    let avro = concat!(
+        r#"{"id":-9007199254740993,"customer":{"name":"Zoë"},"total":-120.50,"at":"2026-12-24T18:30:00.250Z","#,
+        r#""day":"2026-12-24","state":"PAID","note":"gift","weights":[0.1,2.0],"flags":{"fast":true},"hash":"/wA="}"#
+    );
+    for (topic, options, expected) in [
+        ("avro", "", avro),
+        (
+            "protobuf",
+            "--message Order",
+            r#"{"order_id":7,"items":["tea","cup"],"at":"2026-12-24T18:30:00Z","paid":false}"#,
+        ),
+        ("json", "", r#"{"note":"gift","id":7}"#),
+    ] {
+        assert_eq!(shell.output(&format!("klamm consume {topic} -e -f '%k %s'")), format!("\"k1\" {expected}"));
+        shell.output(&format!(
+            "klamm consume {topic} -e -J > read; klamm produce {topic} read -J --key-schema --schema {options}"
+        ));
+    }
+    assert_eq!(client("read"), "avro is equal\nprotobuf is equal\njson is equal\n");
+    shell.fails("echo 1 | klamm produce other --schema", 1, "the schema registry has no subject 'other-value'");
+}
+
+#[test]
+fn json_is_encoded_decoded_and_filtered() {
+    let (broker, registry) = (Broker::start_ours(&[]), FakeRegistry::start());
+    registry.add(42, "orders-value", "AVRO", ORDER);
+    registry.add(7, "orders-key", "AVRO", r#""string""#);
+    let (shell, with) = (Shell::new(broker.address()), format!("--registry {}", registry.url()));
+    shell.write("orders", "\u{feff}{\"item\": \"tea\", \"total\": 120}\r\n\r\n{\"total\": 3, \"item\": \"cup\"}\r\n");
+    shell.output(&format!(
+        "klamm produce orders {with} --schema --key-schema -k 17 < orders; echo plain | klamm produce orders"
+    ));
+    let (tea, cup) = (r#"{"total":120,"item":"tea"}"#, r#"{"total":3,"item":"cup"}"#);
+    assert_eq!(shell.output(&format!("klamm consume orders -e {with}")), format!("{tea}\n{cup}\nplain\n"));
+    let filtered = shell.output(&format!(
+        "KLAMM_SCHEMA_REGISTRY={} klamm consume orders --last 1 -J --where '$.total > 100'",
+        registry.url()
+    ));
+    assert!(
+        filtered.contains(&format!(
+            r#""key":"17","key_schema_id":7,"key_schema_type":"Avro","offset":0,"partition":0,"payload":{tea}"#
+        )),
+        "{filtered}"
+    );
+    assert_eq!(shell.output("klamm consume orders -o 1 -n 1"), "\0\0\0\0*\x06\x06cup\n", "a pipe gets the bytes");
+    shell.fails(
+        &format!("klamm consume orders -e -J {with} | klamm produce copy -J"),
+        2,
+        "add --key-schema to encode it again",
+    );
+
+    let undecoded = shell.run("klamm consume orders -e --where '$.total > 100'");
+    assert_eq!((undecoded.output.as_str(), undecoded.errors.matches("--registry URL").count()), ("", 1));
+    shell.write("marked.json", format!("\u{feff}{tea}\r\n"));
+    shell.output(&format!("klamm produce marked marked.json {with} -s 42"));
+
+    shell.write("wrong", format!("{tea}\n{}\n{cup}\n", r#"{"totl": 1}"#));
+    shell.fails(
+        &format!("klamm produce partly {with} -s 42 < wrong"),
+        2,
+        "unknown field 'totl': did you mean 'total'?",
+    );
+    assert_eq!(
+        shell.output(&format!("klamm consume partly -e {with}")),
+        format!("{tea}\n"),
+        "records before the error are written"
+    );
+    shell.fails("klamm produce orders --schema", 2, "add --registry URL");
+    shell.fails(&format!("klamm produce orders {with}"), 2, "needs --schema");
+    let Some(shown) = shell.on_terminal("klamm consume orders -n 1") else { return };
+    assert!(shown.contains("--registry URL") && shown.ends_with("(Confluent format, schema 42)\n"), "{shown}");
+}
+
+#[test]
+fn damaged_records_are_printed_and_a_failing_registry_stops_the_group() {
+    let (broker, registry) = (Broker::start_ours(&[QUICK_GROUPS]), FakeRegistry::start());
+    registry.add(42, "orders-value", "AVRO", ORDER);
+    let (shell, with) = (Shell::new(broker.address()), format!("-X schema.registry.url={}", registry.url()));
+    shell.write("records", b"\0\0\0\0*\x02\x02a\n\0\0\0\0*\x02\n\0\0\0\0+\n");
+    shell.output("klamm produce orders < records");
+    let read = shell.run(&format!("klamm consume orders -e {with}"));
+    assert_eq!(
+        (read.code, read.output.as_str()),
+        (Some(0), "{\"total\":1,\"item\":\"a\"}\n\0\0\0\0*\x02\n\0\0\0\0+\n")
+    );
+    assert!(
+        read.errors.contains("orders-0 at offset 1 is not decoded") && read.errors.contains("no schema 43"),
+        "{}",
+        read.errors
+    );
+
+    registry.respond("/schemas/ids/43", 401, &json!({"error_code": 401, "message": "Unauthorized"}));
+    shell.fails(
+        &format!("klamm consume orders -g g -e {with} -X basic.auth.user.info=a:b"),
+        1,
+        "check the user and password",
+    );
+    assert!(registry.requests().pop().unwrap().contains("Basic YTpi"));
+    assert_eq!(
+        shell.output("klamm group export g"),
+        "orders,0,2\n",
+        "the record that was not printed is not committed"
+    );
+    shell.output(&format!("klamm consume orders -e --raw {with} | cmp - records"));
+}

@@ -1,0 +1,103 @@
+//! What a careless or hostile user cannot do to the console, to the broker's log, or to copies of records.
+
+use crate::console::cluster::{start_broker, start_controller};
+use crate::console::http::{each, query};
+use crate::console::{record, start, topic_with};
+use crate::support::batch::Batch;
+use crate::support::raw::Client;
+use crate::support::requests::{produce, produce_request};
+use crate::support::transactions::{Transactor, find_coordinator, init, partitions};
+use crate::support::wait_until;
+use kafka_protocol::messages::TransactionalId;
+use kafka_protocol::protocol::StrBytes;
+use serde_json::json;
+use std::io::Read;
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// The attribute of a batch in a transaction.
+const TRANSACTIONAL: i16 = 0x10;
+
+#[test]
+fn paths_beyond_their_limits_are_refused() {
+    let (broker, console) = start("");
+    topic_with(&broker, "t", vec![record("k", format!("{}1{}", "[".repeat(20), "]".repeat(20)), &[])]);
+    let deep = format!("$[?{}@.a{}]", "(".repeat(1000), ")".repeat(1000));
+    for field in ["where", "path", "columns"] {
+        let address = |path: &str| format!("/topics/t/messages?{}", query(&[(field, path)]));
+        assert_eq!(console.get(&address(&deep)).0, 400, "{field}");
+        let page = console.json(&address(&format!("${}", "[*,*,*,*]".repeat(14))));
+        assert!(page["unreadable"].to_string().contains("too much work"), "{field}: {page}");
+    }
+}
+
+#[test]
+fn idle_connections_make_room_for_a_health_check() {
+    let (broker, console) = start("");
+    let idle: Vec<TcpStream> = (0..230).map(|_| TcpStream::connect(broker.console()).unwrap()).collect();
+    assert_eq!(console.get("/livez").0, 200);
+    idle[0].set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    assert_eq!((&idle[0]).read(&mut [0]).unwrap(), 0, "the oldest one was closed");
+}
+
+#[test]
+fn a_failed_login_is_logged_without_its_password() {
+    let (broker, console) = start("password = \"a long password\"");
+    assert_eq!(console.log_in("eve:a guess").get("/").0, 401);
+    wait_until("the login is logged", || broker.log().contains("login at the console failed"));
+    assert!(broker.log().contains("user=\"eve\"") && !broker.log().contains("a guess"));
+}
+
+#[test]
+fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() {
+    let controller = start_controller("");
+    let (broker, console) = start_broker(1, &controller, "");
+    let topic = topic_with(&broker, "t", vec![record("k", "plain", &[])]);
+    topic_with(&broker, "copy", Vec::new());
+    let mut client = Client::connect(broker.address());
+    let name = TransactionalId(StrBytes::from_static_str("pay"));
+    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+    let mut initialized = None;
+    wait_until("the producer is initialized", || {
+        initialized.insert(client.call(&init(&name, 60_000), 4)).error_code == 0
+    });
+    let initialized = initialized.unwrap();
+    let producer = Transactor { name, id: initialized.producer_id, epoch: initialized.producer_epoch };
+    for (sequence, (value, end)) in (0..).zip([("aborted", Some(false)), ("committed", Some(true)), ("open", None)]) {
+        wait_until("the transaction has begun", || {
+            let added = client.call(&producer.add(3, vec![partitions(&topic, &[0])]), 3);
+            added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
+        });
+        let batch = Batch::of(&[value]).by(producer.id.0, producer.epoch, sequence).with_attributes(TRANSACTIONAL);
+        let mut request = produce_request(9, &topic, &[(0, batch.build())]);
+        request.transactional_id = Some(producer.name.clone());
+        assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+        if let Some(is_committed) = end {
+            assert_eq!(client.call(&producer.end(is_committed), 3).error_code, 0);
+        }
+    }
+    assert_eq!(produce(&mut client, 9, &topic, 0, Batch::of(&["late"]).build()).error_code, 0);
+    wait_until("all markers are written", || console.json("/topics/t")["partitions"][0]["end_offset"] == 7);
+    let listed = console.json("/topics/t/messages?from=oldest");
+    assert_eq!(each(&listed["records"], "transaction"), json!([null, "aborted", "committed", "pending", null]));
+    assert_eq!(console.json("/topics/t/0/1")["transaction"], "aborted");
+    assert!(console.get("/topics/t/messages").1.contains(">aborted</span>"));
+    assert_eq!(console.post("/topics/t/copy", "to=copy&most=100").0, 200);
+    let copied = console.json("/topics/copy/messages?from=oldest");
+    assert_eq!(each(&copied["records"], "payload"), json!(["plain", "committed"]));
+    assert_eq!(console.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
+
+    let (_without_replicas, remote) = start_broker(2, &controller, "");
+    assert_eq!(remote.json("/topics/t/messages?from=oldest")["records"], listed["records"]);
+    assert_eq!(remote.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
+}
+
+#[test]
+fn a_download_has_the_exact_bytes_of_headers() {
+    let (broker, console) = start("");
+    let mut binary = record("k", "v", &[]);
+    binary.headers = vec![("h".to_owned(), Some(vec![0xff]))];
+    topic_with(&broker, "t", vec![binary]);
+    let (_, line) = console.get("/topics/t/download?format=jsonl");
+    assert!(line.contains(r#""headers_base64":["aA==","/w=="]"#), "{line}");
+}

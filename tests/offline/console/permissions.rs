@@ -1,0 +1,139 @@
+//! Logins, and what ACLs allow in the console.
+
+use crate::console::http::{Console, each};
+use crate::console::{record, start, topic_with};
+use crate::support::broker::Broker;
+use crate::support::raw::Client;
+use crate::support::requests::{commit_request, new_group, text};
+use kafka_protocol::messages::GroupId;
+use serde_json::json;
+
+pub const AUTHORIZER: &str = r#""authorizer.class.name" = "org.apache.kafka.metadata.authorizer.StandardAuthorizer""#;
+
+/// A broker with the topics and groups `open` and `closed`, and the users ada, bob and olga. Returns the console for its password.
+fn start_secured(admin: &str) -> (Broker, Console) {
+    let (broker, console) =
+        start(&format!("password = \"sesame\"\n{admin}\n[kafka]\n{AUTHORIZER}\n\"super.users\" = \"User:ANONYMOUS\""));
+    let (operator, mut client) = (console.log_in(":sesame"), Client::connect(broker.address()));
+    new_group(&mut client);
+    for name in ["open", "closed"] {
+        let topic = topic_with(&broker, name, vec![record("k", format!("in-{name}"), &[])]);
+        for group in ["open", "closed"] {
+            crate::support::wait_until("the offset is committed", || {
+                client.call(&commit_request(&GroupId(text(group)), &topic, 0), 8).topics[0].partitions[0].error_code
+                    == 0
+            });
+        }
+    }
+    for user in ["ada", "bob", "olga"] {
+        operator.change("/users", &format!("user={user}&password={user}-secret"));
+    }
+    (broker, operator)
+}
+
+/// Allows an operation on the resource `open`, or on the cluster.
+pub fn allow(operator: &Console, user: &str, operation: &str, kind: &str, more: &str) {
+    let fields = format!(
+        "{more}&principal={user}&permission=Allow&operation={operation}&type={kind}&pattern=Literal&resource=open"
+    );
+    operator.change("/acls", &fields);
+}
+
+#[test]
+fn without_the_setting_only_the_named_users_log_in_and_acls_do_not_count() {
+    let (_broker, operator) = start_secured("users = \"olga\"");
+    assert_eq!(operator.log_in("ada:ada-secret").get("/").0, 401);
+    let olga = operator.log_in("olga:olga-secret");
+    assert!(olga.get("/topics/closed/0/0").1.contains("in-closed"));
+    olga.change("/topics/closed/change", "what=delete&name=closed");
+    // Nothing gives her more than she had.
+    for (path, fields) in
+        [("/users", "user=ada&password=mine"), ("/acls", ""), ("/quotas", ""), ("/users/delete", "user=ada")]
+    {
+        assert_eq!(olga.post(path, fields).0, 403, "{path}");
+    }
+}
+
+#[test]
+fn the_password_does_not_create_users_where_clients_must_log_in() {
+    let text = "[admin]\nlisten = \"127.0.0.1:0\"\nwrite = true\npassword = \"sesame\"\n[kafka]\n\
+                \"sasl.enabled.mechanisms\" = \"SCRAM-SHA-256\"\n";
+    let broker = Broker::start_listening(tempfile::tempdir().unwrap(), &["SASL_PLAINTEXT"], text);
+    let (status, error) = Console::of(&broker).log_in(":sesame").post("/users", "user=eve&password=mine");
+    assert!(status == 403 && error.contains("log in as a SCRAM user"), "{status} {error}");
+}
+
+#[test]
+fn users_see_only_what_their_acls_allow() {
+    let (_broker, operator) = start_secured("acls = true");
+    allow(&operator, "ada", "Read", "Topic", "");
+    allow(&operator, "ada", "Describe", "Group", "");
+    allow(&operator, "bob", "Describe", "Topic", "");
+    allow(&operator, "bob", "Read", "Topic", "host=10.1.2.3");
+    let (ada, bob) = (operator.log_in("ada:ada-secret"), operator.log_in("bob:bob-secret"));
+    assert_eq!([operator.log_in("ada:wrong").get("/").0, operator.log_in("eve:").get("/").0], [401, 401]);
+    for path in ["/", "/topics?internal=1", "/topics/open", "/groups", "/group?id=open", "/search?q=e", "/transactions"]
+    {
+        assert!(!ada.json(path).to_string().contains("closed"), "{path}: {}", ada.json(path));
+    }
+    assert_eq!(each(&ada.json("/topics?internal=1")["topics"], "name"), json!(["open"]));
+    assert_eq!(each(&ada.json("/groups")["groups"], "lag"), json!([1]));
+    assert_eq!(each(&operator.json("/groups?q=open")["groups"], "lag"), json!([2]));
+    for records in ["messages", "0/0", "0/0/value", "download?format=csv"] {
+        assert!(ada.get(&format!("/topics/open/{records}")).1.contains("in-open"), "{records}");
+        for (viewer, topic) in [(&ada, "closed"), (&ada, "missing"), (&bob, "open")] {
+            let (status, page) = viewer.get(&format!("/topics/{topic}/{records}"));
+            assert!(
+                status == 403 && page.contains(&format!("lacks the permission Read on topic {topic}")),
+                "{records}: {page}"
+            );
+        }
+    }
+    let forbidden = [
+        "/topics/closed",
+        "/topics/open/settings",
+        "/topics/open/send",
+        "/group?id=closed",
+        "/group/reset?id=closed&to=latest",
+    ];
+    for path in forbidden.into_iter().chain(["/clients", "/cluster", "/acls", "/users", "/quotas", "/settings"]) {
+        assert_eq!(ada.get(path).0, 403, "{path}");
+    }
+    assert!(ada.json("/")["broker"].is_null() && ada.json("/topics/open")["clients"].is_null());
+}
+
+#[test]
+fn each_change_needs_the_acl_that_a_client_would_need() {
+    let (_broker, operator) = start_secured("acls = true");
+    let ada = operator.log_in("ada:ada-secret");
+    for (path, fields, operation, kind) in [
+        ("/topics/open/send", "value=v", "Write", "Topic"),
+        ("/topics/open/copy", "to=open&most=1", "Read", "Topic"),
+        ("/topics/open/change", "what=set&name=retention.ms&value=1h", "AlterConfigs", "Topic"),
+        ("/topics/open/change", "what=grow&value=2", "Alter", "Topic"),
+        ("/group/reset", "id=open&plan=open,0,1", "Read", "Group"),
+        ("/group/delete", "id=open&name=open", "Delete", "Group"),
+        ("/topics/open/change", "what=delete&name=open", "Delete", "Topic"),
+        ("/topics", "name=open", "Create", "Topic"),
+        ("/quotas", "user=*&quota=request_percentage&value=900", "AlterConfigs", "Cluster"),
+        ("/users/delete", "user=bob", "Alter", "Cluster"),
+    ] {
+        assert_eq!(ada.post(path, fields).0, 403, "{path} {fields}");
+        allow(&operator, "ada", operation, kind, "");
+        let (status, text) = ada.post(path, fields);
+        assert!(matches!(status, 200 | 303), "{path} {fields}: {status} {text}");
+    }
+    for (path, fields) in [
+        ("/topics/open/copy", "to=closed&most=1"),
+        ("/topics/closed/copy", "to=open&most=1"),
+        ("/topics/closed/change", "what=empty&name=closed"),
+        ("/group/reset", "id=open&plan=closed,0,1"),
+        ("/transactions/abort", "id=x&started=1"),
+        ("/api/v1/dev/reset", ""),
+        ("/api/v1/dev/fail-next", ""),
+    ] {
+        assert_eq!(ada.post(path, fields).0, 403, "{path} {fields}");
+    }
+    // A form that ada prepares for somebody else has her token.
+    assert_eq!(operator.post("/topics", &format!("name=new&token={}", ada.token())).0, 403);
+}

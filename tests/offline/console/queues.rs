@@ -1,0 +1,112 @@
+//! Share groups and their dead letters.
+
+use crate::console::http::{Console, each, query};
+use crate::console::{record, start, topic_with};
+use crate::support::raw::Client;
+use crate::support::requests::new_group;
+use crate::support::share_session::{Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
+use crate::support::wait_until;
+use serde_json::{Value, json};
+
+const REJECT: i8 = 3;
+
+/// Sends what the preview of the topic `dlq.t` shows, and returns that preview.
+pub fn redrive(console: &Console, question: &str) -> Value {
+    let preview = console.json(&format!("/topics/dlq.t/redrive?{question}"));
+    console.change(
+        "/topics/dlq.t/redrive",
+        &query(&[("question", question), ("until", &preview["until"][0].to_string())]),
+    );
+    preview
+}
+
+#[test]
+fn a_share_group_shows_what_waits_and_its_dead_letters_are_sent_back() {
+    let (broker, console) = start("");
+    let due = record("", "", &[]).timestamp + 30 * 86_400_000;
+    let records = vec![
+        record("k0", "later", &[("at", &due.to_string())]),
+        record("k1", "bad", &[("h", "1")]),
+        record("k2", "held", &[]),
+    ];
+    let topic = topic_with(&broker, "t", records);
+    console.change("/topics", "name=dlq.t&settings=errors.deadletterqueue.group.enable%3Dtrue");
+    let mut client = Client::connect(broker.address());
+    new_group(&mut client);
+    let settings = [("errors.deadletterqueue.topic.name", "dlq.t"), ("share.delivery.time.header", "at")];
+    assert_eq!(client.call(&settings_request("q", &settings), 1).responses[0].error_code, 0);
+    wait_until("the group starts at offset 0", || {
+        let response = client.call(&start_request("q", "t", 1), 0);
+        response.error_code == 0 && response.responses[0].partitions[0].error_code == 0
+    });
+    let mut session = ShareSession::new("q", topic.id, [0]);
+    wait_until("the member has records", || {
+        acquired(&client.call(&session.fetch(10, 500), VERSION)).is_ok_and(|got| !got.is_empty())
+    });
+    session.acknowledge(Acquired { partition: 0, first: 1, last: 1, deliveries: 1 }, REJECT);
+    client.call(&session.fetch(10, 0), VERSION);
+    let expected = json!([2, 1, 1, 1, due, "its delivery time has not come"]);
+    wait_until("the dead letter is written", || {
+        let partition = &console.json("/group?id=q")["partitions"][0];
+        json!(["lag", "in_flight", "waiting", "dead_letters", "next_due_ms", "oldest"].map(|field| &partition[field]))
+            == expected
+    });
+    for (path, list) in [("/groups", "groups"), ("/topics/t", "groups"), ("/", "slowest_groups")] {
+        let groups = &console.json(path)[list];
+        assert_eq!((each(groups, "kind"), each(groups, "lag")), (json!(["share"]), json!([2])), "{path}");
+    }
+    assert!(
+        each(&console.json("/")["findings"], "kind").as_array().unwrap().contains(&json!("delay_exceeds_retention"))
+    );
+    assert!(console.get("/group?id=q").1.contains("The next waiting record is due at"));
+    crate::console::json::assert_documented(&[console.json("/group?id=q")]);
+
+    // The dead letter has no content, so the record comes from its origin.
+    let preview = redrive(&console, "");
+    assert_eq!(preview["letters"], json!([{"partition": 0, "offset": 0, "outcome": "to t-0", "value": "bad"}]));
+    crate::console::json::assert_documented(&[preview["letters"].clone()]);
+    let (failed, sent) = (console.json("/topics/t/0/1"), console.json("/topics/t/0/3"));
+    assert_eq!(["key", "payload"].map(|field| &sent[field]), ["key", "payload"].map(|field| &failed[field]));
+    assert!(sent["ts"].as_i64() > failed["ts"].as_i64(), "retention counts from the redrive");
+    assert_eq!(
+        sent["headers"],
+        json!(["h", "1", "__dlq.redrive.count", "1", "__dlq.redrive.timestamp", failed["ts"].to_string()])
+    );
+}
+
+fn letters(broker: &crate::support::broker::Broker, values: &[&str]) {
+    let origin = [("__dlq.errors.topic", "t"), ("__dlq.errors.partition", "0"), ("__dlq.errors.offset", "0")];
+    topic_with(broker, "dlq.t", values.iter().map(|value| record("k", value, &origin)).collect());
+    topic_with(broker, "t", Vec::new());
+    topic_with(broker, "other", Vec::new());
+}
+
+#[test]
+fn each_dead_letter_is_sent_once_whatever_the_conditions() {
+    let (broker, console) = start("");
+    letters(&broker, &["a1", "b1", "a2", "c1"]);
+    let values =
+        |topic: &str| each(&console.json(&format!("/topics/{topic}/messages?from=offset&at=0"))["records"], "payload");
+    assert_eq!(redrive(&console, "where=value~a")["targets"], json!({"t": 2}));
+    assert_eq!(redrive(&console, "where=value~1&to=other")["targets"], json!({"other": 2}));
+    assert_eq!(redrive(&console, "")["targets"], json!({}));
+    console.change("/topics/dlq.t/redrive", "until=4");
+    assert_eq!([values("t"), values("other")], [json!(["a1", "a2"]), json!(["b1", "c1"])]);
+    console.change("/topics/dlq.t/redrive", "question=again%3D1&until=1");
+    assert_eq!(values("t"), json!(["a1", "a2", "a1"]));
+    assert_eq!(console.get("/topics/dlq.t/redrive?to=dlq.t").0, 400);
+}
+
+#[test]
+fn a_redrive_does_not_reveal_masked_records() {
+    let (broker, console) = start("mask = \"t: value\"");
+    letters(&broker, &["secret"]);
+    assert_eq!(
+        ["where=value~s", "to=other"].map(|question| console.get(&format!("/topics/dlq.t/redrive?{question}")).0),
+        [403, 403]
+    );
+    assert_eq!(
+        redrive(&console, "")["letters"],
+        json!([{"partition": 0, "offset": 0, "outcome": "to t-0", "value": null}])
+    );
+}

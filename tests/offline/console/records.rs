@@ -1,0 +1,243 @@
+//! Searches, downloads, masks and schemas.
+
+use crate::console::http::{Console, each, query};
+use crate::console::{record, start, topic_with};
+use crate::support::batch::Record;
+use crate::support::broker::Broker;
+use crate::support::process::run;
+use crate::support::raw::Client;
+use crate::support::registry::{Apicurio, FakeRegistry};
+use crate::support::requests::{commit_request, new_group};
+use serde_json::{Value, json};
+use std::process::Command;
+use std::time::Duration;
+
+const AVRO: &str = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}, {"name": "card", "type": "string"}]}"#;
+const PROTOBUF: &str = r#"syntax = "proto3"; message Order { int32 id = 1; string card = 2; }"#;
+const JSON_SCHEMA: &str =
+    r#"{"type": "object", "properties": {"id": {"type": "integer"}, "card": {"type": "string"}}}"#;
+/// The type and text of each schema, and an order with the id 7 and the card 4711 in its format.
+const SCHEMAS: [(&str, &str, &[u8]); 3] = [
+    ("AVRO", AVRO, b"\x0e\x084711"),
+    ("PROTOBUF", PROTOBUF, b"\x00\x08\x07\x12\x044711"),
+    ("JSON", JSON_SCHEMA, br#"{"id":7,"card":"4711"}"#),
+];
+
+fn in_confluent_format(id: u32, data: &[u8]) -> Vec<u8> {
+    [&[0], &id.to_be_bytes()[..], data].concat()
+}
+
+/// A topic `t` with an order in each format. `ids` are those of the schemas.
+fn orders(broker: &Broker, ids: [u32; 3]) {
+    topic_with(
+        broker,
+        "t",
+        ids.iter().zip(SCHEMAS).map(|(id, schema)| record("k", in_confluent_format(*id, schema.2), &[])).collect(),
+    );
+}
+
+fn fake_registry() -> FakeRegistry {
+    let registry = FakeRegistry::start();
+    (1..).zip(SCHEMAS).for_each(|(id, (kind, schema, _))| registry.add(id, kind, kind, schema));
+    registry
+}
+
+/// The offsets that a search in the topic `t` finds.
+fn found(console: &Console, fields: &[(&str, &str)]) -> Value {
+    each(&console.json(&format!("/topics/t/messages?from=oldest&{}", query(fields)))["records"], "offset")
+}
+
+fn klamm(broker: &Broker, arguments: &[&str], input: &str) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    run(command.args(arguments).args(["-b", broker.address()]), input.as_bytes(), Duration::from_secs(30))
+        .expect_success("klamm")
+}
+
+#[test]
+fn conditions_are_those_of_consume_and_all_must_hold() {
+    let (broker, console) = start("");
+    let order = |total: i32| {
+        record(&format!("k{}", total % 2), json!({"total": total}).to_string(), &[("n", &format!("h{total}"))])
+    };
+    topic_with(&broker, "t", (0..10).map(order).collect());
+    assert_eq!(found(&console, &[("where", "$.total > 6")]), json!([7, 8, 9]));
+    assert_eq!(found(&console, &[("where", "$.total > 6"), ("where", ""), ("where", "key=k1")]), json!([7, 9]));
+    assert_eq!(found(&console, &[("where", "header.n~[12]$")]), json!([1, 2]));
+    assert_eq!([found(&console, &[("text", "h3")]), found(&console, &[("text", ":4")])], [json!([3]), json!([4])]);
+}
+
+#[test]
+fn a_text_is_found_where_json_escapes_it() {
+    let (broker, console) = start("");
+    let values = ["Zoë 😀", r#""Zo\u00eb \ud83d\ude00""#, r#""Zo\u00EB \uD83D\uDE00""#, "Zoe 😀"];
+    topic_with(&broker, "t", values.map(|value| record("k", value, &[])).into());
+    assert_eq!(found(&console, &[("text", "Zoë 😀")]), json!([0, 1, 2]));
+}
+
+#[test]
+fn the_brokers_own_topics_have_no_schemas_and_cannot_be_deleted() {
+    let (broker, console) = start("");
+    let (topic, mut client) = (topic_with(&broker, "t", Vec::new()), Client::connect(broker.address()));
+    let group = new_group(&mut client);
+    client.call(&commit_request(&group, &topic, 0), 8);
+    let page = console.get("/topics/__consumer_offsets/messages").1;
+    assert!(
+        page.contains("__consumer_offsets/") && !page.contains("Confluent format") && !page.contains("Send a record")
+    );
+    assert!(!console.get("/topics/__consumer_offsets/settings").1.contains("Delete topic"));
+    for change in ["what=delete&name=__consumer_offsets", "what=grow&value=99"] {
+        assert_eq!(console.post("/topics/__consumer_offsets/change", change).0, 400, "{change}");
+    }
+}
+
+#[test]
+fn the_timeline_counts_the_records_of_each_step() {
+    let (broker, console) = start("");
+    let at = |timestamp| Record { timestamp, ..record("k", "v", &[]) };
+    topic_with(&broker, "t", [60_500, 60_999, 61_000, 64_200, 64_300, 64_400].map(at).into());
+    let expected = json!({"start_ms": 60_000, "step_ms": 1000, "counts": [2, 1, 0, 0, 3], "is_estimated": false});
+    assert_eq!(console.json("/topics/t/messages")["timeline"], expected);
+}
+
+#[test]
+fn a_download_has_all_matches_and_klamm_produce_reads_it() {
+    let (broker, console) = start("");
+    let mut records: Vec<Record> =
+        (0..3000).map(|id| record("k", json!({"id": id, "name": "=Zoë, \"Z\""}).to_string(), &[("a", "b")])).collect();
+    records.extend([record("binary", b"\xff\x00", &[]), record("long", "x".repeat(100_000), &[])]);
+    records.push(Record { key: None, value: None, ..record("", "", &[]) });
+    topic_with(&broker, "t", records);
+    topic_with(&broker, "again", Vec::new());
+    let (_, lines) = console.get("/topics/t/download?format=jsonl&limit=5");
+    assert_eq!(lines.lines().count(), 3003);
+    klamm(&broker, &["produce", "again", "-J"], &lines);
+    assert!(
+        console.get("/topics/again/download?format=jsonl").1 == lines.replace(r#""topic":"t""#, r#""topic":"again""#)
+    );
+    let (_, csv) = console
+        .get(&format!("/topics/t/download?format=csv&{}", query(&[("where", "$.id == 5"), ("columns", "name")])));
+    let (head, row) = csv.split_once("\r\n").unwrap();
+    assert_eq!(head, "\u{feff}partition,offset,time,key,value,headers,name");
+    assert!(row.starts_with("0,5,20") && row.ends_with("}\",a: b,\"'=Zoë, \"\"Z\"\"\"\r\n"), "{row}");
+}
+
+#[test]
+fn no_page_search_or_download_reveals_a_masked_field() {
+    let registry = fake_registry();
+    let (broker, console) =
+        start(&format!("schema_registry = {:?}\nmask = \"t*: $.card; t:key; header.token\"", registry.url()));
+    let values = [br#"{"id": 7, "card": "4711"}"#.to_vec(), br#"{"card": "4711""#.to_vec()];
+    let encoded = [in_confluent_format(1, SCHEMAS[0].2), in_confluent_format(9, SCHEMAS[0].2)];
+    let secret = |value| record("key-4711", value, &[("Token", "h-4711"), ("trace", "visible")]);
+    topic_with(&broker, "t", values.into_iter().chain(encoded).map(secret).collect());
+    topic_with(&broker, "other", vec![secret(br#"{"card": "shown"}"#.to_vec())]);
+    let shown = &console.json("/topics/t/messages?from=oldest&columns=card")["records"];
+    let order = r#"{"card":"***","id":7}"#;
+    assert_eq!(each(shown, "payload"), json!([order, "***", order, "***"]));
+    assert_eq!((&shown[0]["key"], &shown[0]["headers"]), (&json!("***"), &json!(["Token", "***", "trace", "visible"])));
+    for path in [
+        "messages?columns=card,$",
+        "0/0",
+        "0/1",
+        "0/2",
+        "0/3",
+        "download?format=jsonl",
+        "download?format=csv&columns=card",
+    ] {
+        let (status, page) = console.get(&format!("/topics/t/{path}"));
+        // Times and tokens may contain the digits, too.
+        assert!(
+            status == 200
+                && !["-4711", "\"4711", ";4711", ">4711", ",4711", "34 37"].iter().any(|secret| page.contains(secret)),
+            "{path}: {page}"
+        );
+    }
+    for search in [
+        ("text", "4711"),
+        ("key", "4"),
+        ("value", "47"),
+        ("header", "47"),
+        ("where", "$.card == \"4711\""),
+        ("where", "header.Token~4"),
+    ] {
+        assert_eq!(found(&console, &[search]), json!([]), "{search:?}");
+    }
+    assert_eq!(found(&console, &[("where", "$.id == 7")]), json!([0, 2]));
+    assert_eq!(
+        [console.get("/topics/t/0/0/value").0, console.get("/topics/t/send?partition=0&offset=0").0],
+        [403, 403]
+    );
+    assert_eq!(console.post("/topics/t/copy", "to=other&most=9").0, 403);
+    let other = console.json("/topics/other/0/0");
+    assert_eq!([&other["payload"], &other["key"], &other["headers"][1]], [r#"{"card": "shown"}"#, "key-4711", "***"]);
+}
+
+#[test]
+fn hidden_records_are_in_no_json_column_or_download() {
+    let (broker, console) = start("records = false");
+    topic_with(&broker, "t", vec![record("secret", r#"{"secret": "secret"}"#, &[("secret", "secret")])]);
+    for path in ["/topics/t/messages?columns=$", "/topics/t/0/0"] {
+        assert!(
+            !console.json(path).to_string().contains("secret") && !console.get(path).1.contains("secret"),
+            "{path}"
+        );
+    }
+    for path in ["download?format=csv", "messages?where=key%3Da", "messages?text=a"] {
+        assert_eq!(console.get(&format!("/topics/t/{path}")).0, 403, "{path}");
+    }
+}
+
+/// Checks that the orders are shown and searched as JSON, and that an edited one is encoded again.
+fn check_decoding(url: &str, ids: [u32; 3]) {
+    let (broker, console) = start(&format!("schema_registry = {url:?}"));
+    orders(&broker, ids);
+    let records = &console
+        .json(&format!("/topics/t/messages?from=oldest&{}", query(&[("where", "$.id == 7"), ("columns", "card")])))["records"];
+    assert_eq!(each(records, "columns"), json!([["4711"], ["4711"], ["4711"]]), "{records}");
+    for (offset, format) in ["Avro", "Protobuf", "JSON Schema"].into_iter().enumerate() {
+        assert_eq!(records[offset]["encoding"], format!("{format}, schema {}", ids[offset]));
+        let draft = console.json(&format!("/topics/t/send?partition=0&offset={offset}"));
+        console.change(
+            "/topics/t/send",
+            &query(&[("value", draft["value"].as_str().unwrap()), ("schema", &draft["schema"].to_string())]),
+        );
+        let stored = |offset| console.get(&format!("/topics/t/0/{offset}/value")).1;
+        assert_eq!(stored(offset + 3), stored(offset), "{format}");
+    }
+    let (status, error) =
+        console.post("/topics/t/send", &query(&[("value", r#"{"id": "x"}"#), ("schema", &ids[0].to_string())]));
+    assert!(status == 400 && error.contains(r#""field":"value""#), "{error}");
+}
+
+#[test]
+fn values_are_decoded_with_the_documented_responses_of_a_registry() {
+    check_decoding(fake_registry().url(), [1, 2, 3]);
+}
+
+#[test]
+fn values_are_decoded_with_apicurio() {
+    let Some(registry) = Apicurio::start("the console with Apicurio") else { return };
+    let agent: ureq::Agent = ureq::Agent::config_builder().proxy(None).build().into();
+    let register = |(kind, schema, _): (&str, &str, _)| {
+        let request = agent.post(format!("{}/subjects/{kind}/versions", registry.url()));
+        let body = json!({"schemaType": kind, "schema": schema}).to_string();
+        let response = request.content_type("application/vnd.schemaregistry.v1+json").send(body);
+        let answer: Value = serde_json::from_reader(response.unwrap().into_body().into_reader()).unwrap();
+        u32::try_from(answer["id"].as_u64().unwrap()).unwrap()
+    };
+    check_decoding(registry.url(), SCHEMAS.map(register));
+}
+
+#[test]
+fn a_value_that_is_not_decoded_names_its_schema_and_the_reason() {
+    let registry = FakeRegistry::start();
+    for (setting, reason) in [
+        (String::new(), "set schema_registry under [admin]"),
+        (format!("schema_registry = {:?}", registry.url()), "has no schema 42"),
+    ] {
+        let (broker, console) = start(&setting);
+        orders(&broker, [42, 43, 44]);
+        let (_, page) = console.get("/topics/t/messages");
+        assert!(page.contains("Confluent format, schema 42") && page.contains(reason), "{page}");
+    }
+}

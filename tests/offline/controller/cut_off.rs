@@ -1,0 +1,144 @@
+//! A broker that cannot reach the controller, while the others can.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use kafka_protocol::messages::{BrokerId, DescribeClusterRequest};
+
+use crate::controller::{
+    batch, membership, partitions, replicated, start_broker, start_controller, wait_until_in_sync, write,
+};
+use crate::support::broker::{Broker, DATA, command};
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, fetch, metadata_request, produce_request};
+use crate::support::{readiness, wait_until};
+
+const NOT_LEADER: i16 = 6;
+
+/// A controller behind a proxy, which can close all connections of broker 1.
+struct Proxied {
+    controller: Broker,
+    address: String,
+    is_cut: Arc<AtomicBool>,
+}
+
+impl Proxied {
+    fn start() -> Proxied {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        let address = listener.local_addr().expect("the listener is bound").to_string();
+        let advertised = format!("advertised.listeners=CONTROLLER://{address}");
+        let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[&advertised]);
+        let is_cut = Arc::new(AtomicBool::new(false));
+        let (target, cut) = (controller.address().to_owned(), is_cut.clone());
+        std::thread::spawn(move || {
+            for broker in listener.incoming().map_while(Result::ok) {
+                let Ok(controller) = TcpStream::connect(&target) else { continue };
+                let back = (controller.try_clone().unwrap(), broker.try_clone().unwrap());
+                for (from, to) in [(broker, controller), back] {
+                    let cut = cut.clone();
+                    std::thread::spawn(move || copy(from, to, &cut));
+                }
+            }
+        });
+        Proxied { controller, address, is_cut }
+    }
+}
+
+/// Copies bytes until a request has the client id of broker 1 during a cut.
+fn copy(mut from: TcpStream, mut to: TcpStream, is_cut: &AtomicBool) {
+    let mut buffer = [0; 16 << 10];
+    while let Ok(count @ 1..) = from.read(&mut buffer) {
+        let is_of_first = buffer[..count].windows(8).any(|bytes| bytes == b"broker-1");
+        if (is_of_first && is_cut.load(Ordering::Relaxed)) || to.write_all(&buffer[..count]).is_err() {
+            break;
+        }
+    }
+    let _ = to.shutdown(Shutdown::Both);
+}
+
+fn start_with_console(id: i32, controller: &str) -> Broker {
+    let (directory, settings) = (tempfile::tempdir().unwrap(), membership(id, controller));
+    let mut command = command(&directory.path().join(DATA), &settings.iter().map(String::as_str).collect::<Vec<_>>());
+    command.args(["--admin-listen", "127.0.0.1:0"]);
+    Broker::start_by(directory, command).0
+}
+
+/// A partition that broker 1 leads.
+fn led_by_first(first: &Broker, topic: &Topic) -> i32 {
+    let partitions = partitions(&mut Client::connect(first.address()), topic);
+    partitions.iter().find(|partition| partition.leader_id.0 == 1).expect("leaders are spread").partition_index
+}
+
+fn write_to_leader_alone(broker: &Broker, topic: &Topic, index: i32) -> i16 {
+    let request = produce_request(9, topic, &[(index, batch("acks=1"))]).with_acks(1);
+    Client::connect(broker.address()).call(&request, 9).responses[0].partition_responses[0].error_code
+}
+
+#[test]
+fn a_replaced_leader_learns_from_other_brokers_and_sends_clients_on() {
+    let mut proxied = Proxied::start();
+    let brokers = [1, 2, 3].map(|id| start_with_console(id, &proxied.address));
+    let [one, two, three] = &brokers;
+    let topic = replicated(&[one], 3);
+    wait_until_in_sync(one, &topic, 3);
+    write(&[one, two, three], &topic, "first");
+    let index = led_by_first(one, &topic);
+
+    proxied.is_cut.store(true, Ordering::Relaxed);
+    let leader =
+        |broker: &Broker| partitions(&mut Client::connect(broker.address()), &topic)[index as usize].leader_id.0;
+    wait_until("another leader is elected", || leader(two) != 1);
+    wait_until("the former leader refuses records", || write_to_leader_alone(one, &topic, index) == NOT_LEADER);
+    assert_eq!(fetch(&mut Client::connect(one.address()), 12, &topic, index, 0).error_code, NOT_LEADER);
+    assert_eq!(leader(one), leader(two));
+    assert!(readiness(&one.console()).contains("503"));
+
+    proxied.is_cut.store(false, Ordering::Relaxed);
+    wait_until("the broker is ready", || readiness(&one.console()).contains("is ready"));
+    wait_until_in_sync(one, &topic, 3);
+
+    proxied.controller.kill();
+    for broker in [two, three] {
+        wait_until("heartbeats fail", || broker.log().contains("could not send a heartbeat"));
+    }
+    write(&[one, two, three], &topic, "without any controller");
+    assert!(brokers.iter().all(|broker| readiness(&broker.console()).contains("is ready")));
+}
+
+#[test]
+fn a_broker_that_starts_without_a_controller_takes_records_only_if_it_is_the_only_replica() {
+    let proxied = Proxied::start();
+    let [mut one, two, three] = [1, 2, 3].map(|id| start_broker(id, &proxied.address));
+    let [shared, own] = [3, 1].map(|replicas| replicated(&[&one], replicas));
+    wait_until_in_sync(&one, &shared, 3);
+    let [shared_index, own_index] = [&shared, &own].map(|topic| led_by_first(&one, topic));
+    proxied.is_cut.store(true, Ordering::Relaxed);
+    one.kill();
+    one.start_again(&membership(1, &proxied.address).iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(led_by_first(&one, &shared), shared_index, "the stored metadata is old");
+    assert_eq!(write_to_leader_alone(&one, &shared, shared_index), NOT_LEADER);
+    assert_eq!(write_to_leader_alone(&one, &own, own_index), 0);
+
+    proxied.is_cut.store(false, Ordering::Relaxed);
+    wait_until("the broker follows the controller", || {
+        partitions(&mut Client::connect(one.address()), &shared)[shared_index as usize].leader_id.0 != 1
+    });
+    let later = replicated(&[&two], 3);
+    write(&[&two, &one, &three], &later, "confirmed");
+}
+
+#[test]
+fn a_fenced_broker_lists_itself_in_metadata() {
+    let proxied = Proxied::start();
+    // After it was fenced, its next heartbeat comes too late for this test.
+    let mut settings = membership(1, &proxied.address);
+    settings.retain(|setting| !setting.starts_with("broker.heartbeat"));
+    settings.push("broker.heartbeat.interval.ms=600000".into());
+    let broker = Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    let mut client = Client::connect(broker.address());
+    wait_until("the broker is fenced", || client.call(&DescribeClusterRequest::default(), 1).brokers.is_empty());
+    let listed = client.call(&metadata_request(&[]), 12).brokers;
+    assert_eq!(listed.iter().map(|broker| broker.node_id).collect::<Vec<_>>(), [BrokerId(1)]);
+}

@@ -1,0 +1,142 @@
+//! The commands with which an operator examines and repairs a cluster.
+
+use std::process::Command;
+use std::time::Duration;
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::controller::{start_broker, start_controller};
+use crate::support::broker::Broker;
+use crate::support::process::{Finished, run};
+use crate::support::raw::Client;
+use crate::support::requests::{create_request, topic_name};
+use crate::support::wait_until;
+
+fn klamm(brokers: &str, line: &str, timeout: Duration) -> Finished {
+    run(Command::new(env!("CARGO_BIN_EXE_klamm")).args(line.split(' ')).args(["-b", brokers]), b"", timeout)
+}
+
+fn cluster(broker: &Broker, line: &str) -> Finished {
+    klamm(broker.address(), &format!("cluster {line}"), Duration::from_secs(30))
+}
+
+/// Waits until `klamm cluster health` fails with all these texts, and returns its output.
+fn expect_ill(brokers: &str, texts: &[&str]) -> String {
+    let mut output = String::new();
+    wait_until(&format!("health reports {texts:?}"), || {
+        let found = klamm(brokers, "cluster health -X request.timeout.ms=1500", Duration::from_secs(15));
+        println!("{}{}", found.output, found.errors);
+        output = found.output;
+        found.code == Some(1) && texts.iter().all(|text| output.contains(text))
+    });
+    output
+}
+
+fn expect_healthy(broker: &Broker) {
+    wait_until("the cluster is healthy", || cluster(broker, "health -o json").output.trim() == "[]");
+}
+
+/// Creates a topic with a partition for each list of replicas.
+fn create(broker: &Broker, name: &str, replicas: &[&[i32]], settings: &[(&str, &str)]) {
+    let mut request = create_request(&topic_name(name), -1, settings);
+    request.topics[0].replication_factor = -1;
+    let assignments = (0..).zip(replicas).map(|(index, ids)| {
+        let ids = ids.iter().copied().map(BrokerId).collect();
+        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(ids)
+    });
+    request.topics[0].assignments = assignments.collect();
+    assert_eq!(Client::connect(broker.address()).call(&request, 7).topics[0].error_code, 0);
+}
+
+#[test]
+fn health_names_a_frozen_broker_its_partitions_and_a_lost_controller() {
+    let mut controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let [one, two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    create(&one, "alone", &[&[2]], &[]);
+    create(&one, "strict", &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    create(&one, "lenient", &[&[1, 2]], &[]);
+    expect_healthy(&one);
+
+    two.signal(Signal::STOP);
+    let frozen_first = format!("{},{}", two.address(), one.address());
+    let at_once = klamm(&frozen_first, "cluster health -X request.timeout.ms=3000", Duration::from_secs(15));
+    assert!(at_once.code == Some(1) && at_once.output.contains("broker 2 is down"), "{}", at_once.output);
+    let effects = "\n1 partition offline, without a leader: alone-0\n1 partition taking no writes with acks=all: strict-0\n\
+                   1 partition working, but with replicas out of sync\n";
+    assert!(expect_ill(&frozen_first, &[effects, "`klamm cluster elect`"]).starts_with("broker 2 is down"));
+    two.signal(Signal::CONT);
+    expect_healthy(&one);
+
+    controller.kill();
+    assert!(expect_ill(one.address(), &["no controller is active"]).starts_with("no controller"));
+    let rows: Value = serde_json::from_str(&cluster(&one, "health -o json -X request.timeout.ms=1500").output).unwrap();
+    assert!(rows[0]["topic"].is_null() && rows[0]["problem"].is_string(), "{rows}");
+}
+
+#[test]
+fn health_does_not_blame_a_new_disk_whose_replica_waits_for_a_leader() {
+    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let [mut one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    create(&one, "a", &[&[1, 2]], &[]);
+    expect_healthy(&one);
+    one.kill();
+    two.kill();
+    let two = start_broker(2, controller.address());
+    let output = expect_ill(two.address(), &["broker 1 is down", "offline, without a leader: a-0"]);
+    assert!(!output.contains("broker 2"), "{output}");
+}
+
+#[test]
+fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered() {
+    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let [one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    create(&one, "a", &[&[1], &[1], &[1]], &[("leader.replication.throttled.replicas", "*")]);
+    expect_healthy(&one);
+    let refused = cluster(&one, "unregister 2");
+    assert!(refused.code == Some(1) && refused.errors.contains("it is running"), "{}", refused.errors);
+
+    two.kill();
+    let move_to_two = |indexes: &[i32]| {
+        let target = |index: &i32| {
+            ReassignablePartition::default().with_partition_index(*index).with_replicas(Some(vec![BrokerId(2)]))
+        };
+        let topic = ReassignableTopic::default().with_name(topic_name("a"));
+        let topics = vec![topic.with_partitions(indexes.iter().map(target).collect())];
+        let request = AlterPartitionReassignmentsRequest::default().with_topics(topics);
+        let moved = Client::connect(one.address()).call(&request, 0);
+        assert!(moved.responses[0].partitions.iter().all(|partition| partition.error_code == 0));
+    };
+    let json_of = |line: &str| serde_json::from_str::<Value>(&cluster(&one, line).output).unwrap();
+    let is_throttled = || {
+        let shown = klamm(one.address(), "config show topic a -o json", Duration::from_secs(30));
+        shown.expect_success("config show").contains("\"*\"")
+    };
+    move_to_two(&[0, 1, 2]);
+    wait_until("a rebalance names the broker", || {
+        let waiting = klamm(one.address(), "cluster rebalance --yes", Duration::from_secs(1)).errors;
+        waiting.contains("waiting for broker 2; broker 2 is down: start it, or run `klamm cluster cancel-moves --to 2`")
+    });
+    let row = &json_of("health -o json")[0];
+    assert_eq!((&row["problem"], &row["missing_replicas"]), (&json!("replicas are behind"), &json!([2])), "{row}");
+    assert_eq!(cluster(&one, "unregister 2").code, Some(2), "it has replicas, so the command asks");
+
+    let cancelled = json_of("cancel-moves -t a -p 1 --yes -o json");
+    assert_eq!(cancelled, json!([{"topic": "a", "partition": 1, "from": [1], "to": [2]}]));
+    assert_eq!(json_of("cancel-moves --to 1 --dry-run -o json"), json!([]));
+    assert_eq!(json_of("cancel-moves --dry-run -o json").as_array().unwrap().len(), 2);
+    assert!(is_throttled());
+    cluster(&one, "cancel-moves --to 2 --yes").expect_success("cancel-moves");
+    wait_until("the throttle is removed", || !is_throttled());
+
+    move_to_two(&[0]);
+    cluster(&one, "rebalance --drain 2 --yes").expect_success("drain");
+    assert_eq!(cluster(&one, "rebalance --drain 7 --yes").code, Some(2));
+    expect_ill(one.address(), &["broker 2 is down", "klamm cluster unregister 2"]);
+    assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is no longer registered\n");
+    assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is not registered\n");
+    expect_healthy(&one);
+}

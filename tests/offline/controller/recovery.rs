@@ -1,0 +1,282 @@
+//! The procedures of docs/recovery.md, and first starts that must not found a second cluster.
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use crate::controller::{
+    controller_command, id_of, listen, membership, partitions, replicated, start_broker, start_controller,
+    wait_until_in_sync, write,
+};
+use crate::support::broker::{Broker, DATA, command};
+use crate::support::process::{Finished, run};
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, fetch, values};
+use crate::support::wait_until;
+
+const QUICK: [&str; 3] =
+    ["broker.session.timeout.ms=1500", "broker.heartbeat.interval.ms=200", "controller.quorum.fetch.timeout.ms=800"];
+const METADATA: &str = "data/__cluster_metadata-0";
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The addresses of three nodes. Their ports are below those that the system gives to other tests.
+struct Site {
+    brokers: [String; 3],
+    controllers: [String; 3],
+}
+
+impl Site {
+    fn new(first_port: u16) -> Site {
+        let mut free =
+            (first_port..).map(|port| format!("127.0.0.1:{port}")).filter(|at| TcpListener::bind(at).is_ok());
+        let mut three = || [(); 3].map(|()| free.next().expect("a port is free"));
+        Site { brokers: three(), controllers: three() }
+    }
+
+    fn command(&self, id: usize, directory: &TempDir) -> Command {
+        let voters: Vec<_> = self.controllers.iter().zip(1..).map(|(address, id)| format!("{id}@{address}")).collect();
+        let mut command = command(&directory.path().join(DATA), &QUICK);
+        listen(&mut command, &self.brokers[id - 1]);
+        command.args(["--node-id", &id.to_string(), "--controllers", &voters.join(",")]);
+        command
+    }
+
+    /// Starts nodes at once, and waits until all are ready.
+    fn start<const N: usize>(&self, nodes: [(usize, TempDir); N]) -> [Broker; N] {
+        let start = |(id, directory): (usize, TempDir)| {
+            let command = self.command(id, &directory);
+            Broker::start_by(directory, command).0
+        };
+        std::thread::scope(|scope| nodes.map(|node| scope.spawn(move || start(node))).map(|node| node.join().unwrap()))
+    }
+
+    /// A new cluster with a topic that has a record in each partition.
+    fn found(&self) -> ([Broker; 3], Topic) {
+        let nodes = self.start([1, 2, 3].map(|id| (id, empty())));
+        let topic = replicated(&[&nodes[0]], 3);
+        nodes.iter().for_each(|node| wait_until_in_sync(node, &topic, 3));
+        write(&nodes.each_ref(), &topic, "first");
+        (nodes, topic)
+    }
+}
+
+fn empty() -> TempDir {
+    tempfile::tempdir().unwrap()
+}
+
+fn klamm(arguments: &[&str]) -> Finished {
+    run(Command::new(env!("CARGO_BIN_EXE_klamm")).args(arguments), b"", COMMAND_TIMEOUT)
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+/// Writes a last record to each partition, and checks all records.
+fn expect_records(nodes: &[&Broker], topic: &Topic, earlier: &[&str]) {
+    nodes.iter().for_each(|node| wait_until_in_sync(node, topic, 3));
+    write(nodes, topic, "last");
+    for partition in partitions(&mut Client::connect(nodes[0].address()), topic) {
+        let leader = nodes.iter().find(|node| id_of(node) == partition.leader_id.0).expect("it runs");
+        let mut read = values(&fetch(&mut Client::connect(leader.address()), 12, topic, partition.partition_index, 0));
+        // A record whose response was lost may exist twice.
+        read.dedup();
+        assert_eq!(read, [earlier, &["last"]].concat());
+    }
+}
+
+#[test]
+fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
+    let site = Site::new(27_000);
+    let ([one, two, three], topic) = site.found();
+    klamm(&["topic", "create", "single", "-p", "3", "-r", "1", "-b", two.address()]).expect_success("topic create");
+    let data = two.data();
+    let recover = |more: &[&str]| klamm(&[&["cluster", "recover", "--data-dir", text(&data)][..], more].concat());
+    assert_eq!(recover(&["--yes"]).code, Some(1), "the node is running");
+    let [former, survivor, _] = [one, two, three].map(Broker::into_directory);
+    let unconfirmed = recover(&[]);
+    assert_eq!(unconfirmed.code, Some(2));
+    assert!(unconfirmed.errors.contains("removes these voters: 1, 3"), "{}", unconfirmed.errors);
+    let lost = unconfirmed.errors.lines().find(|line| line.contains("only the removed nodes have"));
+    assert_eq!(lost.map(|line| line.matches("single-").count()), Some(2), "{}", unconfirmed.errors);
+    let advice = recover(&["--yes"]).expect_success("recover");
+    assert!(advice.contains("node 2 is the only voter. Start it") && advice.contains("still has partitions"));
+    assert!(advice.contains("klamm txn hanging"), "{advice}");
+    assert!(recover(&["--yes"]).expect_success("recover").contains("already"));
+    let [two] = site.start([(2, survivor)]);
+    let epochs: Vec<i32> =
+        partitions(&mut Client::connect(two.address()), &topic).iter().map(|one| one.leader_epoch).collect();
+    assert!(epochs.iter().all(|epoch| *epoch > 1000), "the former voters may have used {epochs:?}");
+
+    let returned = run(&mut site.command(1, &former), b"", COMMAND_TIMEOUT);
+    assert_eq!(returned.code, Some(1));
+    assert!(returned.errors.contains("`klamm cluster recover` has continued without it"), "{}", returned.errors);
+    std::fs::remove_dir_all(former.path().join(METADATA)).unwrap();
+    let [one, three] = site.start([(1, former), (3, empty())]);
+    expect_records(&[&one, &two, &three], &topic, &["first"]);
+}
+
+#[test]
+fn a_node_with_a_damaged_metadata_log_joins_again_with_its_partitions() {
+    let site = Site::new(27_100);
+    let ([one, two, mut three], topic) = site.found();
+    let create = [
+        "topic",
+        "create",
+        "single",
+        "--partitions",
+        "3",
+        "-r",
+        "1",
+        "-c",
+        "min.insync.replicas=1",
+        "-b",
+        one.address(),
+    ];
+    klamm(&create).expect_success("topic create");
+    for index in ["0", "1", "2"] {
+        let mut produce = Command::new(env!("CARGO_BIN_EXE_klamm"));
+        produce.args(["produce", "single", "-p", index, "-b", one.address()]);
+        run(&mut produce, b"only copy\n", COMMAND_TIMEOUT).expect_success("produce");
+    }
+    assert!(three.stop().0.success());
+    let directory = three.into_directory();
+    let identity = std::fs::read(directory.path().join("data/meta.properties")).unwrap();
+    let segment = directory.path().join(METADATA).join("00000000000000000000.log");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    bytes[100] ^= 1;
+    std::fs::write(segment, bytes).unwrap();
+
+    let [three] = site.start([(3, directory)]);
+    assert!(three.log().contains("set the damaged metadata log aside"), "{}", three.log());
+    assert_eq!(std::fs::read(three.data().join("meta.properties")).unwrap(), identity);
+    expect_records(&[&one, &two, &three], &topic, &["first"]);
+    let read = klamm(&["consume", "single", "-n", "3", "-b", three.address()]);
+    assert_eq!(read.expect_success("consume").matches("only copy").count(), 3);
+}
+
+#[test]
+fn backups_run_as_a_second_cluster_beside_the_first() {
+    let (site, staging) = (Site::new(27_200), Site::new(27_300));
+    let (nodes, topic) = site.found();
+    let backups = [1, 2, 3].map(|id| {
+        let backup = empty();
+        klamm(&["backup", text(&nodes[id - 1].data()), text(&backup.path().join(DATA))]).expect_success("backup");
+        (id, backup)
+    });
+    write(&nodes.each_ref(), &topic, "only in the original");
+    let copies = staging.start(backups);
+    expect_records(&copies.each_ref(), &topic, &["first"]);
+    expect_records(&nodes.each_ref(), &topic, &["first", "only in the original"]);
+    for node in &nodes {
+        assert!(staging.controllers.iter().all(|address| !node.log().contains(address)), "{}", node.log());
+    }
+}
+
+#[test]
+fn the_first_node_takes_the_cluster_id_of_the_others() {
+    let site = Site::new(27_400);
+    let (nodes, topic) = site.found();
+    let [_, second, third] = nodes.map(Broker::into_directory);
+    // An earlier version has chosen an ID while the others were down.
+    let first = empty();
+    let mut alone = site.command(1, &first);
+    let mut alone = alone.env("CLUSTER_ID", "invented").stderr(std::process::Stdio::null()).spawn().unwrap();
+    wait_until("the ID is stored", || first.path().join(METADATA).join("partition.metadata").exists());
+    alone.kill().unwrap();
+    alone.wait().unwrap();
+    let [two, three] = site.start([(2, second), (3, third)]);
+    let [one] = site.start([(1, first)]);
+    assert!(one.log().contains("taking the ID of the other controllers"), "{}", one.log());
+    expect_records(&[&one, &two, &three], &topic, &["first"]);
+}
+
+#[test]
+fn a_node_reports_that_a_controller_is_waiting_for_its_cluster_id() {
+    let site = Site::new(27_500);
+    let directories = [empty(), empty(), empty()];
+    let log = directories[0].path().join("broker.log");
+    let [first, second, third] = directories;
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| site.start([(1, first), (2, second)]));
+        let expected = format!("the controller at {} is waiting for its cluster ID", site.controllers[1]);
+        wait_until("node 1 names the cause", || std::fs::read_to_string(&log).is_ok_and(|log| log.contains(&expected)));
+        assert!(!log.with_file_name("data/meta.properties").exists(), "node 3 may belong to a cluster");
+        let _three = site.start([(3, third)]);
+        waiting.join().unwrap();
+    });
+}
+
+#[test]
+fn a_controller_with_one_bootstrap_address_joins_the_controller_there() {
+    let site = Site::new(27_600);
+    let bootstrap = format!("controller.quorum.bootstrap.servers={}", site.controllers[0]);
+    let start = |id: usize| {
+        let directory = empty();
+        let settings = [bootstrap.as_str(), "controller.quorum.auto.join.enable=true", &format!("node.id=10{id}")];
+        let command = controller_command(&directory, &site.controllers[id], &settings);
+        Broker::start_by(directory, command).0
+    };
+    let controllers = [start(0), start(1)];
+    let broker = start_broker(1, controllers[1].address());
+    wait_until("both controllers vote", || {
+        let quorum = klamm(&["cluster", "quorum", "-b", broker.address()]).output;
+        quorum.contains("leader") && quorum.contains("voter")
+    });
+}
+
+#[test]
+fn a_node_with_an_unprotected_listener_founds_no_cluster_beside_its_bootstrap_server() {
+    let controller = start_controller(empty(), "127.0.0.1:0", &[]);
+    let bootstrap = format!("controller.quorum.bootstrap.servers={}", controller.address());
+    let directory = empty();
+    let settings = ["process.roles=broker,controller", "controller.listener.names=CONTROLLER", &bootstrap];
+    let mut command = command(&directory.path().join(DATA), &settings);
+    let refused = run(command.args(["--listen", "CONTROLLER://:0"]), b"", COMMAND_TIMEOUT);
+    assert!(refused.errors.contains("this node would found another cluster"), "{}", refused.errors);
+    assert!(!directory.path().join(METADATA).exists());
+}
+
+#[test]
+fn the_only_controller_advertises_its_address_in_the_voters() {
+    let directory = empty();
+    let command =
+        controller_command(&directory, "127.0.0.1:0", &["controller.quorum.voters=100@controller.invalid:9093"]);
+    let controller = Broker::start_by(directory, command).0;
+    let request = kafka_protocol::messages::DescribeClusterRequest::default().with_endpoint_type(2);
+    let described = Client::connect(controller.address()).call(&request, 1).brokers.remove(0);
+    assert_eq!((described.host.as_str(), described.port), ("controller.invalid", 9093));
+}
+
+#[test]
+fn a_broker_that_has_never_joined_takes_the_cluster_id_of_its_controllers_unless_it_was_formatted() {
+    let controller = start_controller(empty(), "127.0.0.1:0", &[]);
+    let settings = membership(1, controller.address());
+    let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
+    let expect_refusal = |command: &mut Command| {
+        let refused = run(command, b"", COMMAND_TIMEOUT);
+        assert!(refused.errors.contains("belong to another cluster"), "{}", refused.errors);
+    };
+    let (formatted, mistaken) = (empty(), empty());
+    let data = formatted.path().join(DATA);
+    klamm(&["format", "--cluster-id", "chosen", "--data-dir", text(&data)]).expect_success("format");
+    for _ in 0..2 {
+        expect_refusal(&mut command(&data, &settings));
+    }
+    expect_refusal(command(&mistaken.path().join(DATA), &settings).env("CLUSTER_ID", "mistaken"));
+    assert!(Broker::start_in(mistaken, &settings).log().contains("taking the ID of the controllers"));
+}
+
+#[test]
+fn a_follower_closes_a_connection_if_the_name_of_its_leader_leads_to_another_broker() {
+    let controller = start_controller(empty(), "127.0.0.1:0", &[]);
+    let one = start_broker(1, controller.address());
+    let mut settings = membership(2, controller.address());
+    settings.push(format!("advertised.listeners=PLAINTEXT://{}", one.address().replace("127.0.0.1", "localhost")));
+    let _two = Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    replicated(&[&one], 2);
+    wait_until("broker 1 detects it", || one.log().contains("another node than broker 2 is there"));
+}

@@ -1,0 +1,216 @@
+//! Replicas catch up and end up equal: after DeleteRecords, compaction and unclean elections.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::Duration;
+
+use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest};
+
+use crate::controller::{membership, partitions, start_controller};
+use crate::support::batch::Batch;
+use crate::support::broker::{Broker, DATA, command};
+use crate::support::directory::{EARLIEST, offset, records};
+use crate::support::process::run;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, create_request, new_name, produce, wait_until_led};
+use crate::support::wait_until;
+
+/// A controller, and brokers 1 and 2.
+struct Pair {
+    controller: Broker,
+    one: Broker,
+    two: Broker,
+}
+
+impl Pair {
+    fn start() -> Pair {
+        let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+        let [one, two] = [1, 2].map(|id| with_settings(id, &controller, Broker::start_ours));
+        Pair { controller, one, two }
+    }
+
+    /// A topic with one partition, which broker 1 leads.
+    fn create(&self, settings: &[(&str, &str)]) -> Topic {
+        let (name, mut client) = (new_name(), connect(&self.one));
+        let mut request = create_request(&name, -1, &[&[("min.insync.replicas", "1")], settings].concat());
+        request.topics[0].replication_factor = -1;
+        let replicas = vec![BrokerId(1), BrokerId(2)];
+        request.topics[0].assignments = vec![CreatableReplicaAssignment::default().with_broker_ids(replicas)];
+        assert_eq!(client.call(&request, 7).topics[0].error_code, 0);
+        let id = wait_until_led(&mut client, &name).topic_id;
+        Topic { name, id }
+    }
+
+    fn start_again(&mut self, id: i32) {
+        let broker = if id == 1 { &mut self.one } else { &mut self.two };
+        with_settings(id, &self.controller, |settings| broker.start_again(settings));
+    }
+}
+
+fn with_settings<T>(id: i32, controller: &Broker, start: impl FnOnce(&[&str]) -> T) -> T {
+    let settings = membership(id, controller.address());
+    start(&settings.iter().map(String::as_str).chain(["log.cleaner.backoff.ms=100"]).collect::<Vec<_>>())
+}
+
+fn connect(broker: &Broker) -> Client {
+    Client::connect(broker.address())
+}
+
+fn wait_for(broker: &Broker, topic: &Topic, leader: i32, in_sync: usize) {
+    wait_until("the partition has this leader and ISR", || {
+        let found = partitions(&mut connect(broker), topic);
+        found.first().is_some_and(|found| found.leader_id.0 == leader && found.isr_nodes.len() == in_sync)
+    });
+}
+
+fn write(leader: &Broker, topic: &Topic, batch: Batch) {
+    wait_until("the leader accepts the batch", || {
+        produce(&mut connect(leader), 9, topic, 0, batch.build()).error_code == 0
+    });
+}
+
+/// The records of a partition that this broker leads, or is about to.
+fn read(leader: &Broker, topic: &Topic) -> Vec<String> {
+    write(leader, topic, Batch::of(&["end"]).with_key("end"));
+    let values = records(&mut connect(leader), topic, 0).into_iter().map(|(_, value)| value);
+    values.filter(|value| value != "end").collect()
+}
+
+fn delete_records(leader: &Broker, topic: &Topic, below: i64) {
+    let partitions = vec![DeleteRecordsPartition::default().with_offset(below)];
+    let topics = vec![DeleteRecordsTopic::default().with_name(topic.name.clone()).with_partitions(partitions)];
+    let response =
+        connect(leader).call(&DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(30_000), 2);
+    let result = &response.topics[0].partitions[0];
+    assert_eq!((result.error_code, result.low_watermark), (0, below));
+}
+
+/// The output of `klamm log cat` for the folders of a broker whose names begin and end like this.
+fn cat(broker: &Broker, topic: &Topic, ending: &str) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    command.args(["log", "cat", "-f", "%p:%o=%s "]);
+    for entry in std::fs::read_dir(broker.data()).unwrap().map(Result::unwrap) {
+        let name = entry.file_name().into_string().unwrap();
+        if name.starts_with(topic.name.as_str()) && name.ends_with(ending) {
+            command.arg(entry.path());
+        }
+    }
+    run(&mut command, b"", Duration::from_secs(30)).output
+}
+
+fn metrics(broker: &Broker) -> String {
+    // The log begins with earlier processes, which had other addresses.
+    let log = broker.log();
+    let (_, rest) = log.rsplit_once("/healthz address=").expect("the log has the console's address");
+    let mut stream = TcpStream::connect(rest.lines().next().unwrap()).unwrap();
+    let mut page = String::new();
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+    stream.read_to_string(&mut page).unwrap();
+    page
+}
+
+#[test]
+fn deleted_records_stay_deleted_after_a_kill_of_a_single_broker() {
+    let mut broker = Broker::start_ours(&[]);
+    let topic = Topic::create(&mut connect(&broker), 1, &[]);
+    write(&broker, &topic, Batch::of(&["a", "b"]));
+    delete_records(&broker, &topic, 1);
+    broker.kill_and_restart(&[]);
+    assert_eq!(offset(&mut connect(&broker), &topic, 0, EARLIEST), 1);
+}
+
+#[test]
+fn a_log_that_starts_inside_a_batch_is_copied_and_its_start_survives_kills() {
+    let mut pair = Pair::start();
+    let topic = pair.create(&[]);
+    pair.two.stop();
+    write(&pair.one, &topic, Batch::of(&["a", "b", "c", "d"]));
+    delete_records(&pair.one, &topic, 1);
+    pair.start_again(2);
+    wait_for(&pair.one, &topic, 1, 2);
+
+    delete_records(&pair.one, &topic, 2);
+    let checkpoint = std::fs::read_to_string(pair.two.data().join("log-start-offset-checkpoint")).unwrap();
+    assert!(checkpoint.contains(&format!("{} 0 2\n", topic.name.as_str())), "{checkpoint}");
+    pair.one.kill();
+    wait_for(&pair.two, &topic, 2, 1);
+    assert_eq!(read(&pair.two, &topic), ["c", "d"]);
+}
+
+#[test]
+fn a_follower_that_retention_has_emptied_before_its_leader_keeps_its_end() {
+    let mut pair = Pair::start();
+    let topic = pair.create(&[("retention.ms", "1"), ("retention.bytes", "0")]);
+    write(&pair.one, &topic, Batch::of(&["a", "b"]));
+    pair.two.stop();
+    with_settings(2, &pair.controller, |settings| {
+        pair.two.start_again(&[settings, &["log.retention.check.interval.ms=100"]].concat())
+    });
+    wait_until("the follower has deleted its records", || pair.two.log().contains("deleted a segment"));
+    pair.two.stop();
+    wait_for(&pair.one, &topic, 1, 1);
+    pair.start_again(2);
+    wait_for(&pair.one, &topic, 1, 2);
+    write(&pair.one, &topic, Batch::of(&["c"]));
+    assert_eq!(cat(&pair.one, &topic, "-0"), "0:0=a 0:1=b 0:2=c ");
+    assert_eq!(cat(&pair.two, &topic, "-0"), "0:2=c ");
+}
+
+#[test]
+fn a_replica_that_has_missed_a_tombstone_copies_the_log_again() {
+    let mut pair = Pair::start();
+    let topic = pair.create(&[
+        ("cleanup.policy", "compact"),
+        ("delete.retention.ms", "1"),
+        ("segment.ms", "1"),
+        ("min.cleanable.dirty.ratio", "0"),
+    ]);
+    write(&pair.one, &topic, Batch::of(&["kept"]).with_key("other"));
+    write(&pair.one, &topic, Batch::of(&["deleted"]).with_key("customer"));
+    pair.two.stop();
+    let mut tombstone = Batch::of(&[""]).with_key("customer");
+    tombstone.records[0].value = None;
+    write(&pair.one, &topic, tombstone);
+    wait_until("the tombstone is removed", || {
+        write(&pair.one, &topic, Batch::of(&["end"]).with_key("end"));
+        let log = cat(&pair.one, &topic, "-0");
+        log.starts_with("0:0=kept ") && log.ends_with("=end ") && !log.contains(":1=") && !log.contains(":2=")
+    });
+    pair.start_again(2);
+    wait_for(&pair.one, &topic, 1, 2);
+    pair.one.stop();
+    wait_for(&pair.two, &topic, 2, 1);
+    assert_eq!(read(&pair.two, &topic), ["kept"]);
+    assert_eq!(cat(&pair.two, &topic, "-truncated-stray"), "0:0=kept 0:1=deleted ", "it had the only other copy");
+}
+
+#[test]
+fn after_an_unclean_election_the_former_leader_sets_its_records_aside_and_follows() {
+    let mut pair = Pair::start();
+    let [longer, emptied, overtaken] = [(); 3].map(|()| pair.create(&[("unclean.leader.election.enable", "true")]));
+    let all = [&longer, &emptied, &overtaken];
+    all.iter().for_each(|topic| write(&pair.one, topic, Batch::of(&["shared"])));
+    pair.two.stop();
+    all.iter().for_each(|topic| write(&pair.one, topic, Batch::of(&["lost", "too"])));
+    delete_records(&pair.one, &emptied, 3);
+    delete_records(&pair.one, &overtaken, 3);
+    // Its stored high watermark is 0.
+    pair.one.kill();
+    pair.start_again(2);
+    all.iter().for_each(|topic| wait_for(&pair.two, topic, 2, 1));
+    ["x", "y", "z"].into_iter().for_each(|value| write(&pair.two, &overtaken, Batch::of(&[value])));
+
+    let directory = pair.one.into_directory();
+    let mut serve = with_settings(1, &pair.controller, |settings| command(&directory.path().join(DATA), settings));
+    serve.env("KLAMM_ADMIN_LISTEN", "127.0.0.1:0");
+    pair.one = Broker::start_by(directory, serve).0;
+    all.iter().for_each(|topic| wait_for(&pair.two, topic, 2, 2));
+    assert_eq!(cat(&pair.one, &longer, "-truncated-stray"), "0:1=lost 0:2=too ");
+    assert!(pair.one.log().contains("set aside records that the leader does not have"), "{}", pair.one.log());
+    assert!(metrics(&pair.one).contains("\nklamm_set_aside_records_total 2\n"));
+    all.iter().for_each(|topic| assert_eq!(cat(&pair.one, topic, "-0"), cat(&pair.two, topic, "-0")));
+    assert_eq!(cat(&pair.one, &overtaken, "-0"), "0:0=shared 0:1=x 0:2=y 0:3=z ");
+}

@@ -1,0 +1,186 @@
+//! Clusters with settings that are common with Apache Kafka, and with common mistakes.
+
+use std::fs;
+
+use kafka_protocol::messages::ApiVersionsRequest;
+
+use crate::controller::several::{addresses, klamm, start_all, voters};
+use crate::controller::{membership, replicated, start_broker, start_controller, wait_until_in_sync, write};
+use crate::support::broker::{Broker, command};
+use crate::support::raw::Client;
+use crate::support::requests::{metadata_request, new_name};
+use crate::support::wait_until;
+
+fn start_broker_with(id: i32, controller: &Broker, more: &[&str]) -> Broker {
+    let settings = membership(id, controller.address());
+    Broker::start_ours(&settings.iter().map(String::as_str).chain(more.iter().copied()).collect::<Vec<_>>())
+}
+
+/// The numbers of partitions and replicas of a topic that this broker creates automatically.
+fn automatic_topic(broker: &Broker) -> (usize, usize) {
+    let name = new_name();
+    let mut client = Client::connect(broker.address());
+    let request = metadata_request(&[&name]).with_allow_auto_topic_creation(true);
+    wait_until("the topic exists", || client.call(&request, 12).topics[0].error_code == 0);
+    let partitions = client.call(&request, 12).topics.remove(0).partitions;
+    (partitions.len(), partitions[0].replica_nodes.len())
+}
+
+#[test]
+fn an_automatic_topic_gets_the_defaults_of_the_broker_that_sets_them() {
+    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &["num.partitions=2"]);
+    let without = start_broker(1, controller.address());
+    let with = start_broker_with(
+        2,
+        &controller,
+        &["num.partitions=3", "default.replication.factor=2", "min.insync.replicas=2"],
+    );
+    assert_eq!(automatic_topic(&with), (3, 2));
+    assert_eq!(automatic_topic(&without), (2, 1));
+    assert!(with.log().contains("min.insync.replicas=2 has no effect, because the cluster has the value 1"));
+}
+
+#[test]
+fn the_log_names_a_shared_address_and_a_shared_id() {
+    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let brokers =
+        [1, 2].map(|id| start_broker_with(id, &controller, &["advertised.listeners=PLAINTEXT://localhost:1"]));
+    for broker in &brokers {
+        wait_until("both warn", || broker.log().contains("another broker advertises the same address"));
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let (settings, log) = (membership(1, controller.address()), directory.path().join("log"));
+    let mut twin = command(&directory.path().join("data"), &settings.iter().map(String::as_str).collect::<Vec<_>>());
+    let mut twin = twin.stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
+    let warned = std::panic::catch_unwind(|| {
+        let has_warned =
+            || fs::read_to_string(&log).unwrap().contains("another broker has registered with this node.id");
+        wait_until("the second broker 1 warns", has_warned);
+    });
+    twin.kill().unwrap();
+    twin.wait().unwrap();
+    warned.unwrap();
+}
+
+#[test]
+fn initial_controllers_with_two_replicas_and_separate_metadata_take_writes_while_one_is_down() {
+    let addresses = addresses(23_000);
+    let list = voters(&addresses).replace(',', ":MvDxzVmcRsaTz33bUuRU6A,");
+    let [mut one, two, three] = start_all(|_, directory, command| {
+        command.env("KAFKA_METADATA_LOG_DIR", directory.path().join("metadata")).envs([
+            ("KAFKA_PROCESS_ROLES", "controller,broker"),
+            ("KAFKA_INITIAL_CONTROLLERS", &list),
+            ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &addresses.join(",")),
+            ("KAFKA_DEFAULT_REPLICATION_FACTOR", "2"),
+            ("KAFKA_KRAFT_CLUSTER_ID", "ours"),
+        ]);
+    });
+    assert!(fs::read_to_string(three.data().join("meta.properties")).unwrap().contains("cluster.id=ours\n"));
+    assert!(one.directory().join("metadata/__cluster_metadata-0/quorum-state").exists());
+    assert!(!one.data().join("__cluster_metadata-0").exists());
+    let topic = replicated(&[&two], -1);
+    wait_until_in_sync(&two, &topic, 2);
+    let inherit = ["config", "set", "topic", topic.name.as_str(), "min.insync.replicas=", "-b", two.address()];
+    klamm(&inherit).expect_success("klamm config set");
+    assert!(one.stop().0.success());
+    write(&[&two, &three], &topic, "one replica is enough");
+
+    let file = one.directory().join("server.properties");
+    let running = two.directory().join("metadata");
+    fs::write(&file, format!("log.dirs={}\nmetadata.log.dir={}", one.data().display(), running.display())).unwrap();
+    let refused = klamm(&["cluster", "recover", "--yes", "--config", file.to_str().unwrap()]);
+    assert!(refused.errors.contains("is in use by another process"), "{}", refused.errors);
+}
+
+#[test]
+fn a_separate_metadata_log_is_verified_and_backed_up_with_its_data_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    let setting = format!("metadata.log.dir={}", directory.path().join("metadata").display());
+    let mut broker = Broker::start_in(directory, &[&setting]);
+    let topic = replicated(&[&broker], 1);
+    broker.kill_and_restart(&[&setting]);
+    write(&[&broker], &topic, "after a restart");
+    assert!(broker.stop().0.success());
+
+    let (data, copy) = (broker.data().display().to_string(), tempfile::tempdir().unwrap());
+    klamm(&["backup", &data, copy.path().join("data").to_str().unwrap()]).expect_success("klamm backup");
+    write(&[&Broker::start_in(copy, &[])], &topic, "in the backup");
+    assert!(klamm(&["release", &data]).errors.contains("its metadata log is elsewhere"));
+    klamm(&["log", "verify", "--data-dir", &data]).expect_success("klamm log verify");
+    let (directory, log) = Broker::try_start_in(broker.into_directory(), &[]).err().expect("the setting is missing");
+    assert!(log.contains("Correct metadata.log.dir"), "{log}");
+    fs::remove_dir_all(directory.path().join("metadata")).unwrap();
+    assert_eq!(klamm(&["log", "verify", "--data-dir", &data]).code, Some(1));
+}
+
+#[test]
+fn the_options_of_kafka_storage_give_a_new_cluster_its_users_and_features() {
+    for roles in [
+        &[][..],
+        &["controller.listener.names=CONTROLLER", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"],
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let (data, file) = (directory.path().join("data"), directory.path().join("server.properties"));
+        let settings =
+            format!("listeners=PLAINTEXT://127.0.0.1:0\n{}\nlog.dirs={}\n", roles.join("\n"), data.display());
+        fs::write(&file, settings).unwrap();
+        let file = file.to_str().unwrap();
+        let user = "SCRAM-SHA-512=[name=alice,password=alice-secret]";
+        let options = ["-c", file, "-g", "-s", "-r", "4.1", "-f", "transaction.version=1", "--add-scram", user];
+        klamm(&[&["format", "-t", "first"], &options[..]].concat()).expect_success("klamm format");
+        let again = klamm(&[&["format", "-t", "second"], &options[..]].concat());
+        assert!(again.code == Some(0) && again.output.contains("cluster first already"), "{}", again.errors);
+
+        let mut serve = std::process::Command::new(env!("CARGO_BIN_EXE_klamm"));
+        serve.args(["serve", "--config", file]);
+        let (broker, _) = Broker::start_by(directory, serve);
+        let mut client = Client::connect(broker.address());
+        let versions = client.call(
+            &ApiVersionsRequest::default()
+                .with_client_software_name("a".into())
+                .with_client_software_version("1".into()),
+            4,
+        );
+        let level = |name: &str| {
+            let feature = versions.finalized_features.iter().find(|feature| feature.name.as_str() == name);
+            feature.map_or(0, |feature| feature.max_version_level)
+        };
+        assert_eq!(
+            ["metadata.version", "share.version", "transaction.version", "group.version"].map(level),
+            [27, 0, 1, 1]
+        );
+        assert!(klamm(&["user", "list", "-b", broker.address()]).output.contains("alice"));
+    }
+}
+
+#[test]
+fn a_node_without_initial_controllers_waits_for_the_standalone_one() {
+    let (addresses, folder) = (addresses(23_100), tempfile::tempdir().unwrap());
+    let formatted = |id: usize, option: &str| {
+        let (directory, file) = (tempfile::tempdir().unwrap(), folder.path().join(format!("{id}.properties")));
+        let settings = format!(
+            "node.id={id}\nprocess.roles=broker,controller\nlisteners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}\n\
+             controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers={}\nlog.dirs={}\n\
+             controller.quorum.fetch.timeout.ms=500\n",
+            addresses[id - 1],
+            addresses[0],
+            directory.path().join("data").display()
+        );
+        fs::write(&file, settings).unwrap();
+        klamm(&["format", "-t", "ours", "-c", file.to_str().unwrap(), option]).expect_success("klamm format");
+        let mut serve = std::process::Command::new(env!("CARGO_BIN_EXE_klamm"));
+        serve.args(["serve", "--config"]).arg(file);
+        (directory, serve)
+    };
+    let (directory, serve) = formatted(2, "--no-initial-controllers");
+    let log = directory.path().join("broker.log");
+    let two = std::thread::spawn(move || Broker::start_by(directory, serve).0);
+    wait_until("node 2 waits", || {
+        fs::read_to_string(&log).is_ok_and(|log| log.contains("waiting for other controllers"))
+    });
+    let (directory, serve) = formatted(1, "--standalone");
+    let one = Broker::start_by(directory, serve).0;
+    let two = two.join().unwrap();
+    write(&[&one, &two], &replicated(&[&two], 2), "in one cluster");
+}

@@ -1,0 +1,155 @@
+//! Copies of a data directory made while its broker runs: a backup contains everything acknowledged before it started.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
+use tempfile::TempDir;
+
+use super::{entries_of, wait_until};
+use crate::support::batch::{Batch, Record};
+use crate::support::broker::Broker;
+use crate::support::directory::{LATEST, offset, records};
+use crate::support::raw::Client;
+use crate::support::requests::{self, Topic};
+
+const SETTINGS: [&str; 4] = [
+    "offsets.topic.num.partitions=1",
+    "log.cleaner.backoff.ms=5",
+    "log.segment.bytes=1048576",
+    "log.retention.bytes=20000000",
+];
+const KEYS: i64 = 20;
+
+/// A producer, with the first offset that is not acknowledged.
+struct Writer {
+    topic: Topic,
+    acknowledged: AtomicI64,
+}
+
+impl Writer {
+    fn new(client: &mut Client, configs: &[(&str, &str)]) -> Writer {
+        Writer { topic: Topic::create(client, 1, configs), acknowledged: AtomicI64::new(0) }
+    }
+
+    /// Produces records whose value is their offset, with a few different keys, and commits the offsets to the group.
+    fn run(&self, address: &str, group: &GroupId, stop: &AtomicBool) {
+        let mut client = Client::connect(address);
+        while !stop.load(Ordering::Relaxed) {
+            let next = self.acknowledged.load(Ordering::Relaxed);
+            let record = Record {
+                timestamp: 1_795_500_000_000 + next,
+                key: Some((next % KEYS).to_string().into_bytes()),
+                value: Some(format!("{next}{}", " ".repeat(20_000)).into_bytes()),
+                headers: Vec::new(),
+            };
+            let batch = Batch { records: vec![record], ..Batch::of(&[]) };
+            requests::produce_at(&mut client, &self.topic, 0, batch.build(), next);
+            self.acknowledged.store(next + 1, Ordering::Relaxed);
+            let committed = client.call(&requests::commit_request(group, &self.topic, next), 7);
+            assert_eq!(committed.topics[0].partitions[0].error_code, 0);
+        }
+    }
+}
+
+/// Copies a data directory with `make` while producers write to it. Returns the copy and the offset that each producer had reached before.
+fn copied_while_written(settings: &[&str], make: impl Fn(&Path, &Path)) -> (TempDir, Vec<(Writer, GroupId, i64)>) {
+    let broker = Broker::start_ours(settings);
+    let mut client = Client::connect(broker.address());
+    let compacted = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")];
+    let writers: Vec<_> = [&compacted[..], &[]]
+        .into_iter()
+        .map(|configs| (Writer::new(&mut client, configs), requests::new_group(&mut client)))
+        .collect();
+    let (stop, directory) = (AtomicBool::new(false), tempfile::tempdir().expect("a temporary directory can be made"));
+    let before = std::thread::scope(|scope| {
+        for (writer, group) in &writers {
+            let (address, stop) = (broker.address(), &stop);
+            scope.spawn(move || writer.run(address, group, stop));
+        }
+        let count = |(writer, _): &(Writer, GroupId)| writer.acknowledged.load(Ordering::Relaxed);
+        wait_until("segments are rolled", || writers.iter().all(|writer| count(writer) > 150));
+        let before: Vec<i64> = writers.iter().map(count).collect();
+        make(&broker.data(), &directory.path().join("data"));
+        stop.store(true, Ordering::Relaxed);
+        before
+    });
+    (directory, writers.into_iter().zip(before).map(|((writer, group), before)| (writer, group, before)).collect())
+}
+
+/// Whether the broker recognized a backup. In a plain copy, committed offsets may be newer than the log.
+fn is_backup(broker: &Broker) -> bool {
+    broker.log().contains("is a backup")
+}
+
+/// Checks that a broker on the copy has everything acknowledged before, and accepts new data.
+fn expect_whole(directory: TempDir, writers: &[(Writer, GroupId, i64)]) -> String {
+    let mut broker = Broker::start_in(directory, &SETTINGS);
+    for round in 0..2 {
+        let mut client = Client::connect(broker.address());
+        for (writer, group, before) in writers {
+            let end = offset(&mut client, &writer.topic, 0, LATEST);
+            assert!(end >= *before, "found {end} of {before} records\n{}", broker.log());
+            let found = records(&mut client, &writer.topic, 0);
+            assert!(found.iter().all(|(offset, value)| value.trim_end() == offset.to_string()));
+            // The latest record of each key must exist, in the topic without compaction too.
+            let newest: Vec<i64> = found.iter().rev().take(KEYS as usize).map(|(offset, _)| *offset).collect();
+            let keys: std::collections::BTreeSet<i64> = found.iter().map(|(offset, _)| offset % KEYS).collect();
+            assert_eq!(keys.len() as i64, KEYS);
+            assert_eq!(newest, (end - KEYS..end).rev().collect::<Vec<_>>());
+            let request = OffsetFetchRequest::default().with_group_id(group.clone()).with_topics(None);
+            let loading = ResponseError::CoordinatorLoadInProgress.code();
+            let mut answers = std::iter::repeat_with(|| client.call(&request, 7));
+            let answer = answers.find(|answer| answer.error_code != loading).expect("the iterator is infinite");
+            let topic = answer.topics.first().unwrap_or_else(|| panic!("no offsets of {group:?}: {answer:?}"));
+            let committed = topic.partitions[0].committed_offset;
+            assert!(committed >= *before - 2, "{committed} of {before}");
+            assert!(committed < end || !is_backup(&broker), "{committed}, in a log up to {end}");
+        }
+        if round == 0 {
+            broker.kill_and_restart(&SETTINGS);
+        }
+    }
+    broker.log()
+}
+
+/// Copies like `cp -r`: files that disappear meanwhile are left out.
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir(to).expect("a folder can be made");
+    for entry in entries_of(from) {
+        let target = to.join(entry.file_name().expect("an entry has a name"));
+        if entry.is_dir() {
+            copy(&entry, &target);
+        } else if let Err(error) = fs::copy(&entry, &target) {
+            assert_eq!(error.kind(), io::ErrorKind::NotFound, "{error}");
+        }
+    }
+}
+
+#[test]
+fn a_backup_of_a_running_broker_has_everything_acknowledged_and_is_recognized() {
+    let backup = |from: &Path, to: &Path| {
+        let output = Command::new(env!("CARGO_BIN_EXE_klamm")).arg("backup").arg(from).arg(to).output();
+        let output = output.expect("the program can be started");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert!(printed.contains(" is a backup of ") && printed.contains("3 partitions"), "{printed}");
+    };
+    let (directory, writers) = copied_while_written(&SETTINGS, backup);
+    let output = expect_whole(directory, &writers);
+    assert_eq!(output.matches("data directory is a backup; recovering it").count(), 1, "{output}");
+    assert!(!output.contains("ERROR") && !output.contains(".lost"), "{output}");
+}
+
+#[test]
+fn a_plain_copy_of_a_running_broker_is_recognized_and_served() {
+    // Without the cleaner: it may remove a record whose successor was not copied.
+    let settings = [SETTINGS[0], "log.cleaner.enable=false", SETTINGS[2], SETTINGS[3]];
+    let (directory, writers) = copied_while_written(&settings, copy);
+    let output = expect_whole(directory, &writers);
+    assert_eq!(output.matches("data directory is a copy; recovering it").count(), 1, "{output}");
+}

@@ -1,0 +1,163 @@
+//! A new leader epoch after an unclean stop, which lets consumers detect lost records (KIP-101, KIP-320).
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, OffsetForLeaderEpochRequest};
+
+use super::{files_in, logical_bytes, simulate_machine_crash};
+use crate::support::batch::Batch;
+use crate::support::broker::Broker;
+use crate::support::python::program_in;
+use crate::support::raw::Client;
+use crate::support::requests::{
+    Topic, batches, fetch_request, metadata_request, produce_at, the_partition, topic_name, values, wait_until_led,
+};
+
+/// The leader epoch and end offset of a successful response.
+fn end_of(client: &mut Client, topic: &Topic, epoch: i32) -> (i32, i64) {
+    let wanted = OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
+    let of_topic = OffsetForLeaderTopic::default().with_topic(topic.name.clone()).with_partitions(vec![wanted]);
+    let request = OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![of_topic]);
+    let answer = client.call(&request, 4).topics[0].partitions.remove(0);
+    assert_eq!(answer.error_code, 0);
+    (answer.leader_epoch, answer.end_offset)
+}
+
+fn fetch_at(
+    client: &mut Client,
+    topic: &Topic,
+    offset: i64,
+    current: i32,
+    last_fetched: i32,
+) -> kafka_protocol::messages::fetch_response::PartitionData {
+    let mut request = fetch_request(12, topic, &[(0, offset)]);
+    request.topics[0].partitions[0].current_leader_epoch = current;
+    request.topics[0].partitions[0].last_fetched_epoch = last_fetched;
+    let response = client.call(&request, 12);
+    the_partition(response, 12, topic)
+}
+
+fn epoch_now(client: &mut Client, topic: &Topic) -> i32 {
+    wait_until_led(client, &topic.name).partitions[0].leader_epoch
+}
+
+#[test]
+fn kip_320_a_kill_raises_the_leader_epoch_and_a_clean_stop_does_not() {
+    let mut broker = Broker::start();
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    produce_at(&mut client, &topic, 0, Batch::of(&["a", "b", "c"]).build(), 0);
+    assert_eq!(epoch_now(&mut client, &topic), 0);
+
+    broker.kill_and_restart(&[]);
+    let mut client = Client::connect(broker.address());
+    assert_eq!(epoch_now(&mut client, &topic), 1);
+    let fenced = fetch_at(&mut client, &topic, 0, 0, -1);
+    assert_eq!(fenced.error_code, ResponseError::FencedLeaderEpoch.code());
+    assert_eq!(values(&fetch_at(&mut client, &topic, 0, 1, -1)), ["a", "b", "c"]);
+    let early = fetch_at(&mut client, &topic, 0, 2, -1);
+    assert_eq!(early.error_code, ResponseError::UnknownLeaderEpoch.code());
+    produce_at(&mut client, &topic, 0, Batch::of(&["d", "e"]).build(), 3);
+
+    broker.kill_and_restart(&[]);
+    let mut client = Client::connect(broker.address());
+    assert_eq!(epoch_now(&mut client, &topic), 2);
+    assert_eq!([0, 1, 2, 3].map(|epoch| end_of(&mut client, &topic, epoch)), [(0, 3), (1, 5), (2, 5), (-1, -1)]);
+
+    broker.stop();
+    broker.start_again(&[]);
+    let mut client = Client::connect(broker.address());
+    assert_eq!(epoch_now(&mut client, &topic), 2, "nothing was lost");
+    let stored = batches(&fetch_at(&mut client, &topic, 0, 2, -1));
+    assert_eq!(stored.iter().map(|batch| batch.leader_epoch).collect::<Vec<_>>(), [0, 1]);
+}
+
+/// The high watermark of the metadata log.
+fn metadata_end(client: &mut Client) -> i64 {
+    let partition = PartitionData::default().with_partition_index(0);
+    let topic = TopicData::default().with_topic_name(topic_name("__cluster_metadata")).with_partitions(vec![partition]);
+    let response = client.call(&DescribeQuorumRequest::default().with_topics(vec![topic]), 2);
+    response.topics[0].partitions[0].high_watermark
+}
+
+#[test]
+fn kip_320_a_kill_raises_the_epoch_of_every_partition_before_any_is_served() {
+    let mut broker = Broker::start();
+    let mut client = Client::connect(broker.address());
+    let topics = [1, 7, 40].map(|partitions| Topic::create(&mut client, partitions, &[]));
+    let mut end = metadata_end(&mut client);
+    let mut grown_by = |client: &mut Client| metadata_end(client) - std::mem::replace(&mut end, metadata_end(client));
+    broker.stop();
+    broker.start_again(&[]);
+    let after_a_stop = grown_by(&mut Client::connect(broker.address()));
+    for raised_to in 1..3 {
+        broker.kill_and_restart(&[]);
+        // With the first request: no client can see the old epoch.
+        let mut client = Client::connect(broker.address());
+        let request = metadata_request(&topics.each_ref().map(|topic| &topic.name));
+        let partitions = client.call(&request, 12).topics.into_iter().flat_map(|topic| topic.partitions);
+        let led: Vec<_> = partitions.map(|partition| (partition.error_code, partition.leader_epoch)).collect();
+        assert_eq!(led, [(0, raised_to); 48]);
+        assert_eq!(grown_by(&mut client), after_a_stop + 48, "a record for each partition");
+    }
+}
+
+/// A broker with one record that survives the power failure and two that do not. Returns the segment and its surviving bytes.
+fn before_power_failure() -> (Broker, Topic, PathBuf, u64) {
+    let broker = Broker::start();
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    produce_at(&mut client, &topic, 0, Batch::of(&["kept"]).build(), 0);
+    let log = files_in(&broker.data(), ".log").remove(0);
+    let kept_bytes = logical_bytes(&log);
+    produce_at(&mut client, &topic, 0, Batch::of(&["lost", "lost"]).build(), 1);
+    (broker, topic, log, kept_bytes)
+}
+
+#[test]
+fn kip_320_a_consumer_of_lost_records_gets_the_offset_of_the_divergence() {
+    let (mut broker, topic, log, kept_bytes) = before_power_failure();
+    broker.kill();
+    let file = File::options().write(true).open(&log).expect("the segment can be opened");
+    file.set_len(kept_bytes).expect("the segment can be cut");
+    simulate_machine_crash(&broker.data());
+
+    broker.start_again(&[]);
+    let mut client = Client::connect(broker.address());
+    produce_at(&mut client, &topic, 0, Batch::of(&["new", "new", "new"]).build(), 1);
+    let diverged = fetch_at(&mut client, &topic, 3, 1, 0);
+    assert_eq!(diverged.error_code, 0);
+    assert_eq!((diverged.diverging_epoch.epoch, diverged.diverging_epoch.end_offset), (0, 1), "{diverged:?}");
+    assert_eq!(end_of(&mut client, &topic, 0), (0, 1));
+    assert_eq!(values(&fetch_at(&mut client, &topic, 1, 1, 0)), ["new", "new", "new"]);
+}
+
+#[test]
+fn kip_320_librdkafka_reports_records_lost_in_a_power_failure() {
+    let Some(mut command) = program_in("confluent-kafka", "confluent_kafka_truncated") else { return };
+    let (mut broker, topic, log, kept_bytes) = before_power_failure();
+    command.args([broker.address(), topic.name.as_str(), "3"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut consumer = command.spawn().expect("the program can be started");
+    let mut output = BufReader::new(consumer.stdout.take().expect("the stream is piped")).lines();
+    let mut next_line = || output.next().expect("the client prints a line").expect("the line is text");
+    assert_eq!(next_line(), "has read 3");
+
+    broker.kill();
+    let file = File::options().write(true).open(&log).expect("the segment can be opened");
+    file.set_len(kept_bytes).expect("the segment can be cut");
+    simulate_machine_crash(&broker.data());
+    broker.start_again_in_place();
+    let mut client = Client::connect(broker.address());
+    produce_at(&mut client, &topic, 0, Batch::of(&["new", "new", "new", "new"]).build(), 1);
+    consumer.stdin.take().expect("the stream is piped").write_all(b"continue\n").expect("the client reads its input");
+    let reported = next_line();
+    println!("{reported}");
+    assert!(reported.contains("log truncation detected at offset 3"), "{reported}");
+    assert!(consumer.wait().expect("the client can be awaited").success());
+}

@@ -1,0 +1,22 @@
+//! The integration tests that need only Rust: no network, no root and no other program.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod adoption;
+mod cluster_commands;
+mod command_line;
+mod commands;
+mod connections;
+mod console;
+mod controller;
+mod crash;
+mod differential;
+mod disk;
+mod documents;
+mod mutations;
+mod protocol;
+mod recorded_cluster;
+mod released;
+mod source;
+mod transaction_coordinator;

@@ -1,0 +1,51 @@
+//! Every supported version of every API, tested with a raw client: a valid request with its response, and the errors.
+//!
+//! * There is one file for each family of APIs. Each test creates its own topics.
+//! * A test names each KIP that Klamm supports.
+//! * All tests also run against Apache Kafka (`KLAMM_TEST_BOOTSTRAP`, see `docs/testing.md`). Where Klamm differs on purpose, the
+//!   test calls `Broker::is_klamm` and gives the reason.
+
+mod acls;
+mod alterations;
+mod api_versions;
+mod cluster;
+mod compaction;
+mod configs;
+mod connections;
+mod dynamic_configs;
+mod epochs;
+mod failures;
+mod features;
+mod fetch;
+mod fetch_sessions;
+mod flush;
+mod groups;
+mod internal_topics;
+mod list_offsets;
+mod log_dirs;
+mod log_lines;
+mod logins;
+mod metadata;
+mod offsets;
+mod placement;
+mod produce;
+mod producers;
+mod quorum;
+mod quota_limits;
+mod quotas;
+mod recompression;
+mod scram_credentials;
+mod share_groups;
+mod topics;
+mod transactions;
+
+use crate::support::broker::Broker;
+use crate::support::raw::Client;
+use crate::support::wait_until;
+
+/// Starts a broker and connects to it.
+fn connect() -> (Broker, Client) {
+    let broker = Broker::start();
+    let client = Client::connect(broker.address());
+    (broker, client)
+}

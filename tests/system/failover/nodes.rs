@@ -1,0 +1,295 @@
+//! A node of Klamm or Apache Kafka on a simulated host.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::failover::disk::Disk;
+use crate::failover::network::{Network, address};
+use crate::support::apache_kafka::FEATURES;
+use crate::support::directory;
+use crate::support::java::Tools;
+use crate::support::process::{Finished, print_skipped, run};
+use crate::support::wait_until;
+
+pub const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Program {
+    Klamm,
+    Kafka,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Broker,
+    Controller,
+    Both,
+}
+
+pub struct Node {
+    pub id: u8,
+    /// The same as the ID, unless the node was moved.
+    pub host: u8,
+    pub role: Role,
+    pub program: Program,
+    directory: PathBuf,
+    command: Command,
+    process: Option<Child>,
+    disk: Option<Disk>,
+}
+
+/// Klamm's program, or another build of it.
+pub fn klamm_command() -> Command {
+    Command::new(std::env::var("KLAMM_TEST_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_klamm").into()))
+}
+
+/// Runs a command of `klamm` at a broker.
+pub fn klamm(broker: u8, arguments: &[&str]) -> Finished {
+    let server = format!("{}:9092", address(broker));
+    run(klamm_command().args(arguments).args(["-b", &server]), b"", Duration::from_secs(180))
+}
+
+impl Node {
+    /// Prepares a node with these lines of `server.properties`, in a new folder below `parent`.
+    pub fn new(host: u8, role: Role, parent: &Path, settings: &str) -> Node {
+        let directory = parent.join(host.to_string());
+        fs::create_dir_all(directory.join("disk")).expect("a folder can be made");
+        let node = Node {
+            id: host,
+            host,
+            role,
+            program: Program::Klamm,
+            directory,
+            command: klamm_command(),
+            process: None,
+            disk: None,
+        };
+        node.configure(settings);
+        node
+    }
+
+    /// Writes the settings for the next start. They take precedence over those that follow from the role.
+    pub fn configure(&self, settings: &str) {
+        let (id, at, data) = (self.id, address(self.host), self.data());
+        let (roles, listeners) = match self.role {
+            Role::Broker => ("broker", format!("PLAINTEXT://{at}:9092")),
+            Role::Controller => ("controller", format!("CONTROLLER://{at}:9093")),
+            Role::Both => ("broker,controller", format!("PLAINTEXT://{at}:9092,CONTROLLER://{at}:9093")),
+        };
+        let own = format!("node.id={id}\nprocess.roles={roles}\nlisteners={listeners}\nlog.dirs={}\n", data.display());
+        fs::write(self.settings_file(), own + settings).expect("settings can be written");
+    }
+
+    pub fn settings_file(&self) -> PathBuf {
+        self.directory.join("server.properties")
+    }
+
+    /// Selects this release of Apache Kafka for the next start, or else Klamm.
+    pub fn set_program(&mut self, network: &Network, kafka: Option<&Tools>) {
+        self.program = kafka.map_or(Program::Klamm, |_| Program::Kafka);
+        let mut command = kafka.map_or_else(klamm_command, |tools| tools.command("kafka.Kafka"));
+        if kafka.is_none() {
+            command.args(["serve", "--config"]);
+        }
+        self.command = network.on(self.host, command.arg(self.settings_file()));
+    }
+
+    /// Gives the node a disk of its own. Returns `None` and prints a notice if that is not possible.
+    pub fn add_disk(&mut self) -> Option<()> {
+        self.disk = Disk::create(&self.directory.join("disk"));
+        if self.disk.is_none() {
+            print_skipped("faults of disks: they need loop devices and mkfs.ext4");
+            return None;
+        }
+        Some(())
+    }
+
+    /// Gives the node a disk of its own, and Klamm a clock. Returns `None` and prints a notice if that is not possible.
+    pub fn add_machine(&mut self) -> Option<()> {
+        let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+        self.add_disk()?;
+        if !Path::new(&library).exists() {
+            print_skipped("faults of clocks: they need libfaketime");
+            return None;
+        }
+        if self.program == Program::Klamm {
+            self.set_clock(0);
+            self.command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", self.directory.join("clock"));
+            let options =
+                ["FAKETIME_CACHE_DURATION", "FAKETIME_DONT_FAKE_MONOTONIC", "FAKETIME_DISABLE_SHM", "NO_FAKE_STAT"];
+            self.command.envs(options.map(|name| (name, "1")));
+        }
+        Some(())
+    }
+
+    /// Lets Klamm found the cluster for which Apache Kafka's nodes are formatted.
+    pub fn set_cluster_id(&mut self) {
+        if self.role != Role::Broker {
+            self.command.env("CLUSTER_ID", CLUSTER_ID);
+        }
+    }
+
+    pub fn format(&self, tools: &Tools, options: &[&str]) {
+        let mut command = tools.command("kafka.tools.StorageTool");
+        command.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(self.settings_file()).args(options);
+        command.args(FEATURES.iter().flat_map(|feature| ["--feature", feature]));
+        run(&mut command, b"", Duration::from_secs(60)).expect_success("kafka-storage format");
+    }
+
+    /// Copies a formatted directory, which is faster than running `kafka-storage format` for each node.
+    pub fn copy_format(&self, from: &Node) {
+        directory::copy(&from.data(), &self.data());
+        let file = self.data().join("meta.properties");
+        let properties = fs::read_to_string(&file).expect("the directory is formatted");
+        let lines =
+            properties.lines().filter(|line| !line.starts_with("directory.id=") && !line.starts_with("node.id="));
+        let text: String = lines.map(|line| format!("{line}\n")).collect();
+        fs::write(file, format!("{text}node.id={}\n", self.host)).expect("the file can be written");
+    }
+
+    pub fn start(&mut self) {
+        assert!(self.process.is_none(), "node {} is already running", self.host);
+        let log = self.open_log();
+        self.command.stdin(Stdio::null()).stdout(log.try_clone().expect("a file can be shared")).stderr(log);
+        self.process = Some(self.command.spawn().expect("a node can be started"));
+    }
+
+    /// Whether there is a process. It may have failed.
+    pub fn is_started(&self) -> bool {
+        self.process.is_some()
+    }
+
+    fn open_log(&self) -> File {
+        File::options().create(true).append(true).open(self.directory.join("log")).expect("a log can be opened")
+    }
+
+    /// The output of all processes of this node.
+    pub fn log(&self) -> String {
+        String::from_utf8_lossy(&fs::read(self.directory.join("log")).expect("the node was started")).into_owned()
+    }
+
+    pub fn annotate_log(&self, line: &str) {
+        self.open_log().write_all(format!("== {line}\n").as_bytes()).expect("the log can be written");
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        let process = self.process.as_ref().expect("the node is running");
+        kill_process(Pid::from_child(process), signal).expect("the process can be signalled");
+    }
+
+    pub fn process_id(&self) -> u32 {
+        self.process.as_ref().expect("the node is running").id()
+    }
+
+    /// Kills the process (SIGKILL).
+    pub fn kill(&mut self) {
+        let mut process = self.process.take().expect("the node is running");
+        process.kill().expect("the process can be killed");
+        process.wait().expect("the process can be awaited");
+    }
+
+    pub fn kill_and_restart(&mut self) {
+        self.kill();
+        self.start();
+    }
+
+    /// Interrupts a start.
+    pub fn start_and_kill(&mut self, after: Duration) {
+        self.start();
+        std::thread::sleep(after);
+        self.kill();
+    }
+
+    /// Stops the process cleanly (SIGTERM).
+    pub fn stop(&mut self) {
+        self.signal(Signal::TERM);
+        self.wait();
+    }
+
+    /// Waits until the process has exited.
+    pub fn wait(&mut self) {
+        self.process.take().expect("the node is running").wait().expect("the process can be awaited");
+    }
+
+    pub fn disk(&self) -> &Disk {
+        self.disk.as_ref().expect("the node has a machine")
+    }
+
+    /// Ends the process, and drops everything that it has not synced.
+    pub fn cut_power(&mut self) {
+        self.kill();
+        self.reset_machine();
+    }
+
+    /// Drops everything that the ended process has not synced.
+    pub fn reset_machine(&self) {
+        self.disk().fail();
+        self.disk().remount();
+        // The file names this boot of the real machine.
+        let _ = fs::remove_file(self.data().join("klamm.boot"));
+    }
+
+    /// Ends the process, and deletes all its data.
+    pub fn lose_disk(&mut self) {
+        self.kill();
+        fs::remove_dir_all(self.data()).expect("the data can be deleted");
+    }
+
+    /// Ends the process if there is one, and gives the node an empty disk.
+    pub fn replace_disk(&mut self) {
+        self.end_in_any_state();
+        self.disk().replace();
+    }
+
+    fn end_in_any_state(&mut self) {
+        let mut process = self.process.take();
+        let _ = process.as_mut().map(Child::kill);
+        self.disk.iter().for_each(Disk::thaw);
+        let _ = process.as_mut().map(Child::wait);
+    }
+
+    /// Sets the wall clock so many seconds ahead of the real one.
+    pub fn set_clock(&self, seconds: i64) {
+        let (new, file) = (self.directory.join("clock.new"), self.directory.join("clock"));
+        fs::write(&new, format!("{seconds:+}\n")).and_then(|()| fs::rename(new, file)).expect("the clock can be set");
+    }
+
+    /// Makes the disk slow for this time: each write takes 20 ms longer. Has no effect without `strace`.
+    pub fn write_slowly(&self, time: Duration) {
+        let id = self.process_id().to_string();
+        // Apache Kafka uses the same system call for files and connections.
+        let calls =
+            if self.program == Program::Kafka { "write,pwrite64,fsync" } else { "pwrite64,pwritev,fsync,fdatasync" };
+        let slow = format!("inject={calls}:delay_enter=20000");
+        let mut tracer = Command::new("strace");
+        let tracer =
+            tracer.args(["-qq", "-f", "-o", "/dev/null", "-e", &slow, "-p", &id]).stderr(Stdio::null()).spawn();
+        let Ok(mut tracer) = tracer else { return };
+        std::thread::sleep(time);
+        // strace may miss a signal that arrives while it starts.
+        wait_until("strace ends", || {
+            kill_process(Pid::from_child(&tracer), Signal::INT).expect("the process can be signalled");
+            tracer.try_wait().expect("the process can be awaited").is_some()
+        });
+    }
+
+    /// Whether the process has exited unexpectedly.
+    pub fn has_failed(&mut self) -> bool {
+        self.process.as_mut().is_some_and(|process| process.try_wait().expect("the process can be awaited").is_some())
+    }
+
+    pub fn data(&self) -> PathBuf {
+        self.directory.join("disk/data")
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.end_in_any_state();
+    }
+}
