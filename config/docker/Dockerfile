@@ -6,12 +6,12 @@ WORKDIR /source
 COPY Cargo.toml Cargo.lock ./
 COPY benches benches
 COPY src src
-RUN cargo build --release --locked
+RUN cargo build --profile dist --locked
 
 # The broker can write only to directories for data, so the root file system may be read-only.
 FROM debian:bookworm-slim AS production
 RUN useradd --uid 1000 --gid 0 --no-create-home klamm
-COPY --from=build /source/target/release/klamm /usr/local/bin/
+COPY --from=build /source/target/dist/klamm /usr/local/bin/
 COPY config/docker/run /etc/kafka/docker/run
 COPY config/docker/environment /etc/kafka/docker/environment
 COPY config/docker/volumes /etc/kafka/docker/volumes
