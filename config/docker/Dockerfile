@@ -6,6 +6,8 @@ WORKDIR /source
 COPY Cargo.toml Cargo.lock ./
 COPY benches benches
 COPY src src
+# For `klamm --version`: --build-arg KLAMM_COMMIT=$(git rev-parse --short HEAD)
+ARG KLAMM_COMMIT
 RUN cargo build --profile dist --locked
 
 # The broker can write only to directories for data, so the root file system may be read-only.

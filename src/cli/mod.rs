@@ -49,7 +49,7 @@ const USAGE: u8 = 2;
 #[derive(Debug, Parser)]
 #[command(
     name = "klamm",
-    version,
+    version = env!("KLAMM_VERSION"),
     args_conflicts_with_subcommands = true,
     after_help = "Without a command, klamm runs the broker: `klamm` is the same as `klamm serve`.
 The options -b, -X, --profile and -o of commands for clusters can also stand before the command.

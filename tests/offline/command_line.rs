@@ -22,7 +22,7 @@ fn errors(output: &Output) -> String {
 fn the_version_is_printed() {
     let output = klamm(&["--version"]);
     assert!(output.status.success());
-    assert_eq!(String::from_utf8(output.stdout).unwrap(), format!("klamm {}\n", env!("CARGO_PKG_VERSION")));
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), format!("klamm {}\n", env!("KLAMM_VERSION")));
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn a_python_test_suite_can_start_its_own_brokers() {
     install.args(["install", "--quiet", "--disable-pip-version-check", "--no-deps", "--force-reinstall"]).arg(wheel);
     run(&mut install, b"", TIMEOUT).expect_success("pip install");
     let version = run(Command::new(programs.join("klamm")).arg("--version"), b"", TIMEOUT).expect_success("klamm");
-    assert_eq!(version.trim(), concat!("klamm ", env!("CARGO_PKG_VERSION")));
+    assert_eq!(version.trim(), concat!("klamm ", env!("KLAMM_VERSION")));
     let mut tests = Command::new(programs.join("python"));
     // In another directory, Python imports the installed module.
     tests.current_dir(folder.path()).args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "--import-mode=importlib"]);

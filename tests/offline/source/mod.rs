@@ -214,7 +214,7 @@ fn check(file: &str, source: &str) -> Vec<String> {
     let found = FileContents::walk(&tokens(source), path.len());
     let mut violations = Vec::new();
     match allowed(module) {
-        _ if matches!(file, "lib.rs" | "main.rs") => {
+        _ if matches!(file, "lib.rs" | "main.rs" | "build.rs") => {
             let unknown = found.modules.iter().filter(|name| allowed(name).is_none());
             violations.extend(unknown.map(|name| format!("src/{file}: {name} is not in the table")));
         }

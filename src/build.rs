@@ -1,0 +1,35 @@
+//! The build script. It sets `KLAMM_VERSION` to the version, followed by the commit if that is known.
+//!
+//! Only optimized builds ask git: otherwise, each commit would compile the library again. A build without the repository, such as that of
+//! an image, takes the commit from `KLAMM_COMMIT`.
+
+use std::env;
+use std::path::Path;
+use std::process::Command;
+
+fn main() {
+    println!("cargo::rerun-if-env-changed=KLAMM_COMMIT");
+    let given = env::var("KLAMM_COMMIT").ok().filter(|commit| !commit.is_empty());
+    let suffix = given.or_else(checked_out_commit).map(|commit| format!(" ({commit})")).unwrap_or_default();
+    println!("cargo::rustc-env=KLAMM_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
+}
+
+/// The commit of this directory, with `-dirty` if files differ from it.
+fn checked_out_commit() -> Option<String> {
+    // Without `.git`, git would report the commit of a repository around this directory.
+    if env::var("PROFILE").ok()? != "release" || !Path::new(".git").exists() {
+        return None;
+    }
+    println!("cargo::rerun-if-changed=src");
+    for file in ["HEAD", "logs/HEAD"] {
+        if let Some(path) = git(&["rev-parse", "--git-path", file]).filter(|path| Path::new(path).exists()) {
+            println!("cargo::rerun-if-changed={path}");
+        }
+    }
+    git(&["describe", "--always", "--dirty", "--exclude=*"])
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
+}
