@@ -1,7 +1,6 @@
 //! The settings of a schema registry, by their names in Confluent's clients.
 
-use crate::config::{Password, Store};
-use crate::schema::RegistryConfig;
+use crate::config::{Password, RegistryConfig, Store};
 
 /// For suggestions in error messages about unknown names.
 pub(super) const NAMES: &[&str] = &[

@@ -1,9 +1,10 @@
 //! Client settings, by their names in librdkafka and the Java clients.
 
 use super::{Error, library_settings, registry_settings};
-use crate::config::{OutgoingConfig, Password, Providers, Store, parse_login_module, read_properties, unknown_name};
+use crate::config::{
+    OutgoingConfig, Password, Providers, RegistryConfig, Store, parse_login_module, read_properties, unknown_name,
+};
 use crate::record::Compression;
-use crate::schema::RegistryConfig;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

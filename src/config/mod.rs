@@ -54,6 +54,7 @@ mod reload;
 mod resolve;
 mod roles;
 mod sasl_config;
+mod schema_registry;
 mod security;
 mod setting;
 mod settings;
@@ -111,6 +112,7 @@ pub use properties::{Property, read as read_properties};
 pub use references::Providers;
 pub use roles::ControllerConfig;
 pub use sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
+pub use schema_registry::RegistryConfig;
 pub use setting::{Disposition, InvalidConfig, Setting, Update, Visibility};
 pub use share_settings::{
     Backoff, DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,

@@ -3,7 +3,7 @@
 //! Invariant: credentials appear only in the `Authorization` header, never in an error.
 
 use super::{Error, Format, SchemaId, Selector, Tag};
-use crate::config::{Password, Store};
+use crate::config::{Password, RegistryConfig};
 use crate::security::http_client;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -28,27 +28,6 @@ const TEXT_BYTES_MAX: usize = 8 << 20;
 const SHOWN_CHARACTERS: usize = 200;
 const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 const ACCEPTED: &str = "application/vnd.schemaregistry.v1+json, application/json";
-
-/// How to reach a schema registry.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct RegistryConfig {
-    /// One URL, or several of the same registry separated by commas. They can contain `USER:PASSWORD@`.
-    pub url: String,
-    /// `USER:PASSWORD` for basic authentication.
-    pub user_info: Option<Password>,
-    /// A bearer token.
-    pub token: Option<Password>,
-    /// The trusted certificates. Without any, the client trusts the CAs of the system.
-    pub trusted: Option<Store>,
-    /// The timeout of each request; 5 seconds by default.
-    pub timeout: Option<Duration>,
-}
-
-impl std::fmt::Debug for RegistryConfig {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RegistryConfig").field("timeout", &self.timeout).finish_non_exhaustive()
-    }
-}
 
 /// A schema as the registry returns it.
 pub(super) struct Source {

@@ -20,7 +20,7 @@ mod tag;
 #[cfg(test)]
 mod tests;
 
-pub use api::RegistryConfig;
+pub use crate::config::RegistryConfig;
 pub use json_tree::Json;
 pub use registry::{Encoder, Registry};
 pub use tag::{Part, Tag, Tagged};

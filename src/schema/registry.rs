@@ -5,8 +5,9 @@
 //! * a failure is repeated from the cache for [`PAUSE`]: a registry that is down costs one timeout, not one for each record;
 //! * records with arbitrary ids cause at most [`FAILURES_MAX`] failed requests in each [`PAUSE`].
 
-use super::api::{Api, RegistryConfig, Source};
+use super::api::{Api, Source};
 use super::{Decoded, Error, Format, MAGIC, SchemaId, Selector, Tag, Tagged, avro, json, protobuf};
+use crate::config::RegistryConfig;
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 use std::collections::HashMap;

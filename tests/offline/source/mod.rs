@@ -34,7 +34,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("filter", &[&["types", "record"]]),
     ("redrive", &[&["record", "wire", "filter"]]),
     ("schema", &[&["types", "config", "security"]]),
-    ("client", &[LOWEST, &["config", "record", "wire", "security", "schema"]]),
+    ("client", &[LOWEST, &["config", "record", "wire", "security"]]),
     ("balance", &[&["types"]]),
     ("storage", &[LOWEST, &["runtime", "metrics", "config", "record"]]),
     ("quorum", &[LOWEST, &["runtime", "metrics", "record", "metadata", "storage"]]),
