@@ -5,6 +5,8 @@
 
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
+// The command line and the console are the only users of some items in lower modules.
+#![cfg_attr(not(all(feature = "cli", feature = "console")), allow(dead_code, unused_imports))]
 
 #[doc(hidden)]
 pub mod admin;
@@ -13,6 +15,7 @@ pub mod adoption;
 #[doc(hidden)]
 pub mod balance;
 pub mod broker;
+#[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
 #[doc(hidden)]
@@ -49,6 +52,7 @@ pub mod redrive;
 pub mod replication;
 #[doc(hidden)]
 pub mod runtime;
+#[cfg(feature = "schemas")]
 #[doc(hidden)]
 pub mod schema;
 #[doc(hidden)]

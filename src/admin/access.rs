@@ -7,7 +7,7 @@
 
 use super::AdminState;
 use super::connections::Peer;
-use super::console::Problem;
+use super::problem::Problem;
 use super::viewer::{Login, Viewer};
 use crate::config::AdminConfig;
 use crate::metadata::ClusterImage;

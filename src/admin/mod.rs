@@ -9,6 +9,7 @@
 
 mod access;
 mod connections;
+#[cfg(feature = "console")]
 mod console;
 mod faults;
 mod health;
@@ -17,17 +18,21 @@ mod lag;
 mod leader_offsets;
 mod listener;
 mod metrics;
+mod problem;
 mod process;
 mod reset;
 mod snapshot;
 mod traffic;
 mod viewer;
+#[cfg(not(feature = "console"))]
+mod without_console;
 
 use crate::config::AdminConfig;
 use crate::controller::Controller;
 use crate::handlers::Services;
 use crate::kraft::BrokerState;
 use crate::partition::Maintenance;
+#[cfg(feature = "console")]
 use crate::schema::{self, Registry, RegistryConfig};
 use crate::security::ListenerSecurity;
 use crate::server::Server;
@@ -39,6 +44,7 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use connections::Peer;
+#[cfg(feature = "console")]
 use console::Searches;
 use history::History;
 use listener::LimitedListener;
@@ -53,6 +59,8 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
+#[cfg(not(feature = "console"))]
+use without_console as console;
 
 /// The time for responses that are in progress when the broker has stopped.
 const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_millis(500);
@@ -82,8 +90,10 @@ impl Parts {
 struct RunningBroker {
     parts: Parts,
     history: Mutex<History>,
+    #[cfg(feature = "console")]
     searches: Arc<Searches>,
     /// The schema registry, or why its settings are invalid.
+    #[cfg(feature = "console")]
     registry: Option<Arc<Result<Registry, schema::Error>>>,
     /// Held while dead letters are sent back.
     redrive: Mutex<()>,
@@ -156,14 +166,17 @@ impl Admin {
     /// Makes a started broker available to the handlers, and starts to sample its history.
     pub fn open(&self, parts: Parts) {
         let history = Mutex::new(History::begin(&parts));
+        #[cfg(feature = "console")]
         let registry = parts.services.config.admin.schema_registry.as_ref().map(|url| {
             let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
             Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });
         let running = Arc::new(RunningBroker {
+            #[cfg(feature = "console")]
             registry,
             parts,
             history,
+            #[cfg(feature = "console")]
             searches: Arc::default(),
             redrive: Mutex::default(),
             runtime: Handle::current(),

@@ -8,6 +8,7 @@
 
 mod authorizer;
 mod distinguished_name;
+#[cfg(feature = "key-stores")]
 mod encrypted_key;
 mod http;
 mod key_store;

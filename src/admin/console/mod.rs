@@ -22,7 +22,6 @@ mod overview;
 mod page;
 mod partition;
 mod posted;
-mod problem;
 mod records;
 mod remote;
 mod requests;
@@ -35,11 +34,11 @@ mod transactions;
 mod visit;
 
 use super::AdminState;
+use super::problem::{self, Problem};
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use page::finish;
 use page::page;
-pub(super) use problem::Problem;
 pub(super) use records::Searches;
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! A group of any kind, whichever broker coordinates it.
 
-use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::coordinator::{DescribedMember, GroupKind};
 use crate::handlers::share_positions;
 use crate::types::{GroupId, Offset, TopicPartition};

@@ -2,10 +2,10 @@
 
 use super::description::Description;
 use crate::admin::console::partition::AnyPartition;
-use crate::admin::console::problem::Problem;
 use crate::admin::console::remote;
 use crate::admin::console::visit::Visit;
 use crate::admin::lag::{GroupLag, PartitionLag, first_unread_time, time_of};
+use crate::admin::problem::Problem;
 use crate::admin::snapshot;
 use crate::coordinator::GroupKind;
 use crate::security::{Operation, Resource};

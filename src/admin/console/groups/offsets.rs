@@ -1,9 +1,9 @@
 //! Reads and commits the offsets of a group, whichever broker coordinates it. Both functions block the calling thread.
 
 use super::description::Position;
-use crate::admin::console::problem::Problem;
 use crate::admin::console::remote;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::coordinator::{Claim, Commit, CommittedOffset, OFFSETS_TOPIC};
 use crate::types::{Generation, GroupId, MemberId, TopicPartition};
 

@@ -1,6 +1,6 @@
 //! The fields of JSON values that get columns of their own, in the list of records and in CSV.
 
-use crate::admin::console::problem::Problem;
+use crate::admin::problem::Problem;
 use crate::filter::{Document, JsonPath, TooExpensive};
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! The conditions of a search.
 
 use crate::admin::console::address::Fields;
-use crate::admin::console::problem::Problem;
+use crate::admin::problem::Problem;
 use crate::filter::{Document, Filter, JsonPath, TooExpensive};
 use crate::record::RecordView;
 use memchr::memmem::Finder;

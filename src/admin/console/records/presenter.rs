@@ -2,8 +2,8 @@
 //!
 //! Invariant: if a rule masks fields of a value that cannot be parsed, and the value could have fields, all of it is masked.
 
-use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::config::MaskedField;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::schema::{self, Part, Registry, Tag, Tagged};

@@ -1,8 +1,8 @@
 //! Reads records from partitions.
 
 use crate::admin::console::partition::{AnyPartition, ReadFailure};
-use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex};

@@ -1,8 +1,8 @@
 //! The running searches, of which only a few are allowed at a time.
 
 use crate::admin::console::address::Fields;
-use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use parking_lot::Mutex;

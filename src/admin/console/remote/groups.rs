@@ -7,8 +7,8 @@ use super::{
     send_within,
 };
 use crate::admin::console::groups::{Description, Member, Position, SHARE_STATES_TIMEOUT};
-use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::client::{text, topic_name};
 use crate::coordinator::{Commit, GroupKind, OFFSETS_TOPIC};
 use crate::types::{BrokerId, GroupId, Offset, TopicId, TopicPartition};

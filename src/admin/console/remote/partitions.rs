@@ -1,9 +1,9 @@
 //! Offsets and records of partitions, from their leaders. All functions block the calling thread.
 
 use super::{CHANGE_TIMEOUT, check, collect, leader, partition_of, send, send_within};
-use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
 use crate::admin::leader_offsets::{self, EARLIEST, Indexes, LATEST};
+use crate::admin::problem::Problem;
 use crate::client::topic_name;
 use crate::partition::Bound;
 use crate::record::BatchInfo;

@@ -3,9 +3,9 @@
 use super::{
     ANY_NAME, CHANGE_TIMEOUT, check, collect, coordinators, is_denial, leader, partitions_of, send, send_within,
 };
-use crate::admin::console::problem::Problem;
 use crate::admin::console::transactions::Described;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::client::text;
 use crate::coordinator::transaction::{ListedTransaction, ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TransactionState};
 use crate::types::{BrokerId, ProducerEpoch, ProducerId, TimestampMs, TransactionalId};

@@ -3,10 +3,10 @@
 use super::{find, list, settings};
 use crate::admin::console::address::{Address, encoded};
 use crate::admin::console::posted::Posted;
-use crate::admin::console::problem::Problem;
 use crate::admin::console::remote;
 use crate::admin::console::requests::{TIMEOUT_MS, check, send};
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::client::{text, topic_name};
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::controller::NewTopic;

@@ -1,8 +1,8 @@
 //! What every page of a topic starts with: the topic, if the viewer may see it, and the head with its tabs.
 
 use crate::admin::console::layout::{Head, Section};
-use crate::admin::console::problem::Problem;
 use crate::admin::console::visit::Visit;
+use crate::admin::problem::Problem;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;

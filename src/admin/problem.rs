@@ -1,4 +1,4 @@
-//! The errors of the console.
+//! The errors of the console and of its access rules.
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -6,9 +6,9 @@ use serde::Serialize;
 
 /// Why a request failed: a status, and what to tell the user.
 #[derive(Clone, Debug, Serialize)]
-pub(in crate::admin) struct Problem {
+pub(super) struct Problem {
     #[serde(skip)]
-    pub(in crate::admin) status: StatusCode,
+    pub(super) status: StatusCode,
     #[serde(rename = "error")]
     pub(super) sentence: String,
     /// The field of the form or query that is wrong.
@@ -16,15 +16,15 @@ pub(in crate::admin) struct Problem {
 }
 
 impl Problem {
-    pub(in crate::admin) fn new(status: StatusCode, sentence: impl Into<String>) -> Problem {
+    pub(super) fn new(status: StatusCode, sentence: impl Into<String>) -> Problem {
         Problem { status, sentence: sentence.into(), field: None }
     }
 
-    pub(in crate::admin) fn forbidden(sentence: impl Into<String>) -> Problem {
+    pub(super) fn forbidden(sentence: impl Into<String>) -> Problem {
         Problem::new(StatusCode::FORBIDDEN, sentence)
     }
 
-    pub(in crate::admin) fn starting() -> Problem {
+    pub(super) fn starting() -> Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "The broker is still starting. Reload this page in a moment.")
     }
 

@@ -1,0 +1,28 @@
+//! What takes the place of the console in a build without the feature `console`.
+
+use super::AdminState;
+use super::problem::Problem;
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::WWW_AUTHENTICATE;
+use axum::http::{HeaderValue, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use std::sync::Arc;
+
+pub(super) fn routes() -> Router<Arc<AdminState>> {
+    let sentence = "This program was built without Klamm's feature `console`. It serves /metrics and /healthz.";
+    Router::new().fallback(async move || Problem::new(StatusCode::NOT_FOUND, sentence))
+}
+
+/// Middleware that renders a [`Problem`] as text.
+pub(super) async fn finish(_: State<Arc<AdminState>>, request: Request, next: Next) -> Response {
+    let mut response = next.run(request).await;
+    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+        response = (problem.status, problem.sentence + "\n").into_response();
+    }
+    if response.status() == StatusCode::UNAUTHORIZED {
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"Klamm\""));
+    }
+    response
+}
