@@ -37,14 +37,14 @@ pub use crate::quorum::{
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use authority::Authority;
-pub use broker::{BrokerRegistration, PRODUCER_ID_BLOCK};
+pub use broker::BrokerRegistration;
 pub use cluster::ClusterSettings;
 pub use configs::{Changed, ConfigChanges, ConfigOperation, ConfiguredResource, OtherOverrides};
 pub use error::{Error, TopicError};
 pub use features::{Direction, FeatureUpdate, InvalidUpdate, check_finalized};
 pub use initial_metadata::{InitialMetadata, InitialUser};
 pub use partitions::{CreatedPartitions, NewPartitions};
-pub use quotas::{AlteredQuotas, NamedEntity, QuotaChanges};
+pub use quotas::{AlteredQuotas, QuotaChanges};
 pub use scram::{AlteredScram, InvalidScramChange, ScramChange};
 pub use takeover::Takeover;
 pub use topic::{

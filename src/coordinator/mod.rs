@@ -47,11 +47,10 @@ pub mod transaction;
 mod unreplicated_offsets;
 
 pub use classic_group::{
-    Claim, DescribedMember, GroupState, JoinReply, JoinRequest, JoinedMember, LeavingMember, Protocol, SyncReply,
-    SyncRequest,
+    Claim, DescribedMember, GroupState, JoinReply, JoinRequest, LeavingMember, Protocol, SyncRequest,
 };
 pub use consumer_group::{
-    ConsumerGroupError, DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatReply, HeartbeatRequest,
+    ConsumerGroupError, DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest,
 };
 pub use error::GroupError;
 pub use group::GroupKind;
@@ -60,8 +59,7 @@ pub use offset_requests::Stability;
 pub use offsets::TopicOffsets;
 pub use schema::CommittedOffset;
 pub use shard::Unavailable;
-pub use share_group::{DescribedShareGroup, DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat, ShareSubscription};
-pub use share_group_requests::StateOutcomes;
+pub use share_group::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};
 
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;

@@ -91,15 +91,14 @@ use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-pub use activity::{Activity, TopicAccess, TopicActivity};
+pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};
 pub use describe_quorum::describe_own_quorum;
-pub use failures::Failures;
-pub use faults::{Fault, Faults};
+pub use faults::Fault;
 pub use forward::{forward, is_forwarded};
 pub use produce_one::produce_one;
 pub use services::Services;
-pub use share::{SharePosition, share_positions};
+pub use share::share_positions;
 
 /// Why the broker closes a connection instead of responding.
 #[derive(Debug, thiserror::Error)]

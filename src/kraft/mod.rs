@@ -36,7 +36,7 @@ pub use decisions::Requester;
 pub use disk_report::{DiskReport, IsrExit};
 pub use lifecycle::BrokerState;
 pub use log_reader::LogReader;
-pub use newer_leaders::{NewerLeader, NewerLeaders};
+pub use newer_leaders::NewerLeaders;
 pub use own_controller::OwnController;
 pub use refusal::{of_brokers as refusal_of_brokers, of_features as refusal_of_features};
 pub use repeated_errors::RepeatedErrors;

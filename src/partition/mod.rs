@@ -38,19 +38,17 @@ mod waits;
 
 pub use crate::storage::{
     ActiveProducer, Bound, FollowError, LeaderBatch, Minimum, Outcome, ProducerRefusal, Slice, TransactionRole,
-    Truncation, Verification,
+    Truncation,
 };
 pub use error::{AppendError, Error, LookupError, ReadError};
 pub use fetch_wait::FetchWait;
-pub use flushes::DueFlushes;
 pub use follower::{Continuation, FetchState, FetchedRecords};
 pub use follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
-pub use isr_queue::{IsrChanges, IsrCriteria};
+pub use isr_queue::IsrCriteria;
 pub use leadership::Leadership;
 pub use maintenance::Maintenance;
 pub use manager::PartitionManager;
 pub use transactions::MarkerError;
 pub use truncation::FollowerTruncation;
-pub use usage::Usage;

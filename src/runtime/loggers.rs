@@ -132,8 +132,9 @@ mod tests {
 
     #[test]
     fn each_module_of_the_broker_has_a_logger() {
-        let parts =
-            include_str!("../lib.rs").lines().filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'));
+        let parts = include_str!("../lib.rs")
+            .lines()
+            .filter_map(|line| line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';'));
         let parts: Vec<_> = parts.map(|part| format!("klamm.{part}")).collect();
         let named: Vec<_> = NAMES.iter().filter(|name| name.starts_with("klamm.")).copied().collect();
         assert_eq!(named, parts);
