@@ -26,13 +26,15 @@ use allocations::Counted;
 use limits::{Limit, SCENARIOS, Scenario};
 use scenarios::{Target, Window};
 use support::broker::Broker;
-use support::process::print_skipped;
 use tracer::Tracer;
 
 /// No flushes in the background: their number depends on the time.
 const SETTINGS: &str = "[storage]\nflush_delay = \"0ms\"\n";
 /// How long a scenario is repeated: longer than the broker treats its disk as slow.
 const PATIENCE: Duration = Duration::from_secs(4);
+
+const NEEDS_PTRACE: &str =
+    "a process may trace its children; this needs kernel.yama.ptrace_scope 0 or 1, and no debugger";
 
 /// Runs one test at a time, because others would slow the broker down.
 fn lock() -> MutexGuard<'static, ()> {
@@ -97,7 +99,6 @@ fn check(failures: &mut Vec<String>, scenario: &Scenario, what: &str, limit: Lim
 fn requests_cost_no_more_system_calls_and_wake_ups_than_when_the_limits_were_set() {
     let _alone = lock();
     let mut failures = Vec::new();
-    let mut refused = None;
     for scenario in SCENARIOS {
         let (broker, target) = start(support::memory_directory::make());
         let process_id = target.process_id;
@@ -106,18 +107,12 @@ fn requests_cost_no_more_system_calls_and_wake_ups_than_when_the_limits_were_set
         let waits = || vec![threads::rest(process_id).waits];
         let woken = cost(scenario, scenario.wake_ups, process_id, &mut window, waits);
         check(&mut failures, scenario, "wake-ups", scenario.wake_ups, &woken, "");
-        match Tracer::follow(process_id) {
-            Ok(tracer) => {
-                window();
-                let made = cost(scenario, scenario.calls, process_id, &mut window, || tracer.calls());
-                check(&mut failures, scenario, "system calls", scenario.calls, &made, &made.calls());
-            }
-            Err(error) => refused = Some(error),
-        }
+        let tracer = Tracer::follow(process_id).expect(NEEDS_PTRACE);
+        window();
+        let made = cost(scenario, scenario.calls, process_id, &mut window, || tracer.calls());
+        check(&mut failures, scenario, "system calls", scenario.calls, &made, &made.calls());
+        drop(tracer);
         drop(broker);
-    }
-    if let Some(error) = refused {
-        print_skipped(&format!("counting system calls of requests needs ptrace: {error}"));
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
@@ -147,10 +142,7 @@ fn an_idle_broker_makes_no_system_calls() {
     let waits = threads::rest(target.process_id).waits;
     std::thread::sleep(TIME);
     let woken = threads::rest(target.process_id).waits - waits;
-    let tracer = match Tracer::follow(target.process_id) {
-        Ok(tracer) => tracer,
-        Err(error) => return print_skipped(&format!("counting system calls of an idle broker needs ptrace: {error}")),
-    };
+    let tracer = Tracer::follow(target.process_id).expect(NEEDS_PTRACE);
     threads::rest(target.process_id);
     let before = tracer.calls();
     std::thread::sleep(TIME);

@@ -6,8 +6,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::support::apache_kafka::ApacheKafka;
-use crate::support::java::Tools;
+use crate::external::apache_kafka::ApacheKafka;
+use crate::external::java::Tools;
 
 /// Settings that differ between machines, because every node needs its own.
 const NODE_SETTINGS: &[&str] = &[
@@ -72,36 +72,34 @@ fn compare_or_write(file: &str, rows: &[String]) {
 
 #[test]
 fn settings_match_apache_kafka() {
-    let Some(tools) = Tools::gather("the golden list of settings") else { return };
+    let tools = Tools::gather();
     compare_or_write("kafka-4.3-settings.tsv", &print(&tools, &["settings"]));
 }
 
 #[test]
 fn client_settings_match_apache_kafka() {
-    let Some(tools) = Tools::gather("the golden list of settings of clients") else { return };
+    let tools = Tools::gather();
     compare_or_write("kafka-4.3-client-settings.tsv", &print(&tools, &["clients"]));
 }
 
 #[test]
 fn unusual_values_are_parsed_as_in_java() {
-    let Some(tools) = Tools::gather("the golden texts of configurations") else { return };
+    let tools = Tools::gather();
     compare_or_write("kafka-4.3-texts.tsv", &run(&tools, "Texts.java", &[]));
 }
 
 #[test]
 fn assignments_match_apache_kafka() {
-    let Some(tools) = Tools::gather("the golden assignments of consumer groups") else { return };
+    let tools = Tools::gather();
     compare_or_write("kafka-4.3-assignments.tsv", &run(&tools, "Assignments.java", &["3000"]));
 }
 
 #[test]
 #[ignore = "starts Apache Kafka twice"]
 fn describe_configs_matches_apache_kafka() {
-    let wanted_for = "the golden responses of DescribeConfigs";
-    let Some(tools) = Tools::gather(wanted_for) else { return };
+    let tools = Tools::gather();
     let cases = |file: &[&str], cases: &[(&str, &[&str])]| {
-        let kafka =
-            ApacheKafka::start(wanted_for, file, &["eligible.leader.replicas.version=0"]).expect("Java is installed");
+        let kafka = ApacheKafka::start(file, &["eligible.leader.replicas.version=0"]);
         let rows = cases.iter().map(|(case, at_run_time)| {
             print(&tools, &[&["describe", kafka.address(), case][..], at_run_time].concat())
         });

@@ -6,10 +6,10 @@
 
 use std::path::Path;
 
+use crate::external::commands::{CONFIG_COMMAND, REASSIGN_PARTITIONS, TOPIC_COMMAND};
+use crate::external::java::{Session, Tools};
 use crate::support::broker::Broker;
-use crate::support::commands::{CONFIG_COMMAND, REASSIGN_PARTITIONS, TOPIC_COMMAND};
 use crate::support::directory::copy;
-use crate::support::java::{Session, Tools};
 use crate::support::raw::Client;
 use crate::support::requests::Topic;
 
@@ -20,8 +20,8 @@ const METADATA_SHELL: &str = "org.apache.kafka.shell.MetadataShell";
 struct ToolSession<'a>(Session<'a>);
 
 impl<'a> ToolSession<'a> {
-    fn open(wanted_for: &str, broker: &'a Broker) -> Option<ToolSession<'a>> {
-        Some(ToolSession(Tools::gather(wanted_for)?.session(broker)))
+    fn open(broker: &'a Broker) -> ToolSession<'a> {
+        ToolSession(Tools::gather().session(broker))
     }
 
     fn run(&self, main_class: &str, arguments: &str) -> String {
@@ -49,7 +49,7 @@ fn expect(output: &str, line: &str) {
 #[test]
 fn kafka_configs_changes_and_describes_topics() {
     let broker = broker();
-    let Some(tools) = ToolSession::open("kafka-configs of topics", &broker) else { return };
+    let tools = ToolSession::open(&broker);
     tools.run(TOPIC_COMMAND, "--create --topic t --partitions 1");
     let changed = tools.run(CONFIG_COMMAND, "--alter --topic t --add-config retention.ms=54321,segment.ms=60000");
     expect(&changed, "Completed updating config for topic t.");
@@ -81,7 +81,7 @@ fn kafka_configs_changes_and_describes_topics() {
 #[test]
 fn kafka_configs_changes_and_describes_brokers() {
     let broker = broker();
-    let Some(tools) = ToolSession::open("kafka-configs of brokers", &broker) else { return };
+    let tools = ToolSession::open(&broker);
     let changed =
         tools.run(CONFIG_COMMAND, "--alter --entity-type brokers --entity-default --add-config log.retention.ms=7000");
     expect(&changed, "Completed updating default config for brokers in the cluster.");
@@ -124,7 +124,7 @@ fn kafka_configs_changes_and_describes_brokers() {
 #[test]
 fn kafka_configs_and_kafka_client_metrics_manage_subscriptions() {
     let broker = broker();
-    let Some(tools) = ToolSession::open("kafka-client-metrics", &broker) else { return };
+    let tools = ToolSession::open(&broker);
     let changed = tools.run(
         CLIENT_METRICS,
         "--alter --name sub --metrics org.apache.kafka.producer.,org.apache.kafka.consumer. --interval 5000 --match \
@@ -162,7 +162,7 @@ fn kafka_configs_and_kafka_client_metrics_manage_subscriptions() {
 #[test]
 fn kafka_reassign_partitions_sets_and_clears_throttles() {
     let broker = broker();
-    let Some(tools) = ToolSession::open("kafka-reassign-partitions with throttles", &broker) else { return };
+    let tools = ToolSession::open(&broker);
     tools.run(TOPIC_COMMAND, "--create --topic moved --partitions 2");
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let written = |name: &str, text: &str| {
@@ -228,7 +228,7 @@ fn kafka_reassign_partitions_sets_and_clears_throttles() {
 
 #[test]
 fn kafkas_tools_read_the_metadata_log_and_its_snapshot() {
-    let Some(tools) = Tools::gather("kafka-dump-log and kafka-metadata-shell") else { return };
+    let tools = Tools::gather();
     let directory = tempfile::tempdir().unwrap();
     // The first start of a new version writes the metadata of this release into a snapshot.
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released/cc37901");

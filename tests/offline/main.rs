@@ -1,5 +1,7 @@
 //! The integration tests that need only Rust: no network, no root and no other program.
 
+#[path = "../support/shared/scenarios/mod.rs"]
+mod scenarios;
 #[path = "../support/mod.rs"]
 mod support;
 

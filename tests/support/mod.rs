@@ -1,24 +1,25 @@
-//! Shared code of the integration tests: brokers, real clients and a raw client.
+//! Shared code of the integration tests: brokers and a raw client. It needs only Rust.
 //!
-//! Each test binary compiles this module and uses part of it.
+//! Each test binary compiles this module and uses part of it. The directories here that are not among its modules are included by the
+//! binaries that need them.
 #![allow(dead_code)]
 
 pub mod acls;
-pub mod apache_kafka;
 pub mod batch;
 pub mod broker;
 pub mod certificates;
 pub mod cleaner;
-pub mod commands;
+pub mod console;
 pub mod controller;
+pub mod damage;
 pub mod directory;
+pub mod first_day;
 pub mod group_member;
 pub mod handover;
-pub mod java;
-pub mod kept;
 pub mod memory_directory;
+pub mod nodes;
+pub mod orders;
 pub mod process;
-pub mod python;
 pub mod queue;
 pub mod random;
 pub mod raw;
@@ -26,11 +27,14 @@ pub mod refusal;
 pub mod registry;
 pub mod requests;
 pub mod secured;
+pub mod share_nodes;
 pub mod share_requests;
 pub mod share_session;
+pub mod shell;
+pub mod tasks;
+pub mod terminal;
 pub mod transactions;
 pub mod vitals;
-pub mod worker;
 
 use std::fs;
 use std::io::{self, Write};

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::process::{print_skipped, works};
+use crate::support::process::works;
 use crate::support::raw::Client;
 use crate::support::refusal::refusal;
 use crate::support::requests::{Topic, batches, fetch, produce};
@@ -35,14 +35,13 @@ struct Small {
 }
 
 impl Small {
-    fn mount() -> Option<Small> {
+    fn mount() -> Small {
         let mounted_on = tempfile::tempdir().expect("a temporary directory can be made");
         let path = mounted_on.path().to_string_lossy().into_owned();
-        if !works("mount", &["-t", "tmpfs", "-o", "size=32m", "tmpfs", &path]) {
-            print_skipped("a full disk: could not mount a small file system");
-            return None;
-        }
-        Some(Small { mounted_on })
+        crate::require_root();
+        let is_mounted = works("mount", &["-t", "tmpfs", "-o", "size=32m", "tmpfs", &path]);
+        assert!(is_mounted, "could not mount a file system; a container needs --privileged");
+        Small { mounted_on }
     }
 
     /// Fills the file system to the last byte and returns the file it wrote.
@@ -133,7 +132,7 @@ const ACCEPTING: &str = "disk space available again";
 
 #[test]
 fn records_are_rejected_until_there_is_space_and_everything_else_continues() {
-    let Some(small) = Small::mount() else { return };
+    let small = Small::mount();
     let mut broker = Broker::start_in(small.folder(), &SETTINGS);
     let mut client = Client::connect(broker.address());
     let ballast = Topic::create(&mut client, 1, &[]);
@@ -177,7 +176,7 @@ fn records_are_rejected_until_there_is_space_and_everything_else_continues() {
 
 #[test]
 fn on_a_completely_full_disk_the_broker_keeps_serving_and_can_restart() {
-    let Some(small) = Small::mount() else { return };
+    let small = Small::mount();
     let mut broker = Broker::start_in(small.folder(), &SETTINGS);
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 1, &[]);
@@ -216,7 +215,7 @@ fn on_a_completely_full_disk_the_broker_keeps_serving_and_can_restart() {
 
 #[test]
 fn a_new_data_directory_on_a_full_disk_is_rejected_with_a_hint() {
-    let Some(small) = Small::mount() else { return };
+    let small = Small::mount();
     let folder = small.folder();
     let data = folder.path().join("data");
     std::fs::create_dir(&data).expect("an empty directory needs no space");

@@ -24,8 +24,9 @@ fn nth(log_end: i64) -> Bytes {
 }
 
 #[test]
+#[ignore = "another test starts it as a process"]
 fn appends_until_it_is_killed() {
-    let Ok(path) = env::var(DIRECTORY) else { return };
+    let path = env::var(DIRECTORY).expect("the other test sets it");
     let (_directory, log) = open(Path::new(&path));
     let mut out = std::io::stdout().lock();
     loop {
@@ -45,7 +46,7 @@ fn acknowledged_records_survive_a_kill_exactly_once() {
     let mut acknowledged = -1;
     for round in 0..8 {
         let mut child = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "storage::tests::kills::appends_until_it_is_killed", "--nocapture"])
+            .args(["--ignored", "--exact", "storage::tests::kills::appends_until_it_is_killed", "--nocapture"])
             .env(DIRECTORY, root.path())
             .stdout(Stdio::piped())
             .spawn()

@@ -1,12 +1,12 @@
 //! Apache Kafka's tools that change topics, elect leaders, reassign partitions, and describe the cluster.
 
 use super::*;
+use crate::external::java::Tools;
 use crate::support::broker::Broker;
-use crate::support::java::Tools;
 
 #[test]
 fn kafkas_tools_change_an_existing_topic() {
-    let Some(tools) = Tools::gather("kafka-configs") else { return };
+    let tools = Tools::gather();
     let (broker, topic) = (Broker::start(), new_topic());
     let run = |main, arguments: &[&str]| tool(&tools, &broker, main, arguments, "").expect_success(main);
     run(TOPIC_COMMAND, &["--create", "--topic", &topic, "--partitions", "1"]);
@@ -37,7 +37,7 @@ fn kafkas_tools_change_an_existing_topic() {
 
 #[test]
 fn kafka_leader_election_and_reassign_partitions_find_nothing_to_change() {
-    let Some(tools) = Tools::gather("kafka-leader-election") else { return };
+    let tools = Tools::gather();
     let (broker, topic) = (Broker::start(), new_topic());
     let topics = ["--create", "--topic", &topic, "--partitions", "2"];
     tool(&tools, &broker, TOPIC_COMMAND, &topics, "").expect_success("kafka-topics --create");
@@ -68,7 +68,7 @@ fn kafka_leader_election_and_reassign_partitions_find_nothing_to_change() {
 
 #[test]
 fn kafka_metadata_quorum_and_kafka_cluster_describe_the_cluster() {
-    let Some(tools) = Tools::gather("kafka-metadata-quorum") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let quorum = |view| tool(&tools, &broker, METADATA_QUORUM, &["describe", view], "").expect_success(view);
     let status = quorum("--status");

@@ -4,17 +4,17 @@
 use super::{
     BROKER_API_VERSIONS, CLUSTER_TOOL, LEADER_ELECTION, LOG_DIRS, METADATA_QUORUM, REASSIGN_PARTITIONS, new_topic,
 };
+use crate::external::commands::FEATURE_COMMAND;
+use crate::external::java::Tools;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::commands::FEATURE_COMMAND;
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, produce_at};
 use klamm::wire::api::{APIS, NodeRole};
 
 #[test]
 fn kafka_features_describes_and_changes_feature_levels() {
-    let Some(tools) = Tools::gather("kafka-features") else { return };
+    let tools = Tools::gather();
     // The test changes feature levels, so it needs its own broker.
     let broker = Broker::start_ours(&[]);
     let session = tools.session(&broker);
@@ -67,7 +67,7 @@ fn kafka_features_describes_and_changes_feature_levels() {
 
 #[test]
 fn kafka_cluster_and_kafka_metadata_quorum_fail_where_a_single_broker_cannot_comply() {
-    let Some(tools) = Tools::gather("kafka-cluster") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start_ours(&[]);
     let session = tools.session(&broker);
     // kafka-cluster expects its command first.
@@ -108,7 +108,7 @@ fn kafka_cluster_and_kafka_metadata_quorum_fail_where_a_single_broker_cannot_com
 
 #[test]
 fn kafka_log_dirs_and_reassignments_find_the_only_directory() {
-    let Some(tools) = Tools::gather("kafka-log-dirs") else { return };
+    let tools = Tools::gather();
     let mut broker = Broker::start();
     let mut client = Client::connect(broker.address());
     let (topic, other) = (Topic::create(&mut client, 2, &[]), Topic::create(&mut client, 1, &[]));
@@ -182,7 +182,7 @@ fn kafka_log_dirs_and_reassignments_find_the_only_directory() {
 
 #[test]
 fn kafka_leader_election_reports_the_result_of_each_partition() {
-    let Some(tools) = Tools::gather("kafka-leader-election") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let topic = Topic::create(&mut Client::connect(broker.address()), 2, &[]).name.to_string();
     let unknown = new_topic();
@@ -208,7 +208,7 @@ fn kafka_leader_election_reports_the_result_of_each_partition() {
 
 #[test]
 fn kafka_broker_api_versions_lists_exactly_the_supported_versions() {
-    let Some(tools) = Tools::gather("kafka-broker-api-versions") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start_ours(&[]);
     let output = tools.session(&broker).output(BROKER_API_VERSIONS, &[]);
     let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| line.contains("): ")).collect();
@@ -230,7 +230,7 @@ const ACL_COMMAND: &str = "org.apache.kafka.tools.AclCommand";
 
 #[test]
 fn kafka_acls_adds_lists_and_removes_acls() {
-    let Some(tools) = Tools::gather("kafka-acls") else { return };
+    let tools = Tools::gather();
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let broker = Broker::start_ours(&[authorizer, "super.users=User:ANONYMOUS"]);
     let session = tools.session(&broker);
@@ -247,7 +247,7 @@ fn kafka_acls_adds_lists_and_removes_acls() {
 
 #[test]
 fn kafka_acls_reports_a_missing_authorizer() {
-    let Some(tools) = Tools::gather("kafka-acls") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let session = tools.session(&broker);
     let rule = ["--allow-principal", "User:u", "--operation", "Read", "--topic", "t"];

@@ -1,7 +1,7 @@
 //! Clients that keep a table in a compacted topic while the broker cleans it.
 
+use crate::external::python::run_cases_on;
 use crate::support::broker::Broker;
-use crate::support::python::run_cases_on;
 
 /// Starts a broker that checks often for logs to clean.
 fn broker() -> Broker {

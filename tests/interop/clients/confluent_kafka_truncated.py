@@ -1,7 +1,7 @@
 """A consumer that has read on, and what it is told when its broker comes back with less.
 
 `confluent_kafka_truncated.py BROKER TOPIC COUNT`: reads COUNT records of partition 0, says so, waits for a line of input, then
-prints the next thing that its application hears of: an error's text, or a record. Started by tests/offline/crash/epochs.rs.
+prints the next thing that its application hears of: an error's text, or a record. Started by truncation.rs.
 """
 
 import sys

@@ -1,9 +1,9 @@
 //! Apache Kafka's tools that produce and consume records.
 
 use super::{BROKER_API_VERSIONS, CONSOLE_CONSUMER, CONSOLE_PRODUCER, GET_OFFSETS, TOPIC_COMMAND, new_topic, tool};
+use crate::external::commands::PRODUCER_PERFORMANCE;
+use crate::external::java::Tools;
 use crate::support::broker::Broker;
-use crate::support::commands::PRODUCER_PERFORMANCE;
-use crate::support::java::Tools;
 
 /// Returns the number of records and of partitions of a topic, as reported by kafka-get-offsets.
 fn records_in(tools: &Tools, broker: &Broker, topic: &str) -> (i64, usize) {
@@ -14,7 +14,7 @@ fn records_in(tools: &Tools, broker: &Broker, topic: &str) -> (i64, usize) {
 
 #[test]
 fn kafka_broker_api_versions_finds_every_api_usable() {
-    let Some(tools) = Tools::gather("kafka-broker-api-versions") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let output = tool(&tools, &broker, BROKER_API_VERSIONS, &[], "").expect_success("kafka-broker-api-versions");
     assert!(output.contains(&format!("{} (id: ", broker.address())), "{output}");
@@ -32,7 +32,7 @@ fn kafka_broker_api_versions_finds_every_api_usable() {
 
 #[test]
 fn the_console_consumer_prints_the_lines_of_the_console_producer() {
-    let Some(tools) = Tools::gather("kafka-console-producer and -consumer") else { return };
+    let tools = Tools::gather();
     let (broker, topic) = (Broker::start(), new_topic());
     tool(&tools, &broker, TOPIC_COMMAND, &["--create", "--topic", &topic, "--partitions", "1"], "")
         .expect_success("create");
@@ -53,7 +53,7 @@ fn the_console_consumer_prints_the_lines_of_the_console_producer() {
 
 #[test]
 fn the_console_consumer_reads_recompressed_records() {
-    let Some(tools) = Tools::gather("kafka-console-consumer with recompression") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let lines: String = (0..500).map(|i| format!("line {i}, and words that repeat, that repeat\n")).collect();
     for (target, codec) in
@@ -73,7 +73,7 @@ fn the_console_consumer_reads_recompressed_records() {
 
 #[test]
 fn the_console_producer_creates_a_missing_topic() {
-    let Some(tools) = Tools::gather("kafka-console-producer") else { return };
+    let tools = Tools::gather();
     let (broker, topic) = (Broker::start(), new_topic());
     tool(&tools, &broker, CONSOLE_PRODUCER, &["--topic", &topic], "one\ntwo\n")
         .expect_success("kafka-console-producer");
@@ -82,7 +82,7 @@ fn the_console_producer_creates_a_missing_topic() {
 
 #[test]
 fn producer_performance_sends_everything_with_each_acks() {
-    let Some(tools) = Tools::gather("kafka-producer-perf-test") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     for acks in ["acks=0", "acks=1", "acks=all"] {
         let topic = new_topic();

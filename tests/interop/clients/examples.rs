@@ -1,8 +1,8 @@
 //! The tests for Java, Node and Go in `docs/getting-started.md`, run as a user who pastes them would.
 
-use crate::support::java::Tools;
-use crate::support::kept;
-use crate::support::process::{print_skipped, run, works};
+use crate::external::java::Tools;
+use crate::external::{kept, require};
+use crate::support::process::run;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -30,7 +30,7 @@ fn run_in(folder: &TempDir, command: &mut Command) -> String {
 
 #[test]
 fn the_example_for_junit_passes() {
-    let Some(tools) = Tools::gather("the example for JUnit") else { return };
+    let tools = Tools::gather();
     let junit = kept::folder("java", "junit", JUNIT, |folder| {
         let options = [format!("-Dartifact={JUNIT}"), format!("-DoutputDirectory={}", folder.display())];
         let mut maven = Command::new("mvn");
@@ -46,9 +46,7 @@ fn the_example_for_junit_passes() {
 
 #[test]
 fn the_example_for_node_passes() {
-    if !works("npm", &["--version"]) {
-        return print_skipped("the example for Node: no npm");
-    }
+    require("npm", "npm");
     let packages = kept::folder("node", "kafkajs", KAFKAJS, |folder| {
         let mut npm = Command::new("npm");
         npm.args(["install", "--no-audit", "--ignore-scripts", KAFKAJS, "--prefix"]).arg(folder);
@@ -63,7 +61,7 @@ fn the_example_for_node_passes() {
 
 #[test]
 fn the_example_for_go_passes() {
-    let Some(program) = crate::clients::go::program_for("the example for Go") else { return };
+    let program = crate::clients::go::program();
     let (folder, packages) = (paste("go", "orders_test.go"), program.ancestors().nth(2).unwrap());
     for file in ["go.mod", "go.sum"] {
         fs::copy(kept::client_files().join("go").join(file), folder.path().join(file)).unwrap();

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use crate::external::{kept, require};
 use crate::support::broker::Broker;
-use crate::support::kept;
-use crate::support::process::{print_skipped, run, works};
+use crate::support::process::run;
 
 const BUILD_TIMEOUT: Duration = Duration::from_secs(600);
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(90);
@@ -27,22 +27,15 @@ fn franz_go_shares_topics_in_a_group_of_the_consumer_protocol() {
 }
 
 fn run_with(client: &str) {
-    let Some(program) = program_for(client) else { return };
+    let program = program();
     let broker = Broker::start();
     let finished = run(Command::new(program).arg(broker.address()).arg(client), b"", PROGRAM_TIMEOUT);
     println!("{}", finished.expect_success(client));
 }
 
-/// Returns the compiled program, or prints that the test is skipped and returns `None` if Go is missing.
-pub fn program_for(wanted_for: &str) -> Option<PathBuf> {
-    if works("go", &["version"]) {
-        return Some(program());
-    }
-    print_skipped(&format!("{wanted_for}: no Go"));
-    None
-}
-
-fn program() -> PathBuf {
+/// Returns the compiled program.
+pub fn program() -> PathBuf {
+    require("go", "golang-go");
     let source = kept::client_files().join("go");
     let version = run(Command::new("go").arg("version"), b"", PROGRAM_TIMEOUT).expect_success("go version");
     let files = ["go.mod", "go.sum", "main.go", "franz.go", "logins.go", "members.go", "queues.go", "sarama.go"];

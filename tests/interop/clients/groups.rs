@@ -1,10 +1,10 @@
 //! Apache Kafka's tools that consume in groups, and kafka-consumer-groups, which describes, resets and deletes them.
 
 use super::{CONFIG_COMMAND, CONSOLE_CONSUMER, new_topic, tool};
+use crate::external::commands::CONSUMER_GROUPS;
+use crate::external::java::Tools;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::commands::CONSUMER_GROUPS;
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
 
@@ -32,7 +32,7 @@ fn line_of(output: &str, topic: &str) -> Vec<String> {
 
 #[test]
 fn the_console_consumer_continues_at_the_offset_of_its_group() {
-    let Some(tools) = Tools::gather("kafka-console-consumer --group") else { return };
+    let tools = Tools::gather();
     let (broker, group) = (Broker::start(), new_topic());
     let topic = filled_topic(&broker, 5);
     let consume = |count: &str| {
@@ -58,7 +58,7 @@ fn the_console_consumer_continues_at_the_offset_of_its_group() {
 /// KIP-848: the broker assigns partitions.
 #[test]
 fn the_console_consumer_reads_in_a_group_of_the_consumer_protocol() {
-    let Some(tools) = Tools::gather("kafka-console-consumer --group") else { return };
+    let tools = Tools::gather();
     let (broker, group) = (Broker::start_ours(&[]), new_topic());
     let topic = filled_topic(&broker, 5);
     let arguments = ["--topic", &topic, "--group", &group, "--from-beginning", "--max-messages", "5"];
@@ -85,7 +85,7 @@ fn the_console_consumer_reads_in_a_group_of_the_consumer_protocol() {
 
 #[test]
 fn consumer_performance_and_the_verifiable_consumer_read_everything() {
-    let Some(tools) = Tools::gather("kafka-consumer-perf-test") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let topic = filled_topic(&broker, 5000);
     let arguments = ["--topic", &topic, "--num-records", "5000", "--hide-header", "--timeout", "20000"];
@@ -103,7 +103,7 @@ fn consumer_performance_and_the_verifiable_consumer_read_everything() {
 
 #[test]
 fn kafka_consumer_groups_describes_resets_and_deletes() {
-    let Some(tools) = Tools::gather("kafka-consumer-groups") else { return };
+    let tools = Tools::gather();
     let (broker, group) = (Broker::start(), new_topic());
     let topic = filled_topic(&broker, 10);
     let consume = ["--topic", &topic, "--group", &group, "--from-beginning", "--max-messages", "4"];

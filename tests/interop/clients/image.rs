@@ -5,7 +5,7 @@
 //! * The start scripts are those of the Testcontainers modules: `KafkaContainer` for Java, Node and Python, `kafka.go`, and
 //!   `kafka/apache.rs`.
 
-use crate::clients::kcat::{has_kcat, kcat};
+use crate::clients::kcat::kcat;
 use crate::clients::new_topic;
 use crate::support::broker::Broker;
 use crate::support::certificates::Authority;
@@ -111,9 +111,6 @@ impl Drop for Container {
 
 /// Starts the image as a module does: the command waits for a script, which the module writes. Then produces and consumes.
 fn check_image(settings: &[&[(&str, &str)]], path: &str, script: &str, shell: &[&str], awaited: &str) {
-    if !has_kcat("the container image") {
-        return;
-    }
     let root = image();
     write_script(&within(root.path(), path), &within(root.path(), script));
     let waiting = format!("while [ ! -f {path} ]; do sleep 0.1; done; {} {path}", shell[1..].join(" "));
@@ -196,9 +193,6 @@ fn testcontainers_for_rust_start_the_image() {
 /// Uses `KAFKA_SSL_*_FILENAME` and `_CREDENTIALS` as documented for Apache Kafka's image.
 #[test]
 fn a_container_reads_keys_and_passwords_from_the_secrets_directory() {
-    if !has_kcat("the container image") {
-        return;
-    }
     let root = image();
     let secrets = within(root.path(), "/etc/kafka/secrets");
     std::fs::create_dir_all(&secrets).unwrap();

@@ -1,32 +1,22 @@
 //! kcat, with the librdkafka of the Linux distribution.
 
 use super::new_topic;
+use crate::external::require;
 use crate::support::broker::Broker;
-use crate::support::process::{print_skipped, run, works};
+use crate::support::process::run;
 use std::process::Command;
 use std::time::Duration;
 
 /// Runs kcat against the broker.
 pub fn kcat(broker: &Broker, arguments: &[&str], input: &str) -> String {
+    require("kcat", "kcat");
     let mut command = Command::new("kcat");
     command.args(["-b", broker.address()]).args(arguments);
     run(&mut command, input.as_bytes(), Duration::from_secs(30)).expect_success(&format!("kcat {arguments:?}"))
 }
 
-/// Returns whether kcat is installed. If not, prints that the test is skipped.
-pub fn has_kcat(wanted_for: &str) -> bool {
-    let found = works("kcat", &["-V"]);
-    if !found {
-        print_skipped(&format!("{wanted_for}: kcat is not installed"));
-    }
-    found
-}
-
 #[test]
 fn kcat_produces_with_keys_and_headers_and_consumes_with_a_format() {
-    if !has_kcat("kcat with keys and headers") {
-        return;
-    }
     let (broker, topic) = (Broker::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0", "-K", ":", "-H", "h=1", "-H", "h=2"], "a:1\nb:2\nc:3\n");
     let read =
@@ -36,9 +26,6 @@ fn kcat_produces_with_keys_and_headers_and_consumes_with_a_format() {
 
 #[test]
 fn kcat_produces_with_every_codec_and_every_acks() {
-    if !has_kcat("kcat with codecs and acks") {
-        return;
-    }
     let broker = Broker::start();
     let lines: String =
         (0..200).map(|i| format!("line {i}, and words that repeat, that repeat, that repeat\n")).collect();
@@ -55,9 +42,6 @@ fn kcat_produces_with_every_codec_and_every_acks() {
 
 #[test]
 fn kcat_reads_batches_recompressed_between_all_codecs() {
-    if !has_kcat("kcat with recompression") {
-        return;
-    }
     let line = |i| format!("line {i}, and words that repeat, that repeat, that repeat\n");
     let lines: String = (0..500).map(line).collect();
     for target in ["uncompressed", "gzip", "snappy", "lz4", "zstd"] {
@@ -73,9 +57,6 @@ fn kcat_reads_batches_recompressed_between_all_codecs() {
 
 #[test]
 fn kcat_starts_at_offsets_relative_to_both_ends() {
-    if !has_kcat("kcat with offsets") {
-        return;
-    }
     let (broker, topic) = (Broker::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n1\n2\n3\n4\n");
     let from = |offset: &str| kcat(&broker, &["-C", "-t", &topic, "-p", "0", "-o", offset, "-e", "-q"], "");
@@ -88,9 +69,6 @@ fn kcat_starts_at_offsets_relative_to_both_ends() {
 
 #[test]
 fn kcat_queries_offsets_by_time() {
-    if !has_kcat("kcat -Q") {
-        return;
-    }
     let (broker, topic) = (Broker::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n1\n2\n");
     let offset_at = |time: &str| kcat(&broker, &["-Q", "-t", &format!("{topic}:0:{time}")], "");
@@ -103,9 +81,6 @@ fn kcat_queries_offsets_by_time() {
 
 #[test]
 fn kcat_lists_brokers_topics_and_partitions() {
-    if !has_kcat("kcat -L") {
-        return;
-    }
     let (broker, topic) = (Broker::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n");
     let listed = kcat(&broker, &["-L", "-t", &topic], "");
@@ -125,9 +100,6 @@ fn kcat_lists_brokers_topics_and_partitions() {
 
 #[test]
 fn kcat_produces_idempotently() {
-    if !has_kcat("kcat with idempotence") {
-        return;
-    }
     let (broker, topic) = (Broker::start(), new_topic());
     let lines: String = (0..1000).map(|i| format!("{i}\n")).collect();
     let arguments = ["-P", "-t", &topic, "-p", "0", "-X", "enable.idempotence=true", "-X", "batch.num.messages=50"];
@@ -137,9 +109,6 @@ fn kcat_produces_idempotently() {
 
 #[test]
 fn kcat_continues_at_the_committed_offset_of_its_group() {
-    if !has_kcat("kcat -G") {
-        return;
-    }
     let (broker, topic, group) = (Broker::start(), new_topic(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n1\n2\n");
     let balanced = |count: &str| {

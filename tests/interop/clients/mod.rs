@@ -1,7 +1,6 @@
 //! Real, unmodified clients: three versions of kafka-python, confluent-kafka, kcat, franz-go, sarama, and Apache Kafka's tools.
 //!
 //! * Each test runs one group of cases with one client. The cases of Python clients are separate programs.
-//! * A test whose client cannot run because a program is not installed prints that it is skipped. Nothing else is skipped.
 //! * With `KLAMM_TEST_BOOTSTRAP=host:port`, the same tests run against that broker (see `docs/testing.md`).
 
 mod administration;
@@ -22,13 +21,14 @@ mod records;
 mod security;
 mod topics;
 mod transactions;
+mod truncation;
 
-use crate::support::broker::Broker;
-use crate::support::commands::{
+use crate::external::commands::{
     BROKER_API_VERSIONS, CLUSTER_TOOL, CONFIG_COMMAND, CONSOLE_CONSUMER, DELETE_RECORDS, GET_OFFSETS, LEADER_ELECTION,
     LOG_DIRS, METADATA_QUORUM, REASSIGN_PARTITIONS, TOPIC_COMMAND,
 };
-use crate::support::java::Tools;
+use crate::external::java::Tools;
+use crate::support::broker::Broker;
 use crate::support::process::Finished;
 
 /// Returns a topic name that no other test uses.

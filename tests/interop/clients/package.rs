@@ -1,9 +1,10 @@
 //! The Python package of `config/python`. The test builds and installs its wheel, and runs the program beside this file with
 //! pytest.
 
-use crate::support::kept::client_files;
-use crate::support::process::{print_skipped, run, works};
-use crate::support::python::environment_folder;
+use crate::external::kept::client_files;
+use crate::external::python::environment_folder;
+use crate::external::require;
+use crate::support::process::run;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -14,9 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 
 #[test]
 fn a_python_test_suite_can_start_its_own_brokers() {
-    if !works("python3", &["-c", "import sys; sys.exit(sys.version_info < (3, 9))"]) {
-        return print_skipped("the Python package: no Python 3.9 or newer");
-    }
+    require("strip", "binutils");
     let programs = environment_folder("package").join("bin");
     let folder = tempfile::tempdir().unwrap();
     let wheel = build_wheel(&programs, folder.path());

@@ -1,7 +1,7 @@
 //! Three versions of kafka-python, and confluent-kafka. The programs beside this file have their cases.
 
+use crate::external::python::{run_cases, run_cases_on};
 use crate::support::broker::Broker;
-use crate::support::python::{run_cases, run_cases_on};
 
 #[test]
 fn kafka_python_2_0_2_produces() {

@@ -7,19 +7,16 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use crate::external::java::{Tools, java};
+use crate::external::python::environment_folder;
 use crate::support::broker::Broker;
-use crate::support::java::{Tools, java};
-use crate::support::process::{print_skipped, run, works};
-use crate::support::python::environment_folder;
+use crate::support::process::run;
 
 const PAGE: &str = include_str!("../../../docs/queues.md");
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[test]
 fn the_python_examples_print_what_the_page_shows() {
-    if !works("python3", &["--version"]) {
-        return print_skipped("the examples of queues.md: no Python");
-    }
     let python = environment_folder("confluent-kafka").join("bin/python");
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     save_programs("python", folder.path());
@@ -32,7 +29,7 @@ fn the_python_examples_print_what_the_page_shows() {
 
 #[test]
 fn the_java_examples_print_what_the_page_shows() {
-    let Some(tools) = Tools::gather("the examples of queues.md") else { return };
+    let tools = Tools::gather();
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let files = save_programs("java", folder.path());
     let mut compiler = Command::new("javac");

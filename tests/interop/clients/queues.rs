@@ -6,12 +6,12 @@ use std::time::Duration;
 use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest};
 
 use super::{CONFIG_COMMAND, go};
+use crate::external::commands::DUMP_LOG;
+use crate::external::java::Tools;
+use crate::external::python::run_cases_on;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::commands::DUMP_LOG;
-use crate::support::java::Tools;
 use crate::support::process::run;
-use crate::support::python::run_cases_on;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at, text};
 
@@ -52,7 +52,7 @@ fn confluent_kafka_gets_retries_dead_letters_delays_and_order_per_key() {
 
 #[test]
 fn java_consumes_in_share_groups() {
-    let Some(tools) = Tools::gather("KafkaShareConsumer") else { return };
+    let tools = Tools::gather();
     let broker = broker();
     let finished = run(tools.program("ShareConsumers").arg(broker.address()), b"", PROGRAM_TIMEOUT);
     println!("{}", finished.expect_success("ShareConsumers"));
@@ -60,7 +60,7 @@ fn java_consumes_in_share_groups() {
 
 #[test]
 fn franz_go_consumes_in_share_groups() {
-    let Some(program) = go::program_for("franz-go in share groups") else { return };
+    let program = go::program();
     let broker = broker();
     let finished = run(Command::new(program).args([broker.address(), "queues"]), b"", PROGRAM_TIMEOUT);
     println!("{}", finished.expect_success("franz-go"));
@@ -68,7 +68,7 @@ fn franz_go_consumes_in_share_groups() {
 
 #[test]
 fn kafkas_tools_consume_describe_reset_decode_and_delete_a_share_group() {
-    let Some(tools) = Tools::gather("kafka-share-groups") else { return };
+    let tools = Tools::gather();
     let mut broker = broker();
     let address = broker.address().to_owned();
     let mut client = Client::connect(&address);

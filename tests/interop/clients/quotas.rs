@@ -1,12 +1,12 @@
 //! kafka-configs for quotas of clients, users and addresses.
 
 use super::CONFIG_COMMAND;
+use crate::external::java::Tools;
 use crate::support::broker::Broker;
-use crate::support::java::Tools;
 
 #[test]
 fn kafka_configs_adds_describes_and_deletes_quotas() {
-    let Some(tools) = Tools::gather("kafka-configs of clients, users and ips") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let session = tools.session(&broker);
     let run = |arguments: &[&str]| session.output(CONFIG_COMMAND, arguments);

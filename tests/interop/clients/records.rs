@@ -3,15 +3,15 @@
 use std::path::Path;
 
 use super::{DELETE_RECORDS, GET_OFFSETS};
+use crate::external::java::Tools;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
 
 #[test]
 fn kafka_get_offsets_finds_ends_times_and_partitions() {
-    let Some(tools) = Tools::gather("kafka-get-offsets") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let topic = Topic::create(&mut Client::connect(broker.address()), 3, &[]);
     let name = topic.name.to_string();
@@ -54,7 +54,7 @@ fn kafka_get_offsets_finds_ends_times_and_partitions() {
 
 #[test]
 fn kafka_delete_records_moves_the_log_start_offset_or_reports_the_error() {
-    let Some(tools) = Tools::gather("kafka-delete-records") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 3, &[]);

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use super::{CONFIG_COMMAND, TOPIC_COMMAND, go, kcat, new_topic};
+use super::{CONFIG_COMMAND, TOPIC_COMMAND, go, new_topic};
+use crate::external::java::Tools;
+use crate::external::python::program_in;
+use crate::external::require;
 use crate::support::broker::Broker;
-use crate::support::java::Tools;
 use crate::support::process::{Finished, run};
-use crate::support::python::program_in;
 use crate::support::secured::{NOTHING_MORE, Secured};
 
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,7 +23,7 @@ fn with_environment<'a>(command: &'a mut Command, secured: &Secured) -> &'a mut 
 }
 
 fn run_python(environment: &str, program: &str) {
-    let Some(mut command) = program_in(environment, program) else { return };
+    let mut command = program_in(environment, program);
     let secured = Secured::start(NOTHING_MORE);
     let finished = run(with_environment(&mut command, &secured).arg(secured.broker.address()), b"", PROGRAM_TIMEOUT);
     println!("{}", finished.expect_success(&format!("{program} with {environment}")));
@@ -61,7 +62,7 @@ fn confluent_kafka_logs_in() {
 
 #[test]
 fn franz_go_logs_in() {
-    let Some(program) = go::program_for("franz-go with logins") else { return };
+    let program = go::program();
     let secured = Secured::start(NOTHING_MORE);
     let mut command = Command::new(program);
     let finished = run(with_environment(&mut command, &secured).arg("unused").arg("logins"), b"", PROGRAM_TIMEOUT);
@@ -71,9 +72,7 @@ fn franz_go_logs_in() {
 
 #[test]
 fn kcat_logs_in() {
-    if !kcat::has_kcat("kcat with logins") {
-        return;
-    }
+    require("kcat", "kcat");
     let secured = Secured::start(NOTHING_MORE);
     let authority = format!("ssl.ca.location={}", secured.file("authority.pem").display());
     let kcat = |listener: &str, settings: &[&str], arguments: &[&str], input: &str| -> Finished {
@@ -118,7 +117,7 @@ fn properties(folder: &Path, name: &str, lines: &[&str]) -> String {
 
 #[test]
 fn apache_kafkas_tools_authenticate_and_change_passwords() {
-    let Some(tools) = Tools::gather("Apache Kafka's tools with logins") else { return };
+    let tools = Tools::gather();
     let secured = Secured::start(NOTHING_MORE);
     let (folder, machine) = (secured.folder(), tools.machine());
     let scram = |user: &str, password: &str, mechanism: &str| {

@@ -1,15 +1,15 @@
 //! kafka-topics: all commands, filters and conditions that work with one broker, and the error messages of the others.
 
 use super::{TOPIC_COMMAND, new_topic};
+use crate::external::java::Tools;
 use crate::support::broker::Broker;
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::Topic;
 use klamm::types::TopicId;
 
 #[test]
 fn kafka_topics_creates_alters_and_deletes_or_reports_the_error() {
-    let Some(tools) = Tools::gather("kafka-topics") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start();
     let session = tools.session(&broker);
     let (output, expect_failure) = (
@@ -60,7 +60,7 @@ fn kafka_topics_creates_alters_and_deletes_or_reports_the_error() {
 
 #[test]
 fn kafka_topics_lists_and_describes_by_pattern_id_and_condition() {
-    let Some(tools) = Tools::gather("kafka-topics --describe") else { return };
+    let tools = Tools::gather();
     let mut broker = Broker::start();
     let mut client = Client::connect(broker.address());
     let odd = Topic::create(&mut client, 2, &[("retention.ms", "54321")]);

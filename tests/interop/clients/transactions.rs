@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::process::{Child, Stdio};
 
 use super::{CONSOLE_CONSUMER, CONSOLE_PRODUCER, TOPIC_COMMAND, new_topic, tool};
+use crate::external::commands::{PRODUCER_PERFORMANCE, TRANSACTIONS};
+use crate::external::java::Tools;
 use crate::support::broker::Broker;
-use crate::support::commands::{PRODUCER_PERFORMANCE, TRANSACTIONS};
 use crate::support::directory::topic;
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, batches, committed_values, fetch_request, the_partition};
 use crate::support::wait_until;
@@ -51,7 +51,7 @@ fn committed(client: &mut Client, topic: &Topic, partitions: i32, count: usize) 
 
 #[test]
 fn kafka_transactions_shows_and_ends_transactions() {
-    let Some(tools) = Tools::gather("kafka-transactions") else { return };
+    let tools = Tools::gather();
     let (broker, name) = (Broker::start(), new_topic());
     let desk = tools.session(&broker);
     desk.output(TOPIC_COMMAND, &["--create", "--topic", &name, "--partitions", "1"]);
@@ -83,7 +83,7 @@ fn kafka_transactions_shows_and_ends_transactions() {
 #[test]
 fn the_message_copier_copies_each_message_once_despite_killed_copiers_and_brokers() {
     const MESSAGES: usize = 5000;
-    let Some(tools) = Tools::gather("TransactionalMessageCopier") else { return };
+    let tools = Tools::gather();
     let mut broker = Broker::start_ours(&[]);
     for name in ["in", "out"] {
         tool(&tools, &broker, TOPIC_COMMAND, &["--create", "--topic", name, "--partitions", "1"], "")
@@ -136,7 +136,7 @@ fn the_message_copier_copies_each_message_once_despite_killed_copiers_and_broker
 fn kafka_streams_counts_and_joins_exactly_once_despite_kills() {
     const WORDS: usize = 10;
     const EACH: usize = 300;
-    let Some(tools) = Tools::gather("Kafka Streams") else { return };
+    let tools = Tools::gather();
     let broker = Broker::start_ours(&[]);
     let desk = tools.session(&broker);
     for name in ["words", "colours", "counts", "joined"] {

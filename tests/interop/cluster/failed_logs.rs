@@ -7,7 +7,7 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tempfile::TempDir;
 
 use super::{ALONE, FEATURES, create, membership, partition_state, produce};
-use crate::support::apache_kafka::ApacheKafka;
+use crate::external::apache_kafka::ApacheKafka;
 use crate::support::batch::Batch;
 use crate::support::broker::{Broker, command};
 use crate::support::raw::Client;
@@ -42,7 +42,7 @@ fn write(client: &mut Client, topic: &Topic) -> Option<i16> {
 
 #[test]
 fn replicas_on_failed_logs_and_disks_are_replaced_and_return_after_a_repair() {
-    let Some(kafka) = ApacheKafka::start("failed logs", ALONE, FEATURES) else { return };
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
     let klamm = join(&kafka, tempfile::tempdir().expect("a temporary directory can be made"));
     let (mut theirs, mut ours) = (Client::connect(kafka.address()), Client::connect(klamm.address()));
     let [failing, healthy, followed] = [[2, 1], [2, 1], [1, 2]].map(|replicas| create(&mut theirs, &replicas));

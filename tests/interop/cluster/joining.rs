@@ -1,14 +1,14 @@
 //! A broker joins a cluster, replicates, leads, stops and returns.
 
 use super::{ALONE, FEATURES, Node, create, join, join_again, log, partition_state, produce, replicate_both_ways};
-use crate::support::apache_kafka::ApacheKafka;
+use crate::external::apache_kafka::ApacheKafka;
 use crate::support::raw::Client;
 use crate::support::requests::{fetch, values};
 use crate::support::wait_until;
 
 #[test]
 fn a_broker_joins_a_cluster_replicates_leads_and_stops_without_a_failed_produce() {
-    let Some(kafka) = ApacheKafka::start("a cluster", ALONE, FEATURES) else { return };
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
     let mut klamm = join(&kafka, 2, &[]);
     let [_, led] = replicate_both_ways([&Node::theirs(&kafka), &Node::ours(2, &klamm)], &["one", "two", "three"]);
     let mut theirs = Client::connect(kafka.address());
@@ -31,7 +31,7 @@ fn a_broker_joins_a_cluster_replicates_leads_and_stops_without_a_failed_produce(
 #[test]
 fn a_broker_starts_from_a_snapshot_and_serves_while_the_controllers_are_down() {
     let settings = [&["metadata.log.max.record.bytes.between.snapshots=1"], ALONE].concat();
-    let Some(kafka) = ApacheKafka::start("a snapshot", &settings, FEATURES) else { return };
+    let kafka = ApacheKafka::start(&settings, FEATURES);
     let mut client = Client::connect(kafka.address());
     let old = create(&mut client, &[1]);
     produce(&mut client, &old, "old");
@@ -46,7 +46,7 @@ fn a_broker_starts_from_a_snapshot_and_serves_while_the_controllers_are_down() {
             std::fs::remove_file(path).expect("the file can be deleted");
         }
     }
-    let kafka = ApacheKafka::serve("a snapshot", directory, &settings).expect("the tools were found before");
+    let kafka = ApacheKafka::serve(directory, &settings);
     let klamm = join(&kafka, 2, &[]);
     let mut ours = Client::connect(klamm.address());
     let log = klamm.log();

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use super::{ALONE, FEATURES, Node, controllers, create, join, join_again, partition_state, replicate_both_ways};
-use crate::support::apache_kafka::ApacheKafka;
+use crate::external::apache_kafka::ApacheKafka;
 use crate::support::broker::Broker;
 use crate::support::wait_until;
 
@@ -16,7 +16,7 @@ fn metric(page: &str, name: &str) -> f64 {
 
 #[test]
 fn metrics_show_replication_and_in_sync_replicas() {
-    let Some(kafka) = ApacheKafka::start("metrics of a cluster", ALONE, FEATURES) else { return };
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
     let settings = format!(
         "[admin]\nlisten = \"127.0.0.1:0\"\n[kafka]\n\"process.roles\" = \"broker\"\n\"node.id\" = 2\n\"{}\"\n",
         controllers(&kafka).replace('=', "\" = \"")

@@ -12,7 +12,7 @@ mod tools;
 
 use std::path::PathBuf;
 
-use crate::support::apache_kafka::{ALONE, ApacheKafka, FEATURES};
+use crate::external::apache_kafka::{ALONE, ApacheKafka, FEATURES};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::directory::log;

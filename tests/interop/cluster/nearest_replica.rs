@@ -7,9 +7,9 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, TransactionalId};
 
 use super::{ALONE, FEATURES, Node, join, produce, replicate_both_ways};
-use crate::support::apache_kafka::ApacheKafka;
+use crate::external::apache_kafka::ApacheKafka;
+use crate::external::java::Tools;
 use crate::support::batch::{Batch, TRANSACTIONAL};
-use crate::support::java::Tools;
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{
@@ -32,8 +32,8 @@ fn fetch_from(client: &mut Client, topic: &Topic, rack: &str, offset: i64) -> Pa
 #[test]
 fn kip_392_consumers_read_from_the_follower_in_their_rack() {
     let theirs = [&[SELECTOR, "broker.rack=a"], ALONE].concat();
-    let Some(kafka) = ApacheKafka::start("reading nearby", &theirs, FEATURES) else { return };
-    let tools = Tools::gather("reading nearby").expect("the tools of Apache Kafka are installed");
+    let kafka = ApacheKafka::start(&theirs, FEATURES);
+    let tools = Tools::gather();
     let (klamm, second) =
         (join(&kafka, 2, &[SELECTOR, "broker.rack=b"]), join(&kafka, 3, &[SELECTOR, "broker.rack=c"]));
     let (one, two, three) = (Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &second));

@@ -16,8 +16,8 @@ use kafka_protocol::messages::{
 use klamm::client::salted_password;
 
 use super::{ALONE, FEATURES, Node, controllers, replicate_both_ways};
+use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::acls::{ALLOW, CLUSTER, LITERAL, allow_only_localhost, operation};
-use crate::support::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::broker::{Broker, command};
 use crate::support::certificates::Authority;
 use crate::support::process::run;
@@ -123,9 +123,7 @@ fn a_broker_joins_a_cluster_with_tls_and_sasl_and_logs_wrong_credentials_once() 
     authority.sign_broker(&folder.path().join("node.pem"), 90);
     let secured = secured(folder.path());
     let secured: Vec<&str> = secured.iter().map(String::as_str).collect();
-    let Some(kafka) = ApacheKafka::start("a secured cluster", &[&secured[..], ALONE].concat(), FEATURES) else {
-        return;
-    };
+    let kafka = ApacheKafka::start(&[&secured[..], ALONE].concat(), FEATURES);
     allow_only_localhost(kafka.address());
     create_broker_users(&mut Client::connect(kafka.address()));
 

@@ -6,9 +6,9 @@ use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
 use super::{ALONE, FEATURES, Node, create, join, partition_state, produce};
-use crate::support::apache_kafka::ApacheKafka;
-use crate::support::commands::REASSIGN_PARTITIONS;
-use crate::support::java::{Session, Tools};
+use crate::external::apache_kafka::ApacheKafka;
+use crate::external::commands::REASSIGN_PARTITIONS;
+use crate::external::java::{Session, Tools};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, set, text};
 use crate::support::{wait_until, wait_until_within};
@@ -71,10 +71,8 @@ fn set_rate(client: &mut Client, side: &str) {
 
 #[test]
 fn throttled_replication_stays_below_its_limit() {
-    let Some(kafka) = ApacheKafka::start("throttled replication", &[&[SHORT], ALONE].concat(), FEATURES) else {
-        return;
-    };
-    let tools = Tools::gather("throttled replication").expect("the tools of Apache Kafka are installed");
+    let kafka = ApacheKafka::start(&[&[SHORT], ALONE].concat(), FEATURES);
+    let tools = Tools::gather();
     let (klamm, other, tools) = (join(&kafka, 2, &[SHORT]), join(&kafka, 3, &[SHORT]), tools.machine());
     let (one, two, three) = (Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &other));
 

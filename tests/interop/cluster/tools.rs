@@ -6,13 +6,13 @@ use std::process::Stdio;
 use uuid::Uuid;
 
 use super::{ALONE, FEATURES, Node, create, join, join_again, log, partition_state, produce};
-use crate::support::apache_kafka::{ApacheKafka, CLUSTER_ID};
-use crate::support::commands::{
+use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
+use crate::external::commands::{
     BROKER_API_VERSIONS, CLUSTER_TOOL, CONFIG_COMMAND, CONSUMER_GROUPS, DELETE_RECORDS, FEATURE_COMMAND, GET_OFFSETS,
     LEADER_ELECTION, LOG_DIRS, METADATA_QUORUM, TOPIC_COMMAND, TRANSACTIONS,
 };
+use crate::external::java::{Session, Tools};
 use crate::support::directory::records;
-use crate::support::java::{Session, Tools};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, topic_name};
 use crate::support::wait_until;
@@ -46,8 +46,8 @@ fn find(client: &mut Client, name: &str) -> Topic {
 
 #[test]
 fn cluster_tools_print_the_same_for_every_broker() {
-    let Some(kafka) = ApacheKafka::start("tools for clusters", ALONE, FEATURES) else { return };
-    let tools = Tools::gather("tools for clusters").expect("the tools of Apache Kafka are installed");
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let tools = Tools::gather();
     let (klamm, other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
     let nodes = [Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &other)];
     let topics = [[1, 2, 3], [2, 3, 1], [3, 1, 2]].map(|replicas| {
@@ -112,8 +112,8 @@ fn cluster_tools_print_the_same_for_every_broker() {
 
 #[test]
 fn cluster_tools_can_make_changes_through_any_broker() {
-    let Some(kafka) = ApacheKafka::start("changes of clusters", ALONE, FEATURES) else { return };
-    let tools = Tools::gather("changes of clusters").expect("the tools of Apache Kafka are installed");
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let tools = Tools::gather();
     let (klamm, mut other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
     let (theirs, ours) = (Node::theirs(&kafka), Node::ours(2, &klamm));
     let change = |tool: &str, words: &[&str]| run_tool(&session, &ours, tool, words);
@@ -160,8 +160,8 @@ fn cluster_tools_can_make_changes_through_any_broker() {
 
 #[test]
 fn after_an_unclean_election_all_replicas_follow_the_new_leader() {
-    let Some(kafka) = ApacheKafka::start("an unclean election", ALONE, FEATURES) else { return };
-    let tools = Tools::gather("an unclean election").expect("the tools of Apache Kafka are installed");
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let tools = Tools::gather();
     let (mut klamm, mut other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
     let theirs = Node::theirs(&kafka);
     let mut client = theirs.client();

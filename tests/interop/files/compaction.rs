@@ -4,12 +4,12 @@ use std::path::Path;
 
 use klamm::record::BatchView;
 
+use crate::external::apache_kafka::ApacheKafka;
+use crate::external::java::Tools;
 use crate::files::dump_log::{Gaps, closed_files, dump_without_problems};
-use crate::support::apache_kafka::ApacheKafka;
 use crate::support::batch::{Batch, GZIP, LZ4, Record, SNAPPY, ZSTD};
 use crate::support::broker::Broker;
 use crate::support::cleaner::wait_until_cleaned;
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_producer, produce_at, set};
 
@@ -93,8 +93,8 @@ fn compacted(address: &str, data: &Path, retention_ms: &str) -> (Topic, Vec<Foun
 
 #[test]
 fn compaction_keeps_the_same_records_as_apache_kafka() {
-    let Some(tools) = Tools::gather("compaction beside Apache Kafka") else { return };
-    let kafka = ApacheKafka::start("compaction beside Apache Kafka", SETTINGS, &[]).expect("the JDK was found before");
+    let tools = Tools::gather();
+    let kafka = ApacheKafka::start(SETTINGS, &[]);
     let broker = Broker::start_ours(SETTINGS);
     let session = tools.machine();
     for retention_ms in ["0", FOREVER] {

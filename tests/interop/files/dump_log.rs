@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest};
 
+use crate::external::commands::DUMP_LOG;
+use crate::external::java::{Session, Tools};
 use crate::files::files_in;
 use crate::files::workload::{SETTINGS, Written, fill};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::commands::DUMP_LOG;
-use crate::support::java::{Session, Tools};
 use crate::support::process::Finished;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, text};
@@ -136,7 +136,7 @@ fn write_incomplete_batch(written: &Written, folder: &Path) {
 
 #[test]
 fn kafka_dump_log_reads_all_files_before_and_after_crashes() {
-    let Some(tools) = Tools::gather("kafka-dump-log") else { return };
+    let tools = Tools::gather();
     let session = tools.machine();
     let mut broker = Broker::start_ours(SETTINGS);
     let mut all = fill(&broker);
@@ -179,7 +179,7 @@ fn kafka_dump_log_reads_all_files_before_and_after_crashes() {
 
 #[test]
 fn kafka_dump_log_detects_damage() {
-    let Some(tools) = Tools::gather("kafka-dump-log") else { return };
+    let tools = Tools::gather();
     let session = tools.machine();
     let apache_kafka = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/kafka-directory/segments-0");
     let own = dump(&session, &files_in(&apache_kafka, "log"), ALL_RECORDS);
@@ -232,7 +232,7 @@ pub fn decoded_groups(tools: &Tools, data: &Path) -> String {
 
 #[test]
 fn kafka_dump_log_decodes_committed_offsets() {
-    let Some(tools) = Tools::gather("kafka-dump-log of groups") else { return };
+    let tools = Tools::gather();
     let mut broker = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 1, &[]);

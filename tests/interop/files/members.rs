@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId, OffsetFetchRequest};
 
+use crate::external::apache_kafka::ApacheKafka;
+use crate::external::java::Tools;
 use crate::files::dump_log::decoded_groups;
 use crate::files::wait_until;
-use crate::support::apache_kafka::ApacheKafka;
 use crate::support::broker::Broker;
 use crate::support::group_member::{GroupMember, HEARTBEAT};
 use crate::support::handover::assert_done;
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, text};
 
@@ -84,7 +84,7 @@ fn committed(client: &mut Client, group: &GroupId) -> i64 {
 
 #[test]
 fn consumer_group_members_continue_when_their_broker_changes() {
-    let Some(tools) = Tools::gather("groups of a released directory") else { return };
+    let tools = Tools::gather();
     let mut broker = Broker::start_ours(SETTINGS);
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, PARTITIONS, &[]);
@@ -118,8 +118,7 @@ fn consumer_group_members_continue_when_their_broker_changes() {
     }
     assert_done("release", &data, &[], "2 topics with 7 partitions");
 
-    let kafka =
-        ApacheKafka::serve("groups of a released directory", directory, SETTINGS).expect("the JDK was found before");
+    let kafka = ApacheKafka::serve(directory, SETTINGS);
     client = Client::connect(kafka.address());
     assert_members_continue(&mut client, &mut members);
     assert_eq!(committed(&mut client, &group), 42);

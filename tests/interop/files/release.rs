@@ -8,16 +8,16 @@ use std::process::Command;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 
+use crate::external::apache_kafka::ApacheKafka;
+use crate::external::commands::CONSOLE_CONSUMER;
+use crate::external::java::Tools;
 use crate::files::wait_until;
 use crate::files::workload::{SETTINGS, Written, fill};
 use crate::support::acls::{self, DENY, DESCRIBE, Grant, PREFIXED};
-use crate::support::apache_kafka::ApacheKafka;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::commands::CONSOLE_CONSUMER;
 use crate::support::directory::contents;
 use crate::support::handover::{assert_done, klamm};
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, describe_settings, fetch, init_producer_request, produce, produce_at};
 
@@ -72,7 +72,7 @@ fn last_of_each(client: &mut Client, all: &mut [Written]) -> Vec<Batch> {
 
 #[test]
 fn apache_kafka_serves_a_released_directory_which_can_be_adopted_again() {
-    let Some(tools) = Tools::gather("klamm release") else { return };
+    let tools = Tools::gather();
     let mut broker = Broker::start_ours(SETTINGS);
     let mut all = fill(&broker);
     broker.kill_and_restart(SETTINGS);
@@ -89,8 +89,7 @@ fn apache_kafka_serves_a_released_directory_which_can_be_adopted_again() {
     assert!(contents(&data) == before, "a dry run must not change files");
     assert_done("release", &data, &[], "15 topics with 15 partitions");
 
-    let kafka =
-        ApacheKafka::serve("klamm release", directory, &["log.retention.ms=-1"]).expect("the JDK was found before");
+    let kafka = ApacheKafka::serve(directory, &["log.retention.ms=-1"]);
     client = Client::connect(kafka.address());
     for ((written, last), epoch) in all.iter_mut().zip(&last).zip(epochs) {
         assert_served(&mut client, written);
@@ -130,9 +129,6 @@ fn apache_kafka_serves_a_released_directory_which_can_be_adopted_again() {
 
 #[test]
 fn acls_move_to_apache_kafka_and_back() {
-    if Tools::gather("ACLs of a released directory").is_none() {
-        return;
-    }
     let mut broker = Broker::start_ours(acls::SETTINGS);
     acls::allow_only_localhost(broker.address());
     let ours = acls::all(broker.address());
@@ -142,8 +138,7 @@ fn acls_move_to_apache_kafka_and_back() {
     let data = directory.path().join("data");
     assert_done("release", &data, &[], "0 topics");
 
-    let kafka = ApacheKafka::serve("ACLs of a released directory", directory, acls::SETTINGS)
-        .expect("the JDK was found before");
+    let kafka = ApacheKafka::serve(directory, acls::SETTINGS);
     wait_until("Apache Kafka has the ACLs", || acls::all(kafka.address()) == ours);
     let denial = Grant { kind: 3, name: "g".into(), pattern: PREFIXED, operation: DESCRIBE, permission: DENY };
     acls::create(&mut Client::connect(kafka.address()), [127, 0, 0, 2].into(), &[denial]);
@@ -206,7 +201,7 @@ fn an_adopted_directory_can_be_released_with_its_transactions() {
     }
 
     let settings = ["log.retention.ms=-1", "transaction.abort.timed.out.transaction.cleanup.interval.ms=3600000"];
-    let Some(kafka) = ApacheKafka::serve("klamm release", broker.into_directory(), &settings) else { return };
+    let kafka = ApacheKafka::serve(broker.into_directory(), &settings);
     let mut client = Client::connect(kafka.address());
     requests::wait_until_led(&mut client, &topic.name);
     let aborted = read_committed(&mut client, &topic, 1);

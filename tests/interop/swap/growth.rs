@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, GroupId, OffsetFetchRequest};
 
-use crate::support::apache_kafka::{ApacheKafka, CLUSTER_ID, NewController};
+use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID, NewController};
 use crate::support::batch::Batch;
 use crate::support::broker::{self, Broker};
 use crate::support::directory::{OF_TOPIC, config, contents, records, topic};
@@ -42,7 +42,7 @@ fn assign_to_both(client: &mut Client, topic: &Topic) {
 
 #[test]
 fn a_single_broker_becomes_the_first_of_a_cluster_and_keeps_its_data() {
-    let Some(controller) = NewController::format("a cluster that grows", FEATURES) else { return };
+    let controller = NewController::format(FEATURES);
     let metadata = controller.data();
     let to_controller = ["--controller", metadata.to_str().expect("a temporary path is text")];
     let directory = memory_directory::make();
@@ -99,7 +99,7 @@ fn a_single_broker_becomes_the_first_of_a_cluster_and_keeps_its_data() {
 
 #[test]
 fn unsuitable_controllers_are_rejected_and_unchanged() {
-    let Some(controller) = NewController::format("a cluster that grows", &[]) else { return };
+    let controller = NewController::format(&[]);
     let metadata = controller.data();
     let mut single = Broker::start_in(memory_directory::make(), ALONE);
     let data = single.data();

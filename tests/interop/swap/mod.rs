@@ -8,13 +8,13 @@ mod traffic;
 
 use std::path::Path;
 
-use crate::support::apache_kafka::{ALONE, ApacheKafka, FEATURES};
+use crate::external::apache_kafka::{ALONE, ApacheKafka, FEATURES};
+use crate::external::commands::DUMP_LOG;
+use crate::external::java::Tools;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::commands::DUMP_LOG;
 use crate::support::directory::{contents, log};
 use crate::support::handover::{assert_done, klamm};
-use crate::support::java::Tools;
 use crate::support::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{
@@ -131,7 +131,7 @@ impl Producer {
 
 #[test]
 fn a_broker_switches_to_klamm_and_back_and_keeps_its_data() {
-    let Some(kafka) = ApacheKafka::start("a swap", ALONE, FEATURES) else { return };
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
     let second = kafka.join(2, memory_directory::make(), ALONE);
     let data = second.data();
     let mut theirs = Client::connect(kafka.address());
@@ -177,7 +177,7 @@ fn a_broker_switches_to_klamm_and_back_and_keeps_its_data() {
         wait_until("both logs have the same bytes", || log(&data, topic, 0) == theirs);
     }
     let _directory = second.stop();
-    let tools = Tools::gather("kafka-dump-log").expect("the cluster needed the same tools");
+    let tools = Tools::gather();
     for (topic, records) in [(&copied, 2), (&led, 1), (&producer.topic, 9)] {
         let path = data.join(format!("{}-0/00000000000000000000.log", topic.name.as_str()));
         let path = path.to_str().expect("a temporary path is text");
@@ -193,7 +193,7 @@ fn a_broker_switches_to_klamm_and_back_and_keeps_its_data() {
 
 #[test]
 fn a_broker_with_several_log_directories_cannot_be_adopted() {
-    let Some(kafka) = ApacheKafka::start("a broker with two directories", ALONE, FEATURES) else { return };
+    let kafka = ApacheKafka::start(ALONE, FEATURES);
     let directory = memory_directory::make();
     let (data, other) = (directory.path().join("data"), directory.path().join("other"));
     let both = format!("log.dirs={},{}", data.display(), other.display());

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::support::apache_kafka::ApacheKafka;
+use crate::external::apache_kafka::ApacheKafka;
+use crate::external::python::program_in;
+use crate::external::worker::Worker;
 use crate::support::broker::Broker;
 use crate::support::memory_directory;
-use crate::support::python::program_in;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, new_name};
 use crate::support::wait_until_within;
-use crate::support::worker::Worker;
 use crate::swap::{FEATURES, are_in_sync, are_led, as_strs, assert_done, joining};
 
 const PROGRAM: &str = "confluent_kafka_swap";
@@ -62,7 +62,7 @@ fn assert_unchanged(before: &InactiveSegments, data: &Path, topic: &Topic) {
 
 #[test]
 fn clients_keep_working_while_brokers_switch_to_klamm_and_back() {
-    let Some(kafka) = ApacheKafka::start("a swap under load", SETTINGS, FEATURES) else { return };
+    let kafka = ApacheKafka::start(SETTINGS, FEATURES);
     let [second, third] = [2, 3].map(|id| kafka.join(id, memory_directory::make(), SETTINGS));
     let mut client = Client::connect(kafka.address());
     let name = new_name();
@@ -72,7 +72,7 @@ fn clients_keep_working_while_brokers_switch_to_klamm_and_back() {
     assert_eq!(created.topics[0].error_code, 0, "{:?}", created.topics[0].error_message);
     let topic = Topic { name, id: created.topics[0].topic_id };
     wait_until_within(TIMEOUT, "the topic has leaders", || are_led(&mut client, &topic));
-    let Some(mut program) = program_in("confluent-kafka", PROGRAM) else { return };
+    let mut program = program_in("confluent-kafka", PROGRAM);
     let clients = Worker::start(program.args([kafka.address(), topic.name.as_str(), &PARTITIONS.to_string()]));
     let mut wait_until_in_sync = || {
         wait_until_within(TIMEOUT, "all replicas are in sync", || are_in_sync(&mut client, &[&topic], &[1, 2, 3]));

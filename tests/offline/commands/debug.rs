@@ -1,7 +1,7 @@
 //! `klamm debug`.
 
-use crate::commands::shell::Shell;
 use crate::support::broker::Broker;
+use crate::support::shell::Shell;
 
 const PROPERTIES: &str = r#"# old password: sesame-1
 listeners=SASL_SSL://:9093

@@ -9,5 +9,4 @@ mod queues;
 mod records;
 mod registries;
 mod schemas;
-mod shell;
 mod unreachable;

@@ -1,7 +1,7 @@
 //! Profiles for several clusters.
 
-use crate::commands::shell::Shell;
 use crate::support::broker::Broker;
+use crate::support::shell::Shell;
 use serde_json::json;
 
 #[test]
@@ -28,9 +28,8 @@ fn profiles_select_clusters() {
         shell.output("klamm __complete 'klamm --profile p'; klamm __complete 'klamm consume '"),
         "prod\nof-prod\n"
     );
-    if let Some(shown) = shell.on_terminal("klamm topics") {
-        assert!(shown.starts_with("klamm: profile prod ("), "{shown}");
-    }
+    let shown = shell.on_terminal("klamm topics");
+    assert!(shown.starts_with("klamm: profile prod ("), "{shown}");
     shell.output("klamm profile rm prod -y");
     assert_eq!(topic("", ""), "of-default");
     shell.fails("klamm --profile prod topics", 2, "there is no profile 'prod', only default");

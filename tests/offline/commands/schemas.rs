@@ -1,51 +1,13 @@
 //! Schemas in `klamm produce` and `klamm consume`.
 
-use crate::commands::everyday::QUICK_GROUPS;
-use crate::commands::shell::Shell;
 use crate::support::broker::Broker;
-use crate::support::process::run;
-use crate::support::python::program_in;
-use crate::support::registry::{Apicurio, FakeRegistry};
+use crate::support::registry::FakeRegistry;
+use crate::support::shell::Shell;
+use crate::support::tasks::QUICK_GROUPS;
 use serde_json::json;
-use std::time::Duration;
 
 const ORDER: &str =
     r#"{"type":"record","name":"Order","fields":[{"name":"total","type":"int"},{"name":"item","type":"string"}]}"#;
-
-#[test]
-fn records_of_confluents_serializers_go_through_apicurio_and_back() {
-    let Some(_) = program_in("schemas", "schemas") else { return };
-    let Some(apicurio) = Apicurio::start("schemas in a real registry") else { return };
-    let broker = Broker::start_ours(&[]);
-    let client = |action: &str| {
-        let mut command = program_in("schemas", "schemas").unwrap();
-        run(command.args([apicurio.url(), broker.address(), action]), b"", Duration::from_secs(120))
-            .expect_success(action)
-    };
-    client("write");
-    let shell = Shell::new(broker.address());
-    shell.output(&format!("klamm profile set default schema.registry.url={}", apicurio.url()));
-    let avro = concat!(
-        r#"{"id":-9007199254740993,"customer":{"name":"Zoë"},"total":-120.50,"at":"2026-12-24T18:30:00.250Z","#,
-        r#""day":"2026-12-24","state":"PAID","note":"gift","weights":[0.1,2.0],"flags":{"fast":true},"hash":"/wA="}"#
-    );
-    for (topic, options, expected) in [
-        ("avro", "", avro),
-        (
-            "protobuf",
-            "--message Order",
-            r#"{"order_id":7,"items":["tea","cup"],"at":"2026-12-24T18:30:00Z","paid":false}"#,
-        ),
-        ("json", "", r#"{"note":"gift","id":7}"#),
-    ] {
-        assert_eq!(shell.output(&format!("klamm consume {topic} -e -f '%k %s'")), format!("\"k1\" {expected}"));
-        shell.output(&format!(
-            "klamm consume {topic} -e -J > read; klamm produce {topic} read -J --key-schema --schema {options}"
-        ));
-    }
-    assert_eq!(client("read"), "avro is equal\nprotobuf is equal\njson is equal\n");
-    shell.fails("echo 1 | klamm produce other --schema", 1, "the schema registry has no subject 'other-value'");
-}
 
 #[test]
 fn json_is_encoded_decoded_and_filtered() {
@@ -94,7 +56,7 @@ fn json_is_encoded_decoded_and_filtered() {
     );
     shell.fails("klamm produce orders --schema", 2, "add --registry URL");
     shell.fails(&format!("klamm produce orders {with}"), 2, "needs --schema");
-    let Some(shown) = shell.on_terminal("klamm consume orders -n 1") else { return };
+    let shown = shell.on_terminal("klamm consume orders -n 1");
     assert!(shown.contains("--registry URL") && shown.ends_with("(Confluent format, schema 42)\n"), "{shown}");
 }
 

@@ -1,7 +1,7 @@
 //! Commands whose peers fail: the leader of a partition does not respond, or the reader of their output is gone.
 
-use crate::commands::shell::Shell;
 use crate::support::broker::Broker;
+use crate::support::shell::Shell;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,7 @@ fn a_hanging_broker_does_not_block_the_list_of_topics() {
     shell.fails("klamm cluster info -X request.timeout.ms=1s", 3, "the bootstrap server responded");
     shell.fails("klamm cluster info -b 127.0.0.1:1", 3, "set the address with -b");
     let started = Instant::now();
-    let Some(shown) = shell.on_terminal("klamm topics") else { return };
+    let shown = shell.on_terminal("klamm topics");
     assert!(started.elapsed() < Duration::from_secs(20));
     for expected in ["no numbers of records from broker 1: could not reach", "no size of 1 topic", "a 1 1 - -\n"] {
         assert!(shown.contains(expected), "{shown}");

@@ -106,7 +106,7 @@ impl SecondProcess {
     fn start(address: &str, count: usize) -> SecondProcess {
         let program = std::env::current_exe().expect("this program has a path");
         let mut command = Command::new(program);
-        command.args(["--exact", "connections::many::a_second_process_opens_connections", "--nocapture"]);
+        command.args(["--ignored", "--exact", "connections::many::a_second_process_opens_connections", "--nocapture"]);
         command.env(TASK, format!("{address} {count}")).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("this program can be started");
         let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
@@ -142,8 +142,9 @@ impl Drop for SecondProcess {
 }
 
 #[test]
+#[ignore = "another test starts it as a process"]
 fn a_second_process_opens_connections() {
-    let Ok(task) = std::env::var(TASK) else { return };
+    let task = std::env::var(TASK).expect("the other test sets it");
     let (address, count) = task.split_once(' ').expect("address and number");
     raise_descriptor_limit();
     let mut connections = Connections::open(address, count.parse().expect("a number"));

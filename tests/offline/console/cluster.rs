@@ -1,9 +1,9 @@
 //! The console of a broker in a cluster.
 
-use crate::console::http::{Console, each};
 use crate::console::{record, start};
 use crate::support::batch::{Batch, Record};
 use crate::support::broker::Broker;
+use crate::support::console::{Console, each};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, produce, topic_name};
 use crate::support::wait_until;

@@ -1,9 +1,9 @@
 //! What a careless or hostile user cannot do to the console, to the broker's log, or to copies of records.
 
 use crate::console::cluster::{start_broker, start_controller};
-use crate::console::http::{each, query};
 use crate::console::{record, start, topic_with};
 use crate::support::batch::Batch;
+use crate::support::console::{each, query};
 use crate::support::raw::Client;
 use crate::support::requests::{produce, produce_request};
 use crate::support::transactions::{Transactor, find_coordinator, init, partitions};

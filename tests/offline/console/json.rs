@@ -1,7 +1,7 @@
 //! The JSON behind the pages, which `docs/console.md` describes.
 
-use crate::console::http::each;
 use crate::console::{record, start, topic_with};
+use crate::support::console::each;
 use crate::support::raw::Client;
 use crate::support::requests::{commit_request, new_group};
 use crate::support::{acls, wait_until};

@@ -1,10 +1,10 @@
 //! The console shows and changes what other brokers hold. In these tests, broker 1 holds everything, and broker 2 joins later.
 
 use crate::console::cluster::{start_broker, start_controller};
-use crate::console::http::{Console, each, query};
 use crate::console::queues::redrive;
 use crate::console::{record, topic_with};
 use crate::support::broker::Broker;
+use crate::support::console::{Console, each, query};
 use crate::support::group_member::GroupMember;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, text};

@@ -1,8 +1,8 @@
 //! Logins, and what ACLs allow in the console.
 
-use crate::console::http::{Console, each};
 use crate::console::{record, start, topic_with};
 use crate::support::broker::Broker;
+use crate::support::console::{Console, each};
 use crate::support::raw::Client;
 use crate::support::requests::{commit_request, new_group, text};
 use kafka_protocol::messages::GroupId;

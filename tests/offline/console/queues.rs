@@ -1,7 +1,7 @@
 //! Share groups and their dead letters.
 
-use crate::console::http::{Console, each, query};
 use crate::console::{record, start, topic_with};
+use crate::support::console::{Console, each, query};
 use crate::support::raw::Client;
 use crate::support::requests::new_group;
 use crate::support::share_session::{Acquired, ShareSession, VERSION, acquired, settings_request, start_request};

@@ -1,11 +1,11 @@
 //! The console in a cluster with TLS, logins and ACLs between its nodes. Broker 1 holds everything, and the viewers use broker 2.
 
 use crate::console::cluster::{broker_settings, start_controller};
-use crate::console::http::{Console, each};
 use crate::console::permissions::{AUTHORIZER, allow};
 use crate::console::{record, topic_with};
 use crate::support::broker::Broker;
 use crate::support::certificates::Authority;
+use crate::support::console::{Console, each};
 use crate::support::raw::Client;
 use crate::support::requests::{commit_request, new_group, text};
 use crate::support::transactions::{Transactor, find_coordinator, init, partitions};

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest};
 
-use crate::controller::{
+use crate::support::broker::{Broker, DATA, command};
+use crate::support::nodes::{
     batch, membership, partitions, replicated, start_broker, start_controller, wait_until_in_sync, write,
 };
-use crate::support::broker::{Broker, DATA, command};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce_request};
 use crate::support::{readiness, wait_until};

@@ -8,7 +8,7 @@ use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryDat
 use rustix::process::Signal;
 
 use crate::controller::own_controller::start_with_controller;
-use crate::controller::{start_broker, start_controller};
+use crate::support::nodes::{start_broker, start_controller};
 use crate::support::raw::Client;
 use crate::support::requests::{create_request, new_name, text};
 

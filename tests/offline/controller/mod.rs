@@ -1,7 +1,8 @@
-//! Clusters whose controller is Klamm. `beside_kafka` and one test of `kills` need Apache Kafka.
+//! Clusters whose controller is Klamm.
 
-mod beside_kafka;
 mod cut_off;
+#[path = "../../support/shared/controller_kills.rs"]
+mod failpoint;
 mod forwarding;
 mod kills;
 mod operating;
@@ -18,121 +19,15 @@ mod several;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::batch::Batch;
-use crate::support::broker::{Broker, command};
+use crate::support::broker::Broker;
+use crate::support::nodes::{
+    CONTROLLER_ID, id_of, membership, partitions, replicated, start_broker, start_controller, wait_until_in_sync, write,
+};
 use crate::support::process::run;
 use crate::support::raw::Client;
-use crate::support::requests::{
-    Topic, create_request, fetch, metadata_request, new_name, new_producer, produce, values, wait_until_led,
-};
+use crate::support::requests::{Topic, fetch, metadata_request, new_name, new_producer, values, wait_until_led};
 use crate::support::wait_until;
-use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use tempfile::TempDir;
-
-const CONTROLLER_ID: &str = "node.id=100";
-const CONTROLLER_SETTINGS: [&str; 4] = [
-    CONTROLLER_ID,
-    "process.roles=controller",
-    "controller.listener.names=CONTROLLER",
-    "broker.session.timeout.ms=2000",
-];
-const TOPIC_ALREADY_EXISTS: i16 = 36;
-
-/// Starts a controller at this address, with the data in this directory.
-fn start_controller(directory: TempDir, address: &str, settings: &[&str]) -> Broker {
-    let command = controller_command(&directory, address, settings);
-    Broker::start_by(directory, command).0
-}
-
-fn controller_command(directory: &TempDir, address: &str, settings: &[&str]) -> Command {
-    let mut command = command(&directory.path().join("data"), &[&CONTROLLER_SETTINGS[..], settings].concat());
-    // The last one counts.
-    listen(&mut command, &format!("CONTROLLER://{address}"));
-    command
-}
-
-/// Replaces the address of the listener in a command of `support`.
-fn listen(command: &mut Command, address: &str) {
-    let program = command.get_program().to_owned();
-    let arguments: Vec<_> = command.get_args().map(|argument| argument.to_owned()).collect();
-    let mut replaced = Command::new(program);
-    let mut is_address = false;
-    for argument in arguments {
-        if is_address {
-            replaced.arg(address);
-        } else {
-            replaced.arg(&argument);
-        }
-        is_address = argument == "--listen";
-    }
-    *command = replaced;
-}
-
-fn membership(id: i32, controller: &str) -> Vec<String> {
-    let settings = [
-        "process.roles=broker",
-        "broker.heartbeat.interval.ms=300",
-        "replica.lag.time.max.ms=2000",
-        "group.initial.rebalance.delay.ms=0",
-    ];
-    let own = [format!("node.id={id}"), format!("controller.quorum.bootstrap.servers={controller}")];
-    settings.map(str::to_owned).into_iter().chain(own).collect()
-}
-
-fn start_broker(id: i32, controller: &str) -> Broker {
-    let settings = membership(id, controller);
-    Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>())
-}
-
-fn partitions(client: &mut Client, topic: &Topic) -> Vec<MetadataResponsePartition> {
-    let mut partitions = client.call(&metadata_request(&[&topic.name]), 12).topics.remove(0).partitions;
-    partitions.sort_by_key(|partition| partition.partition_index);
-    partitions
-}
-
-fn batch(value: &str) -> bytes::Bytes {
-    Batch::of(&[value]).build()
-}
-
-/// Writes a record to each partition, at its leader.
-fn write(brokers: &[&Broker], topic: &Topic, value: &str) {
-    let leaders = partitions(&mut Client::connect(brokers[0].address()), topic);
-    for partition in leaders {
-        let index = partition.partition_index;
-        wait_until("a record is acknowledged by all replicas in sync", || {
-            let leader = partitions(&mut Client::connect(brokers[0].address()), topic)[index as usize].leader_id.0;
-            let Some(broker) = brokers.iter().find(|broker| id_of(broker) == leader) else { return false };
-            produce(&mut Client::connect(broker.address()), 9, topic, index, batch(value)).error_code == 0
-        });
-    }
-}
-
-/// The id in the broker's ready line.
-fn id_of(broker: &Broker) -> i32 {
-    let properties = std::fs::read_to_string(broker.data().join("meta.properties")).expect("a broker has the file");
-    let id = properties.lines().find_map(|line| line.strip_prefix("node.id="));
-    id.and_then(|id| id.parse().ok()).expect("it names the node")
-}
-
-fn replicated(brokers: &[&Broker], replicas: i16) -> Topic {
-    let mut client = Client::connect(brokers[0].address());
-    let mut request = create_request(&new_name(), 3, &[("min.insync.replicas", "2")]);
-    request.topics[0].replication_factor = replicas;
-    let name = request.topics[0].name.clone();
-    let created = client.call(&request, 7);
-    // A broker repeats the request if the controller restarts before it has responded.
-    let is_created = matches!(created.topics[0].error_code, 0 | TOPIC_ALREADY_EXISTS);
-    assert!(is_created, "{:?}", created.topics[0].error_message);
-    wait_until("the topic is known", || client.call(&metadata_request(&[&name]), 12).topics[0].error_code == 0);
-    let id = client.call(&metadata_request(&[&name]), 12).topics[0].topic_id;
-    Topic { name, id }
-}
-
-fn wait_until_in_sync(broker: &Broker, topic: &Topic, replicas: usize) {
-    wait_until("all replicas are in sync", || {
-        partitions(&mut Client::connect(broker.address()), topic).iter().all(|one| one.isr_nodes.len() == replicas)
-    });
-}
 
 /// `klamm topic describe`, before the controller has noticed that broker 3 is down.
 fn describe_without_a_leader(broker: &Broker, topic: &Topic) {

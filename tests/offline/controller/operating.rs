@@ -9,8 +9,8 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::controller::{start_broker, start_controller};
 use crate::support::broker::Broker;
+use crate::support::nodes::{start_broker, start_controller};
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
 use crate::support::requests::{create_request, topic_name};

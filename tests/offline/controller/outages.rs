@@ -8,8 +8,8 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::{DeleteTopicsRequest, FindCoordinatorRequest, GroupId, OffsetFetchRequest};
 use serde_json::{Value, json};
 
-use crate::controller::{membership, partitions, start_broker, start_controller, wait_until_in_sync, write};
 use crate::support::broker::Broker;
+use crate::support::nodes::{membership, partitions, start_broker, start_controller, wait_until_in_sync, write};
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{

@@ -6,8 +6,8 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use tempfile::TempDir;
 
-use crate::controller::{batch, listen, replicated, start_broker, wait_until_in_sync, write};
 use crate::support::broker::{Broker, command};
+use crate::support::nodes::{batch, listen, replicated, start_broker, wait_until_in_sync, write};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, fetch, new_name, produce, values, wait_until_led};
 
@@ -116,7 +116,7 @@ fn a_broker_that_stays_alone_has_a_coordinator_for_groups() {
     let broker = start_with_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0");
     let request = kafka_protocol::messages::FindCoordinatorRequest::default().with_key("group".into());
     let mut client = Client::connect(broker.address());
-    crate::controller::wait_until("__consumer_offsets exists with one replica", || {
+    crate::support::wait_until("__consumer_offsets exists with one replica", || {
         client.call(&request, 3).error_code == 0
     });
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::controller::{
+use crate::support::broker::{Broker, DATA, command};
+use crate::support::nodes::{
     controller_command, id_of, listen, membership, partitions, replicated, start_broker, start_controller,
     wait_until_in_sync, write,
 };
-use crate::support::broker::{Broker, DATA, command};
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, values};

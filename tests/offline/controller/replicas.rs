@@ -9,10 +9,10 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest};
 
-use crate::controller::{membership, partitions, start_controller};
 use crate::support::batch::Batch;
 use crate::support::broker::{Broker, DATA, command};
 use crate::support::directory::{EARLIEST, offset, records};
+use crate::support::nodes::{membership, partitions, start_controller};
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, new_name, produce, wait_until_led};

@@ -10,8 +10,8 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use crate::controller::{start_broker, start_controller};
 use crate::support::broker::Broker;
+use crate::support::nodes::{start_broker, start_controller};
 use crate::support::raw::Client;
 use crate::support::requests::{metadata_request, new_name, text};
 use crate::support::wait_until;

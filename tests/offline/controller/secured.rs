@@ -4,9 +4,9 @@ use std::path::Path;
 
 use kafka_protocol::ResponseError;
 
-use crate::controller::{membership, start_controller};
 use crate::support::broker::Broker;
 use crate::support::certificates::Authority;
+use crate::support::nodes::{membership, start_controller};
 use crate::support::raw::Client;
 use crate::support::requests::{create_request, new_name};
 

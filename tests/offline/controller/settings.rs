@@ -4,9 +4,9 @@ use std::fs;
 
 use kafka_protocol::messages::ApiVersionsRequest;
 
-use crate::controller::several::{addresses, klamm, start_all, voters};
-use crate::controller::{membership, replicated, start_broker, start_controller, wait_until_in_sync, write};
 use crate::support::broker::{Broker, command};
+use crate::support::nodes::{addresses, klamm, start_all, voters};
+use crate::support::nodes::{membership, replicated, start_broker, start_controller, wait_until_in_sync, write};
 use crate::support::raw::Client;
 use crate::support::requests::{metadata_request, new_name};
 use crate::support::wait_until;

@@ -1,19 +1,15 @@
 //! A new leader epoch after an unclean stop, which lets consumers detect lost records (KIP-101, KIP-320).
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
-use std::process::Stdio;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, OffsetForLeaderEpochRequest};
 
-use super::{files_in, logical_bytes, simulate_machine_crash};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::python::program_in;
+use crate::support::damage::{before_power_failure, simulate_machine_crash};
 use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, batches, fetch_request, metadata_request, produce_at, the_partition, topic_name, values, wait_until_led,
@@ -108,18 +104,6 @@ fn kip_320_a_kill_raises_the_epoch_of_every_partition_before_any_is_served() {
     }
 }
 
-/// A broker with one record that survives the power failure and two that do not. Returns the segment and its surviving bytes.
-fn before_power_failure() -> (Broker, Topic, PathBuf, u64) {
-    let broker = Broker::start();
-    let mut client = Client::connect(broker.address());
-    let topic = Topic::create(&mut client, 1, &[]);
-    produce_at(&mut client, &topic, 0, Batch::of(&["kept"]).build(), 0);
-    let log = files_in(&broker.data(), ".log").remove(0);
-    let kept_bytes = logical_bytes(&log);
-    produce_at(&mut client, &topic, 0, Batch::of(&["lost", "lost"]).build(), 1);
-    (broker, topic, log, kept_bytes)
-}
-
 #[test]
 fn kip_320_a_consumer_of_lost_records_gets_the_offset_of_the_divergence() {
     let (mut broker, topic, log, kept_bytes) = before_power_failure();
@@ -136,28 +120,4 @@ fn kip_320_a_consumer_of_lost_records_gets_the_offset_of_the_divergence() {
     assert_eq!((diverged.diverging_epoch.epoch, diverged.diverging_epoch.end_offset), (0, 1), "{diverged:?}");
     assert_eq!(end_of(&mut client, &topic, 0), (0, 1));
     assert_eq!(values(&fetch_at(&mut client, &topic, 1, 1, 0)), ["new", "new", "new"]);
-}
-
-#[test]
-fn kip_320_librdkafka_reports_records_lost_in_a_power_failure() {
-    let Some(mut command) = program_in("confluent-kafka", "confluent_kafka_truncated") else { return };
-    let (mut broker, topic, log, kept_bytes) = before_power_failure();
-    command.args([broker.address(), topic.name.as_str(), "3"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut consumer = command.spawn().expect("the program can be started");
-    let mut output = BufReader::new(consumer.stdout.take().expect("the stream is piped")).lines();
-    let mut next_line = || output.next().expect("the client prints a line").expect("the line is text");
-    assert_eq!(next_line(), "has read 3");
-
-    broker.kill();
-    let file = File::options().write(true).open(&log).expect("the segment can be opened");
-    file.set_len(kept_bytes).expect("the segment can be cut");
-    simulate_machine_crash(&broker.data());
-    broker.start_again_in_place();
-    let mut client = Client::connect(broker.address());
-    produce_at(&mut client, &topic, 0, Batch::of(&["new", "new", "new", "new"]).build(), 1);
-    consumer.stdin.take().expect("the stream is piped").write_all(b"continue\n").expect("the client reads its input");
-    let reported = next_line();
-    println!("{reported}");
-    assert!(reported.contains("log truncation detected at offset 3"), "{reported}");
-    assert!(consumer.wait().expect("the client can be awaited").success());
 }

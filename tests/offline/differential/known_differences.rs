@@ -1,7 +1,7 @@
 //! Accepted differences from Apache Kafka, each with its reason. An entry without a difference fails the test.
 
-use super::golden::Answers;
-use super::render::Line;
+use crate::scenarios::golden::Answers;
+use crate::scenarios::render::Line;
 
 /// The value shown for a field that only one of the two brokers returns.
 pub const ABSENT: &str = "absent";

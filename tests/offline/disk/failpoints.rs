@@ -108,8 +108,9 @@ impl DiskWatcher for Failpoint {
 }
 
 #[test]
+#[ignore = "another test starts it as a process"]
 fn runs_a_broker_until_the_failpoint() {
-    let (Ok(data), Ok(point)) = (env::var(DATA), env::var(POINT)) else { return };
+    let [data, point] = [DATA, POINT].map(|name| env::var(name).expect("the other test sets it"));
     let mut words = point.splitn(3, '|');
     let mut word = || words.next().expect("three words").to_owned();
     let (before, skipped, point) = (word() == "before", word().parse().expect("a number"), word());
@@ -200,7 +201,7 @@ fn kills_during_file_operations_lose_no_acknowledged_record() {
         for (place, skipped) in [("before", first), ("after", first + 1)] {
             let directory = tempfile::tempdir_in(super::memory_directory()).expect("a temporary directory can be made");
             let mut child = Command::new(env::current_exe().expect("the path of the executable is known"))
-                .args(["--exact", "disk::failpoints::runs_a_broker_until_the_failpoint", "--nocapture"])
+                .args(["--ignored", "--exact", "disk::failpoints::runs_a_broker_until_the_failpoint", "--nocapture"])
                 .env(DATA, directory.path().join("data"))
                 .env(POINT, format!("{place}|{skipped}|{point}"))
                 .stdout(Stdio::piped())

@@ -8,14 +8,13 @@ use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, describe_quorum_re
 use kafka_protocol::protocol::Request;
 use tempfile::TempDir;
 
+use crate::external::java::Tools;
 use crate::failover::network::{Network, address};
 use crate::failover::nodes::{Node, Program, Role, klamm};
-use crate::support::java::Tools;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, metadata_request, new_name};
 use crate::support::{memory_directory, wait_until_within};
 
-pub const WANTED_FOR: &str = "a cluster under faults";
 /// The release of Apache Kafka.
 pub const RELEASE: &str = "4.4.0";
 pub const PARTITIONS: i32 = 6;
@@ -120,11 +119,11 @@ pub fn quorum(broker: u8) -> Option<describe_quorum_response::PartitionData> {
 }
 
 impl Cluster {
-    /// Starts a new cluster, and moves this thread to the host of the clients. Returns `None` and prints a notice if a requirement is missing.
-    pub fn start(layout: &Layout) -> Option<Cluster> {
+    /// Starts a new cluster, and moves this thread to the host of the clients.
+    pub fn start(layout: &Layout) -> Cluster {
         let has_kafka = layout.nodes.iter().any(|(.., program)| *program == Program::Kafka);
-        let tools = if has_kafka { Some(Tools::gather_version(WANTED_FOR, RELEASE)?) } else { None };
-        let mut cluster = Cluster::without_nodes(&layout.nodes.iter().map(|(id, ..)| *id).collect::<Vec<_>>())?;
+        let tools = has_kafka.then(|| Tools::gather_version(RELEASE));
+        let mut cluster = Cluster::without_nodes(&layout.nodes.iter().map(|(id, ..)| *id).collect::<Vec<_>>());
         let ids: Vec<_> =
             layout.nodes.iter().filter(|(_, role, _)| *role != Role::Broker).map(|(id, ..)| *id).collect();
         let settings = format!("{SETTINGS}{}controller.quorum.voters={}\n", layout.settings, voters(&ids));
@@ -132,7 +131,7 @@ impl Cluster {
             let mut node = Node::new(id, role, cluster.directory.path(), &settings);
             node.set_program(&cluster.network, tools.as_ref().filter(|_| program == Program::Kafka));
             if layout.has_machines {
-                node.add_machine()?;
+                node.add_machine();
             }
             // Only the directory of a controller has the features of the cluster.
             match (&tools, cluster.nodes.iter().find(|node| node.program == Program::Kafka && node.role == role)) {
@@ -144,21 +143,15 @@ impl Cluster {
             cluster.nodes.push(node);
         }
         cluster.start_nodes();
-        Some(cluster)
+        cluster
     }
 
     /// Creates these hosts, and moves this thread to that of the clients, which has no access to a package index.
-    pub fn without_nodes(hosts: &[u8]) -> Option<Cluster> {
-        let network = Network::build(WANTED_FOR, &[hosts, &[OUTSIDE]].concat())?;
+    pub fn without_nodes(hosts: &[u8]) -> Cluster {
+        let network = Network::build(&[hosts, &[OUTSIDE]].concat());
         network.enter(OUTSIDE);
         let topic = Topic { name: new_name(), id: Default::default() };
-        Some(Cluster {
-            nodes: Vec::new(),
-            network,
-            topic,
-            start_time: Duration::ZERO,
-            directory: memory_directory::make(),
-        })
+        Cluster { nodes: Vec::new(), network, topic, start_time: Duration::ZERO, directory: memory_directory::make() }
     }
 
     /// Adds a node of this release of Apache Kafka, or else of Klamm, without starting it.

@@ -14,7 +14,7 @@ const SETTINGS: &str = "log.cleaner.backoff.ms=100\nlog.cleaner.min.cleanable.ra
 fn a_follower_recovers_from_a_kill_after_copying_a_log_that_is_no_longer_compacted() {
     let _alone = ONE_AT_A_TIME.lock();
     let layout = Layout { settings: SETTINGS.into(), ..Layout::combined(Klamm) };
-    let Some(mut cluster) = Cluster::start(&layout) else { return };
+    let mut cluster = Cluster::start(&layout);
     let name = cluster.topic.name.to_string();
     let configure = |settings: &[&str]| {
         klamm(1, &[&["config", "set", "topic", &name], settings].concat()).expect_success("klamm config set");

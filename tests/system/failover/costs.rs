@@ -11,13 +11,13 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest};
 use rustix::process::Signal;
 
+use crate::external::java::Tools;
 use crate::failover::ONE_AT_A_TIME;
-use crate::failover::cluster::{Cluster, Layout, TIMEOUT, WANTED_FOR, partitions};
+use crate::failover::cluster::{Cluster, Layout, TIMEOUT, partitions};
 use crate::failover::network::address;
 use crate::failover::nodes::Program::{self, Kafka, Klamm};
 use crate::failover::pauses::{Pause, pause};
 use crate::support::batch::Batch;
-use crate::support::java::Tools;
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, new_name, produce_request};
@@ -33,8 +33,8 @@ const RECORD_BYTES: u64 = 1_000;
 const PARTITIONS: i32 = 10_000;
 
 /// Starts a cluster, after the downloads that its simulated hosts cannot make.
-fn start(layout: &Layout) -> Option<Cluster> {
-    Tools::gather(WANTED_FOR).and(Tools::gather_version(WANTED_FOR, crate::failover::cluster::RELEASE))?;
+fn start(layout: &Layout) -> Cluster {
+    Tools::gather();
     Cluster::start(layout)
 }
 
@@ -48,7 +48,7 @@ fn cpu_time(cluster: &Cluster) -> Duration {
 
 /// `kafka-producer-perf-test`, `acks=all`.
 fn write(topic: &Topic, records: u64) -> String {
-    let tools = Tools::gather(WANTED_FOR).expect("the cluster needed the same tools");
+    let tools = Tools::gather();
     let servers = format!("bootstrap.servers={}:9092", address(BROKERS[0]));
     let (records, bytes) = (records.to_string(), RECORD_BYTES.to_string());
     let topic = ["--topic", topic.name.as_str(), "--num-records", &records, "--record-size", &bytes];
@@ -62,7 +62,7 @@ fn write(topic: &Topic, records: u64) -> String {
 fn costs_of_three_replicas() {
     let _alone = ONE_AT_A_TIME.lock();
     for (brokers, program) in BOTH {
-        let Some(cluster) = start(&Layout::combined(program)) else { return };
+        let cluster = start(&Layout::combined(program));
         println!("{brokers}: started in {:.2} s, with {} MB", cluster.start_time.as_secs_f64(), megabytes(&cluster));
         write(&cluster.topic, RECORDS / 2);
         let before = cpu_time(&cluster);
@@ -80,7 +80,7 @@ fn costs_of_three_replicas() {
 fn costs_of_a_follower_that_catches_up() {
     let _alone = ONE_AT_A_TIME.lock();
     for (brokers, program) in BOTH {
-        let Some(mut cluster) = start(&Layout::separate([program; 3])) else { return };
+        let mut cluster = start(&Layout::separate([program; 3]));
         cluster.nodes[1].stop();
         write(&cluster.topic, RECORDS);
         let since = Instant::now();
@@ -96,7 +96,7 @@ fn costs_of_a_follower_that_catches_up() {
 fn costs_of_a_lost_leader() {
     let _alone = ONE_AT_A_TIME.lock();
     for (brokers, program) in BOTH {
-        let Some(mut cluster) = start(&Layout::combined(program)) else { return };
+        let mut cluster = start(&Layout::combined(program));
         for (signal, is_active) in [(Signal::KILL, false), (Signal::KILL, true), (Signal::TERM, true)] {
             let pauses = [(); RUNS].map(|()| {
                 let active = cluster.active_controller();
@@ -120,7 +120,7 @@ fn costs_of_a_lost_leader() {
 fn costs_of_many_followers() {
     let _alone = ONE_AT_A_TIME.lock();
     for (brokers, program) in BOTH {
-        let Some(mut cluster) = start(&Layout::separate([program; 3])) else { return };
+        let mut cluster = start(&Layout::separate([program; 3]));
         let (leader, follower) = (BROKERS[0], BROKERS[1]);
         let mut client = Client::connect(&format!("{}:9092", address(leader)));
         let mut request = create_request(&new_name(), PARTITIONS, &[]);

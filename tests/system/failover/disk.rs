@@ -7,6 +7,7 @@ use std::process::Command;
 
 use rustix::fs::{FallocateFlags, fallocate};
 
+use crate::external::require;
 use crate::support::process::works;
 
 const BYTES: u64 = 4 << 30;
@@ -22,11 +23,13 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Mounts an empty disk at an existing folder. `None` if this machine cannot.
-    pub fn create(mount: &Path) -> Option<Disk> {
-        let mount = mount.to_str()?.to_owned();
+    /// Mounts an empty disk at an existing folder.
+    pub fn create(mount: &Path) -> Disk {
+        require("mkfs.ext4", "e2fsprogs");
+        let mount = mount.to_str().expect("a temporary path is text").to_owned();
         let disk = Disk { image: format!("{mount}.ext4"), mount, is_frozen: Cell::new(false) };
-        (disk.format() && disk.mount()).then_some(disk)
+        assert!(disk.format() && disk.mount(), "could not mount a loop device; a container needs --privileged");
+        disk
     }
 
     /// Mounts an empty disk in place of this one.

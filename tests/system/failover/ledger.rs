@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::external::python::program_in;
+use crate::external::worker::Worker;
 use crate::failover::cluster::{Cluster, OUTSIDE, PARTITIONS, TIMEOUT, partitions};
 use crate::failover::network::address;
 use crate::failover::nodes::{Node, Program};
 use crate::support::batch::Batch;
-use crate::support::python::program_in;
-use crate::support::worker::Worker;
 
 pub const METADATA_LOG: &str = "__cluster_metadata-0";
 
@@ -17,7 +17,7 @@ pub const METADATA_LOG: &str = "__cluster_metadata-0";
 type Batches = BTreeMap<i64, Vec<u8>>;
 
 /// The program of the clients. Call this before the thread enters a simulated host.
-pub fn program() -> Option<Command> {
+pub fn program() -> Command {
     program_in("confluent-kafka", "confluent_kafka_faults")
 }
 

@@ -6,15 +6,13 @@ use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{AddRaftVoterRequest, UpdateFeaturesRequest};
 
-use crate::failover::cluster::{
-    Cluster, RELEASE, SETTINGS, TIMEOUT, WANTED_FOR, WITH_ACLS, ask, controllers, quorum, voters,
-};
+use crate::external::commands::METADATA_QUORUM;
+use crate::external::java::Tools;
+use crate::failover::cluster::{Cluster, RELEASE, SETTINGS, TIMEOUT, WITH_ACLS, ask, controllers, quorum, voters};
 use crate::failover::network::address;
 use crate::failover::nodes::{CLUSTER_ID, Node, Role, klamm, klamm_command};
 use crate::failover::{ONE_AT_A_TIME, ledger};
 use crate::support::certificates::Authority;
-use crate::support::commands::METADATA_QUORUM;
-use crate::support::java::Tools;
 use crate::support::process::{Finished, run};
 use crate::support::random::Random;
 use crate::support::requests::text;
@@ -24,8 +22,8 @@ const OF_KLAMM: [u8; 3] = [11, 12, 13];
 /// The controllers of Apache Kafka that take the cluster back.
 const OF_KAFKA: [u8; 3] = [21, 22, 23];
 
-fn tools() -> Option<Tools> {
-    Tools::gather_version(WANTED_FOR, &std::env::var("KAFKA_VERSION_MVN").unwrap_or_else(|_| RELEASE.into()))
+fn tools() -> Tools {
+    Tools::gather_version(&std::env::var("KAFKA_VERSION_MVN").unwrap_or_else(|_| RELEASE.into()))
 }
 
 fn with_voters(ids: &[u8]) -> String {
@@ -82,8 +80,8 @@ fn run_with_kill(cluster: &mut Cluster, command: &[&str], (victim, after): (u8, 
 #[test]
 fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
     let _alone = ONE_AT_A_TIME.lock();
-    let (Some(program), Some(tools)) = (ledger::program(), tools()) else { return };
-    let Some(mut cluster) = Cluster::without_nodes(&[BROKERS, OF_KLAMM, OF_KAFKA].concat()) else { return };
+    let (program, tools) = (ledger::program(), tools());
+    let mut cluster = Cluster::without_nodes(&[BROKERS, OF_KLAMM, OF_KAFKA].concat());
     for id in BROKERS {
         cluster.add_node(id, Role::Both, Some(&tools), &with_voters(&BROKERS)).format(&tools, &[]);
     }
@@ -150,8 +148,8 @@ fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
 #[test]
 fn the_only_controller_changes_sides_in_place_and_its_loss_does_not_end_a_takeover() {
     let _alone = ONE_AT_A_TIME.lock();
-    let (Some(program), Some(tools), only) = (ledger::program(), tools(), OF_KAFKA[0]) else { return };
-    let Some(mut cluster) = Cluster::without_nodes(&[&BROKERS[..], &OF_KLAMM, &[only]].concat()) else { return };
+    let (program, tools, only) = (ledger::program(), tools(), OF_KAFKA[0]);
+    let mut cluster = Cluster::without_nodes(&[&BROKERS[..], &OF_KLAMM, &[only]].concat());
     let of_brokers = with_bootstrap(&[&[only], &OF_KLAMM]);
     cluster.add_node(1, Role::Broker, None, &of_brokers);
     cluster.add_node(2, Role::Broker, None, &of_brokers);
@@ -207,8 +205,8 @@ fn voter_ids() -> Option<Vec<u8>> {
 #[test]
 fn a_takeover_with_tls_is_undone_halfway_and_then_completed() {
     let _alone = ONE_AT_A_TIME.lock();
-    let (Some(program), Some(tools)) = (ledger::program(), tools()) else { return };
-    let Some(mut cluster) = Cluster::without_nodes(&[BROKERS, OF_KLAMM, OF_KAFKA].concat()) else { return };
+    let (program, tools) = (ledger::program(), tools());
+    let mut cluster = Cluster::without_nodes(&[BROKERS, OF_KLAMM, OF_KAFKA].concat());
     let tls = with_tls(&cluster);
     for id in BROKERS {
         cluster.add_node(id, Role::Broker, None, &(with_bootstrap(&[&OF_KAFKA, &OF_KLAMM]) + &tls));

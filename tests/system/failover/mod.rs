@@ -3,7 +3,6 @@
 //! * Clients work all the time. At the end, everything that was acknowledged exists once, and all replicas are equal (`ledger.rs`).
 //! * `faults.rs` has faults that are repaired, and `disasters/` those that last, with the actions of operators.
 //! * `KLAMM_TEST_ROUNDS` sets the number of faults, and `KLAMM_TEST_SEED` selects them.
-//! * Tests are skipped, with a notice on standard error, without root, `ip`, loop devices, libfaketime, a JDK, Maven or Python.
 
 mod cluster;
 mod compacted;
@@ -42,8 +41,8 @@ fn variable(name: &str) -> Option<usize> {
 /// Injects the faults in a random order, each one once before any is repeated.
 fn survive(layout: Layout, faults: &[Fault]) {
     let _alone = ONE_AT_A_TIME.lock();
-    let Some(program) = ledger::program() else { return };
-    let Some(mut cluster) = Cluster::start(&Layout { settings: layout.settings + WITH_ACLS, ..layout }) else { return };
+    let program = ledger::program();
+    let mut cluster = Cluster::start(&Layout { settings: layout.settings + WITH_ACLS, ..layout });
     let clients = ledger::start(program, &cluster);
     let (mut random, mut left) = (Random::seeded(), Vec::new());
     let rounds = variable("KLAMM_TEST_ROUNDS").unwrap_or(ROUNDS);
@@ -91,7 +90,7 @@ fn brokers_survive_faults_with_the_controllers_of_apache_kafka() {
 #[test]
 fn another_broker_takes_over_quickly_when_a_leader_stops() {
     let _alone = ONE_AT_A_TIME.lock();
-    let Some(mut cluster) = Cluster::start(&Layout::separate([Kafka, Klamm, Klamm])) else { return };
+    let mut cluster = Cluster::start(&Layout::separate([Kafka, Klamm, Klamm]));
     assert!(pause(&mut cluster, 2, Signal::KILL).without_writes < 2 * SESSION_TIMEOUT);
     // A clean stop moves leadership before the broker exits.
     assert!(pause(&mut cluster, 3, Signal::TERM).without_writes < SESSION_TIMEOUT);
@@ -100,7 +99,7 @@ fn another_broker_takes_over_quickly_when_a_leader_stops() {
 #[test]
 fn the_loss_of_the_active_controller_costs_no_second_session() {
     let _alone = ONE_AT_A_TIME.lock();
-    let Some(mut cluster) = Cluster::start(&Layout::combined(Klamm)) else { return };
+    let mut cluster = Cluster::start(&Layout::combined(Klamm));
     for (signal, limit) in [(Signal::KILL, SESSION_TIMEOUT * 3 / 2), (Signal::TERM, SESSION_TIMEOUT / 2)] {
         let active = cluster.active_controller();
         let pause = pause(&mut cluster, active, signal).without_writes;
@@ -112,14 +111,14 @@ fn the_loss_of_the_active_controller_costs_no_second_session() {
 fn a_partition_that_has_moved_does_not_wait_for_the_fetch_of_others() {
     let _alone = ONE_AT_A_TIME.lock();
     let settings = "replica.fetch.wait.max.ms=20000\nreplica.lag.time.max.ms=30000\n".into();
-    let Some(mut cluster) = Cluster::start(&Layout { settings, ..Layout::combined(Klamm) }) else { return };
+    let mut cluster = Cluster::start(&Layout { settings, ..Layout::combined(Klamm) });
     let pause = pause(&mut cluster, 1, Signal::TERM).without_writes;
     assert!(pause < SESSION_TIMEOUT, "{pause:?}");
 }
 
 #[test]
 fn the_clients_detect_each_kind_of_anomaly() {
-    let Some(mut program) = ledger::program() else { return };
+    let mut program = ledger::program();
     let finished = crate::support::process::run(program.arg("plant"), b"", Duration::from_secs(30));
     assert_eq!(finished.expect_success("the clients"), "21 faults found\n");
 }

@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::support::process::{print_skipped, works};
+use crate::external::require;
+use crate::support::process::works;
 
 /// A MAC address that no host has. Packets sent there are lost.
 const NOWHERE: &str = "02:00:00:00:00:01";
@@ -21,14 +22,16 @@ pub struct Network {
 }
 
 impl Network {
-    /// Creates a network with these hosts. Returns `None` and prints a notice without root or `ip`.
-    pub fn build(wanted_for: &str, hosts: &[u8]) -> Option<Network> {
+    /// Creates a network with these hosts.
+    pub fn build(hosts: &[u8]) -> Network {
         static BUILT: AtomicUsize = AtomicUsize::new(0);
         let name = format!("klamm-{}.{}", std::process::id(), BUILT.fetch_add(1, Relaxed));
-        if !rustix::process::geteuid().is_root() || !works("ip", &["netns", "add", &name]) {
-            print_skipped(&format!("{wanted_for}: network namespaces need root and `ip`"));
-            return None;
-        }
+        crate::require_root();
+        require("ip", "iproute2");
+        assert!(
+            works("ip", &["netns", "add", &name]),
+            "could not create a network namespace; a container needs --privileged"
+        );
         let network = Network { name, hosts: hosts.to_vec() };
         let hub = &network.name;
         ip(&["-n", hub, "link", "add", "hub", "type", "bridge"]);
@@ -42,7 +45,7 @@ impl Network {
             ip(&["-n", &namespace, "link", "set", "eth0", "up"]);
             ip(&["-n", &namespace, "link", "set", "lo", "up"]);
         }
-        Some(network)
+        network
     }
 
     fn namespace(&self, host: u8) -> String {

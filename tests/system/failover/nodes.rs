@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::external::apache_kafka::FEATURES;
+use crate::external::java::Tools;
+use crate::external::require;
 use crate::failover::disk::Disk;
 use crate::failover::network::{Network, address};
-use crate::support::apache_kafka::FEATURES;
 use crate::support::directory;
-use crate::support::java::Tools;
-use crate::support::process::{Finished, print_skipped, run};
+use crate::support::process::{Finished, run};
 use crate::support::wait_until;
 
 pub const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
@@ -99,24 +100,20 @@ impl Node {
         self.command = network.on(self.host, command.arg(self.settings_file()));
     }
 
-    /// Gives the node a disk of its own. Returns `None` and prints a notice if that is not possible.
-    pub fn add_disk(&mut self) -> Option<()> {
-        self.disk = Disk::create(&self.directory.join("disk"));
-        if self.disk.is_none() {
-            print_skipped("faults of disks: they need loop devices and mkfs.ext4");
-            return None;
-        }
-        Some(())
+    /// Gives the node a disk of its own.
+    pub fn add_disk(&mut self) {
+        self.disk = Some(Disk::create(&self.directory.join("disk")));
     }
 
-    /// Gives the node a disk of its own, and Klamm a clock. Returns `None` and prints a notice if that is not possible.
-    pub fn add_machine(&mut self) -> Option<()> {
+    /// Gives the node a disk of its own, and Klamm a clock.
+    pub fn add_machine(&mut self) {
         let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
-        self.add_disk()?;
-        if !Path::new(&library).exists() {
-            print_skipped("faults of clocks: they need libfaketime");
-            return None;
-        }
+        assert!(
+            Path::new(&library).exists(),
+            "this test needs {library}; on Debian or Ubuntu, run: sudo apt-get install faketime"
+        );
+        require("strace", "strace");
+        self.add_disk();
         if self.program == Program::Klamm {
             self.set_clock(0);
             self.command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", self.directory.join("clock"));
@@ -124,7 +121,6 @@ impl Node {
                 ["FAKETIME_CACHE_DURATION", "FAKETIME_DONT_FAKE_MONOTONIC", "FAKETIME_DISABLE_SHM", "NO_FAKE_STAT"];
             self.command.envs(options.map(|name| (name, "1")));
         }
-        Some(())
     }
 
     /// Lets Klamm found the cluster for which Apache Kafka's nodes are formatted.
@@ -259,7 +255,7 @@ impl Node {
         fs::write(&new, format!("{seconds:+}\n")).and_then(|()| fs::rename(new, file)).expect("the clock can be set");
     }
 
-    /// Makes the disk slow for this time: each write takes 20 ms longer. Has no effect without `strace`.
+    /// Makes the disk slow for this time: each write takes 20 ms longer.
     pub fn write_slowly(&self, time: Duration) {
         let id = self.process_id().to_string();
         // Apache Kafka uses the same system call for files and connections.
@@ -269,7 +265,7 @@ impl Node {
         let mut tracer = Command::new("strace");
         let tracer =
             tracer.args(["-qq", "-f", "-o", "/dev/null", "-e", &slow, "-p", &id]).stderr(Stdio::null()).spawn();
-        let Ok(mut tracer) = tracer else { return };
+        let mut tracer = tracer.expect("strace can be started");
         std::thread::sleep(time);
         // strace may miss a signal that arrives while it starts.
         wait_until("strace ends", || {

@@ -30,8 +30,8 @@ fn column(name: &str) -> Vec<Value> {
 #[test]
 fn a_single_broker_grows_into_three_nodes_whose_roles_can_change() {
     let _alone = ONE_AT_A_TIME.lock();
-    let Some(program) = ledger::program() else { return };
-    let Some(mut cluster) = Cluster::without_nodes(&FIRST) else { return };
+    let program = ledger::program();
+    let mut cluster = Cluster::without_nodes(&FIRST);
     let alone =
         format!("listeners=PLAINTEXT://{}:9092\ndefault.replication.factor=1\nmin.insync.replicas=1\n", address(1));
     cluster.add_node(1, Role::Both, None, &format!("{SETTINGS}{WITH_ACLS}{alone}"));
@@ -150,7 +150,7 @@ fn fill_a_new_broker(cluster: &mut Cluster, sample: Duration) -> [Duration; 3] {
 #[test]
 fn a_rebalance_fills_a_new_broker_and_drains_another() {
     let _alone = ONE_AT_A_TIME.lock();
-    let Some(mut cluster) = Cluster::without_nodes(&[1, 2, 3, 4]) else { return };
+    let mut cluster = Cluster::without_nodes(&[1, 2, 3, 4]);
     fill_a_new_broker(&mut cluster, Duration::from_millis(500));
     for name in ["data_bytes", "leaders"] {
         let values: Vec<u64> = column(name).iter().filter_map(Value::as_u64).collect();
@@ -169,7 +169,7 @@ fn a_rebalance_fills_a_new_broker_and_drains_another() {
 #[ignore = "compares latencies; needs a release build and a quiet machine"]
 fn costs_of_a_rebalance() {
     let _alone = ONE_AT_A_TIME.lock();
-    let Some(mut cluster) = Cluster::without_nodes(&[1, 2, 3, 4]) else { return };
+    let mut cluster = Cluster::without_nodes(&[1, 2, 3, 4]);
     let [before, during, after] = fill_a_new_broker(&mut cluster, Duration::from_secs(10));
     println!("p99: {before:?} before, {during:?} during, {after:?} after");
     assert!(during.max(after) < 2 * before);

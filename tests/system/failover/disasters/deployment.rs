@@ -53,10 +53,10 @@ impl<'a> Deployment<'a> {
         cluster
     }
 
-    /// Starts a new cluster with its topics and writers. Returns `None` and prints a notice if the nodes cannot have disks.
-    pub fn found(network: &'a Network, directory: &Path) -> Option<Deployment<'a>> {
+    /// Starts a new cluster with its topics and writers.
+    pub fn found(network: &'a Network, directory: &Path) -> Deployment<'a> {
         let mut cluster = Deployment::new(network, directory, Site::First);
-        cluster.nodes.iter_mut().try_for_each(Node::add_disk)?;
+        cluster.nodes.iter_mut().for_each(Node::add_disk);
         cluster.start(&IDS, Duration::ZERO);
         for (topic, settings) in [(SYNCED, &[("flush.messages", "1")][..]), (UNSYNCED, &[])] {
             let mut request = create_request(&topic_name(topic), PARTITIONS, settings);
@@ -71,7 +71,7 @@ impl<'a> Deployment<'a> {
         cluster.set("__consumer_offsets", "flush.messages", 1);
         cluster.mark();
         cluster.check();
-        Some(cluster)
+        cluster
     }
 
     pub fn node(&mut self, id: u8) -> &mut Node {

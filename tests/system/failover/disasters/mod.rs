@@ -19,7 +19,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::failover::cluster::{OUTSIDE, WANTED_FOR};
+use crate::failover::cluster::OUTSIDE;
 use crate::failover::network::Network;
 use crate::failover::{ONE_AT_A_TIME, variable};
 use crate::support::memory_directory;
@@ -64,10 +64,10 @@ fn failure(number: usize, plans: &[Plan]) -> Option<String> {
     Some(format!("KLAMM_TEST_POINT={number}: {cause}\n{}\n  logs and disks: {}", rounds.join("\n"), kept.display()))
 }
 
-fn run(number: usize, plans: &[Plan], directory: &Path, begun: &mut usize) -> Option<()> {
-    let network = Network::build(WANTED_FOR, &[&Site::First.hosts()[..], &Site::Second.hosts(), &[OUTSIDE]].concat())?;
+fn run(number: usize, plans: &[Plan], directory: &Path, begun: &mut usize) {
+    let network = Network::build(&[&Site::First.hosts()[..], &Site::Second.hosts(), &[OUTSIDE]].concat());
     network.enter(OUTSIDE);
-    let mut cluster = Deployment::found(&network, directory)?;
+    let mut cluster = Deployment::found(&network, directory);
     for plan in plans {
         *begun += 1;
         let since = Instant::now();
@@ -76,5 +76,4 @@ fn run(number: usize, plans: &[Plan], directory: &Path, begun: &mut usize) -> Op
         round::play(plan, &mut cluster);
         println!("{name}: passed in {:.1} s: {plan:?}", since.elapsed().as_secs_f32());
     }
-    Some(())
 }

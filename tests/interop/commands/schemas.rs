@@ -1,0 +1,42 @@
+//! `klamm produce` and `klamm consume` with a real registry and Confluent's serializers.
+
+use crate::external::apicurio::Apicurio;
+use crate::external::python::program_in;
+use crate::support::broker::Broker;
+use crate::support::process::run;
+use crate::support::shell::Shell;
+use std::time::Duration;
+
+#[test]
+fn records_of_confluents_serializers_go_through_apicurio_and_back() {
+    let apicurio = Apicurio::start();
+    let broker = Broker::start_ours(&[]);
+    let client = |action: &str| {
+        let mut command = program_in("schemas", "schemas");
+        run(command.args([apicurio.url(), broker.address(), action]), b"", Duration::from_secs(120))
+            .expect_success(action)
+    };
+    client("write");
+    let shell = Shell::new(broker.address());
+    shell.output(&format!("klamm profile set default schema.registry.url={}", apicurio.url()));
+    let avro = concat!(
+        r#"{"id":-9007199254740993,"customer":{"name":"Zoë"},"total":-120.50,"at":"2026-12-24T18:30:00.250Z","#,
+        r#""day":"2026-12-24","state":"PAID","note":"gift","weights":[0.1,2.0],"flags":{"fast":true},"hash":"/wA="}"#
+    );
+    for (topic, options, expected) in [
+        ("avro", "", avro),
+        (
+            "protobuf",
+            "--message Order",
+            r#"{"order_id":7,"items":["tea","cup"],"at":"2026-12-24T18:30:00Z","paid":false}"#,
+        ),
+        ("json", "", r#"{"note":"gift","id":7}"#),
+    ] {
+        assert_eq!(shell.output(&format!("klamm consume {topic} -e -f '%k %s'")), format!("\"k1\" {expected}"));
+        shell.output(&format!(
+            "klamm consume {topic} -e -J > read; klamm produce {topic} read -J --key-schema --schema {options}"
+        ));
+    }
+    assert_eq!(client("read"), "avro is equal\nprotobuf is equal\njson is equal\n");
+    shell.fails("echo 1 | klamm produce other --schema", 1, "the schema registry has no subject 'other-value'");
+}

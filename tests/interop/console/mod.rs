@@ -1,0 +1,4 @@
+//! The console in a browser, and with a real schema registry.
+
+mod browser;
+mod registry;

@@ -1,0 +1,78 @@
+//! Leaders and share coordinators change between Klamm and Apache Kafka, under load.
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest, UpdateFeaturesRequest,
+};
+
+use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
+use crate::support::broker::Broker;
+use crate::support::memory_directory;
+use crate::support::nodes::{controller_command, partitions, wait_until_in_sync};
+use crate::support::queue::{Copies, Queue, SELECTING, create_group, settings};
+use crate::support::random::seed;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, text};
+use crate::support::share_nodes::{GROUP, internal_topics, start_again, start_broker, state_topic, topics};
+use crate::support::share_session::settings_request;
+use crate::support::wait_until;
+
+#[test]
+fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = controller_command(&directory, "127.0.0.1:0", &["broker.session.timeout.ms=9000"]);
+    command.env("CLUSTER_ID", CLUSTER_ID);
+    let (controller, _) = Broker::start_by(directory, command);
+    let mut ours = start_broker(1, controller.address(), 2);
+    let feature =
+        FeatureUpdateKey::default().with_feature(text("share.version")).with_max_version_level(2).with_upgrade_type(1);
+    let upgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![feature]);
+    assert_eq!(Client::connect(ours.address()).call(&upgrade, 2).error_code, 0);
+    let internal = internal_topics(2);
+    let of_kafka: Vec<&str> = internal.iter().map(String::as_str).collect();
+    let kafka = ApacheKafka::join_at(controller.address(), 2, memory_directory::make(), &of_kafka);
+    let refusal =
+        Client::connect(ours.address()).call(&settings_request(GROUP, &SELECTING), 1).responses.remove(0).error_message;
+    assert!(refusal.as_ref().is_some_and(|text| text.contains("broker 2 is Apache Kafka")), "{refusal:?}");
+
+    let [topic, dead_letters] = &topics(&ours, 2);
+    let brokers = &[ours.address().to_owned(), kafka.address().to_owned()];
+    create_group(brokers, GROUP, topic, &settings(dead_letters, false));
+    let all = [topic, &state_topic(), dead_letters];
+    Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run_with(
+        seed(),
+        Copies::Optional,
+        |progress| {
+            progress();
+            all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
+            // Apache Kafka leads and coordinates everything.
+            assert!(ours.stop().0.success());
+            progress();
+            start_again(&mut ours, controller.address(), 2);
+            all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
+            // Each of them leads the partition whose state the other one coordinates.
+            for (led, coordinated) in [([1, 2], [2, 1]), ([2, 1], [1, 2])] {
+                move_leader(&ours, topic, led);
+                move_leader(&ours, all[1], coordinated);
+                progress();
+            }
+            drop(kafka.stop());
+        },
+    );
+}
+
+/// Makes the first of these replicas the leader of partition 0.
+fn move_leader(broker: &Broker, topic: &Topic, replicas: [i32; 2]) {
+    let mut client = Client::connect(broker.address());
+    let partition = ReassignablePartition::default().with_replicas(Some(replicas.map(BrokerId).into()));
+    let reassigned = ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(vec![partition]);
+    assert_eq!(
+        client.call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![reassigned]), 0).error_code,
+        0
+    );
+    wait_until("the leader has moved", || {
+        client.call(&ElectLeadersRequest::default().with_topic_partitions(None), 2);
+        partitions(&mut client, topic)[0].leader_id.0 == replicas[0]
+    });
+}

@@ -1,0 +1,21 @@
+//! Programs of others: Apache Kafka, Java, Python and what they install. Only `interop` and `system` compile this module.
+//!
+//! Packages of Maven, pip, Go and npm are installed under `target/`. A missing system package fails the test, with the command to install it.
+#![allow(dead_code)]
+
+pub mod apache_kafka;
+pub mod apicurio;
+pub mod commands;
+pub mod java;
+pub mod kept;
+pub mod python;
+pub mod worker;
+
+use std::env;
+
+/// Fails unless the program is in the `PATH`. `package` is its package in Debian.
+#[track_caller]
+pub fn require(program: &str, package: &str) {
+    let is_installed = env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|at| at.join(program).is_file());
+    assert!(is_installed, "this test needs `{program}`; on Debian or Ubuntu, run: sudo apt-get install {package}");
+}

@@ -1,0 +1,54 @@
+//! A client program that runs until its standard input ends. Its lines `done N` count the acknowledged records; all other lines are its
+//! result.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use crate::support::wait_until_within;
+
+pub struct Worker {
+    process: Child,
+    done: Arc<AtomicU64>,
+    reading: JoinHandle<String>,
+}
+
+impl Worker {
+    pub fn start(command: &mut Command) -> Worker {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut process = command.spawn().expect("the client can be started");
+        let done = Arc::new(AtomicU64::new(0));
+        let (output, counted) = (process.stdout.take().expect("standard output is piped"), done.clone());
+        let reading = std::thread::spawn(move || {
+            let mut others = String::new();
+            for line in BufReader::new(output).lines().map_while(Result::ok) {
+                match line.strip_prefix("done ").and_then(|count| count.parse().ok()) {
+                    Some(count) => counted.store(count, Relaxed),
+                    None => others += &format!("{line}\n"),
+                }
+            }
+            others
+        });
+        Worker { process, done, reading }
+    }
+
+    /// Waits until more than `by` further records are acknowledged.
+    #[track_caller]
+    pub fn expect_progress(&self, by: u64, timeout: Duration) {
+        let before = self.done.load(Relaxed);
+        wait_until_within(timeout, "the client makes progress", || self.done.load(Relaxed) > before + by);
+    }
+
+    /// Ends the program and returns its result.
+    #[track_caller]
+    pub fn finish(mut self) -> String {
+        drop(self.process.stdin.take());
+        let result = self.reading.join().expect("the reading thread does not panic");
+        let status = self.process.wait().expect("the client can be awaited");
+        assert!(status.success(), "{result}");
+        result
+    }
+}

@@ -1,0 +1,46 @@
+//! Brokers and topics for share groups in a cluster.
+
+use super::broker::Broker;
+use super::nodes::{id_of, membership};
+use super::raw::Client;
+use super::requests::{Topic, create_request, topic_name};
+
+pub const GROUP: &str = "workers";
+
+/// The internal topics have one partition, with a replica on each broker.
+pub fn internal_topics(replicas: usize) -> Vec<String> {
+    let of = |topic: &str| [format!("{topic}.num.partitions=1"), format!("{topic}.replication.factor={replicas}")];
+    let in_sync = format!("share.coordinator.state.topic.min.isr={}", replicas - 1);
+    ["offsets.topic", "share.coordinator.state.topic"].into_iter().flat_map(of).chain([in_sync]).collect()
+}
+
+pub fn start_broker(id: i32, controller: &str, replicas: usize) -> Broker {
+    let settings = [membership(id, controller), internal_topics(replicas)].concat();
+    Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+pub fn start_again(broker: &mut Broker, controller: &str, replicas: usize) {
+    let settings = [membership(id_of(broker), controller), internal_topics(replicas)].concat();
+    broker.start_again_in_place_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+}
+
+/// The topic of the queue and its dead-letter topic, each with one partition.
+pub fn topics(broker: &Broker, replicas: i16) -> [Topic; 2] {
+    let (mut client, in_sync) = (Client::connect(broker.address()), (replicas - 1).to_string());
+    ["jobs", "dlq.jobs"].map(topic_name).map(|name| {
+        let mut request = create_request(
+            &name,
+            1,
+            &[("min.insync.replicas", &in_sync), ("errors.deadletterqueue.group.enable", "true")],
+        );
+        request.topics[0].replication_factor = replicas;
+        let id = client.call(&request, 7).topics[0].topic_id;
+        assert!(!id.is_nil());
+        Topic { name, id }
+    })
+}
+
+/// The topic `__share_group_state`, which the helpers find by its name.
+pub fn state_topic() -> Topic {
+    Topic { name: topic_name("__share_group_state"), id: uuid::Uuid::nil() }
+}
