@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 use std::time::Duration;
-use ureq::Agent;
-use ureq::http::Request;
+use ureq::http::{Request, Response};
+use ureq::{Agent, Body};
 
 #[derive(Clone)]
 pub struct Console {
@@ -33,6 +33,15 @@ impl Console {
     /// The status and the text of a page.
     pub fn get(&self, path: &str) -> (u16, String) {
         self.send("GET", path, "text/html", "")
+    }
+
+    /// The response of a page, whose body may never end. Dropping it closes the connection.
+    pub fn begin(&self, path: &str) -> Response<Body> {
+        let mut request = self.agent.get(format!("{}{path}", self.url));
+        if let Some(login) = &self.login {
+            request = request.header("Authorization", login);
+        }
+        request.call().unwrap_or_else(|error| panic!("{path}: {error}"))
     }
 
     /// The JSON of a page, which must exist.

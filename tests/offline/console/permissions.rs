@@ -137,3 +137,27 @@ fn each_change_needs_the_acl_that_a_client_would_need() {
     // A form that ada prepares for somebody else has her token.
     assert_eq!(operator.post("/topics", &format!("name=new&token={}", ada.token())).0, 403);
 }
+
+#[test]
+fn one_user_gets_half_of_the_searches() {
+    let (_broker, operator) = start_secured("users = \"ada,bob,olga\"");
+    let [ada, bob, olga] = ["ada", "bob", "olga"].map(|user| operator.log_in(&format!("{user}:{user}-secret")));
+    let follow = |user: &Console| {
+        let response = user.begin("/topics/open/messages?from=now");
+        assert_eq!(response.status().as_u16(), 200);
+        response
+    };
+    let of_ada: Vec<_> = (0..4).map(|_| follow(&ada)).collect();
+    // The condition is invalid, but is not parsed.
+    for page in ["messages?", "download?format=csv&", "redrive?"] {
+        assert_eq!(ada.get(&format!("/topics/open/{page}where=key~(")).0, 503, "{page}");
+    }
+    assert_eq!(ada.post("/topics/open/copy", "to=closed&most=1").0, 503);
+    assert_eq!(ada.post("/topics/open/redrive", "until=1").0, 503);
+
+    let _of_bob: Vec<_> = (0..4).map(|_| follow(&bob)).collect();
+    assert_eq!(olga.get("/topics/open/messages").0, 503, "eight are running");
+    assert_eq!(olga.get("/readyz").0, 200);
+    drop(of_ada);
+    crate::support::wait_until("the abandoned searches have ended", || ada.get("/topics/open/messages").0 == 200);
+}

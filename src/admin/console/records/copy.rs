@@ -49,13 +49,13 @@ pub(super) async fn copy(Path(topic): Path<String>, posted: Posted) -> Result<Re
 
 fn start(posted: &Posted, topic: &str, query: &Fields) -> Result<Response, Problem> {
     let (visit, to) = (&posted.visit, posted.text("to"));
+    let slot = SearchSlot::take(visit)?;
     let search = whole_search(visit, topic, query, Detail::Stored)?;
     search.presenter.check_unmasked("copy them")?;
     let partitions =
         topics::find(visit, to, Operation::Write).map_err(|problem| problem.in_field("to"))?.partitions.len();
     let limit = posted.number("most", "the maximum number of copies")?;
     let limit = limit.ok_or_else(|| Problem::bad("most", "Enter the maximum number of copies."))?;
-    let slot = SearchSlot::take(visit)?;
     let head = Head::new(Section::Topics, format!("Copy records from {topic} to {to}"));
     let (start, end) = split_page(visit, &head, &html! { div.results { (RESULTS) } });
     let mut copying =

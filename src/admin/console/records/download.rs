@@ -31,6 +31,7 @@ pub(super) async fn download(visit: Visit, Path(topic): Path<String>) -> Result<
 }
 
 fn respond(visit: &Visit, topic: String) -> Result<Response, Problem> {
+    let slot = SearchSlot::take(visit)?;
     let search = whole_search(visit, &topic, &visit.address.query, Detail::Whole)?;
     search.presenter.check_visible("download them")?;
     let format = visit.param("format");
@@ -47,8 +48,8 @@ fn respond(visit: &Visit, topic: String) -> Result<Response, Problem> {
         _ => return Err(Problem::bad("format", "Choose a format: jsonl or csv.")),
     };
     let file = [(CONTENT_DISPOSITION, format!("attachment; filename=\"{topic}.{format}\""))];
-    let (stream, mut chunk) = (Stream { slot: SearchSlot::take(visit)?, search, content_type, start }, String::new());
-    let response = stream.respond(move |event| match event {
+    let mut chunk = String::new();
+    let response = Stream { slot, search, content_type, start }.respond(move |event| match event {
         SearchEvent::Found(record) => {
             chunk += &line(record, &topic);
             Ok(if chunk.len() < CHUNK_BYTES { String::new() } else { std::mem::take(&mut chunk) })

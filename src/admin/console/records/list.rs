@@ -42,6 +42,7 @@ pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Resp
 
 pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, Problem> {
     let partitions = topics::find(visit, topic, Operation::Read)?.partitions.len();
+    let slot = SearchSlot::take(visit)?;
     let search = match page_search(visit, topic, &visit.address.query) {
         Ok(search) => search,
         Err(problem) if visit.format == Format::Json => return Err(problem),
@@ -51,7 +52,6 @@ pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, Problem> {
             return Ok((status(&visit), whole(&visit, &topics::head(&visit, topic, "Records"), &form)).into_response());
         }
     };
-    let slot = SearchSlot::take(visit)?;
     let timeline = Timeline::new(&search.partitions, visit.param("span"), visit.now());
     let (address, name) = (visit.address.clone(), topic.to_owned());
     let missing = missing_partitions(visit, topic, &address.query, &search);

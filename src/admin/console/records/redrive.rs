@@ -5,6 +5,7 @@
 //! * progress is stored after the records were acknowledged: a crash can repeat a dead letter, but not lose one.
 
 use super::dead_letters::{Selected, Selection};
+use super::searches::SearchSlot;
 use super::send::append;
 use crate::admin::console::address::{Address, Fields, encoded};
 use crate::admin::console::form::{Form, hidden};
@@ -79,6 +80,7 @@ pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Resp
 }
 
 fn preview(visit: &Visit, topic: &str) -> Result<Preview, Problem> {
+    let _slot = SearchSlot::take(visit)?;
     let (selection, began, mut selected) = (Selection::new(visit, topic, &visit.address.query)?, Instant::now(), 0);
     let mut preview = Preview { topic: topic.into(), is_complete: true, ..Preview::default() };
     for (partition, source) in (0..).zip(selection.sources()?) {
@@ -177,6 +179,7 @@ async fn try_redrive(posted: &Posted, topic: &str, query: &Fields) -> Result<usi
 }
 
 fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, Problem> {
+    let _slot = SearchSlot::take(visit)?;
     let began = Instant::now();
     while let Err(problem) = groups::committed(visit, &GROUP.into()) {
         if began.elapsed() > TIME_MAX {

@@ -1,4 +1,7 @@
 //! The running searches, of which only a few are allowed at a time.
+//!
+//! Invariant: a request takes its slot before it compiles a condition. Otherwise such requests could occupy the blocking threads, which
+//! syncs and health checks need too.
 
 use crate::admin::console::address::Fields;
 use crate::admin::console::visit::Visit;
