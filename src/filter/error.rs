@@ -28,7 +28,9 @@ pub enum SyntaxError {
     HugeInteger,
 }
 
-/// A JSONPath has exceeded its limit of work on a record.
+/// A JSONPath or a regular expression has exceeded its limit of work on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a JSONPath takes too much work on this record; use fewer wildcards, or search for a text")]
+#[error(
+    "a JSONPath or regular expression takes too much work on this record; use fewer wildcards or repetitions, or search for a text"
+)]
 pub struct TooExpensive;

@@ -25,7 +25,7 @@ pub use path::{Document, JsonPath};
 use crate::record::RecordView;
 use compare::{Operator, constant};
 use path::TEXT_BYTES_MAX;
-use pattern::{Pattern, WEIGHT_MAX};
+use pattern::{MATCH_STEPS_MAX, Pattern, WEIGHT_MAX};
 use serde_json::Value;
 
 /// A condition.
@@ -132,7 +132,7 @@ impl Filter {
     /// Whether a record matches all conditions.
     ///
     /// # Errors
-    /// A JSONPath takes too much work on this record.
+    /// A condition takes too much work on this record.
     pub fn all_match(filters: &[Filter], record: &RecordView<'_>) -> Result<bool, TooExpensive> {
         filters.iter().try_fold(true, |holds, filter| if holds { filter.try_matches(record) } else { Ok(false) })
     }
@@ -148,16 +148,18 @@ impl Filter {
                 Ok(nodes.into_iter().any(holds))
             }
             Condition::Field { field, test, expected } => {
-                let holds = |found: Option<&[u8]>| match (found, test) {
-                    (None, _) => false,
-                    (Some(found), Test::Equals(wanted)) => found == wanted,
-                    (Some(found), Test::Matches(pattern)) => pattern.is_match(found),
+                let mut steps_left = MATCH_STEPS_MAX;
+                let mut holds = |found: Option<&[u8]>| match (found, test) {
+                    (None, _) => Ok(false),
+                    (Some(found), Test::Equals(wanted)) => Ok(found == wanted),
+                    (Some(found), Test::Matches(pattern)) => pattern.is_match(found, &mut steps_left),
                 };
                 let found = match field {
-                    Field::Key => holds(record.key),
-                    Field::Value => holds(record.value),
+                    Field::Key => holds(record.key)?,
+                    Field::Value => holds(record.value)?,
                     Field::Header(name) => {
-                        record.headers.filter(|(found, _)| *found == name.as_bytes()).any(|(_, value)| holds(value))
+                        let mut named = record.headers.filter(|(found, _)| *found == name.as_bytes());
+                        named.try_fold(false, |found, (_, value)| if found { Ok(true) } else { holds(value) })?
                     }
                 };
                 Ok(found == *expected)

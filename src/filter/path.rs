@@ -4,6 +4,7 @@
 //! The `serde_json_path` crate has no such limit, and compares integers as doubles.
 
 use super::error::{SyntaxError, TooExpensive};
+use super::pattern::MATCH_STEPS_MAX;
 use super::syntax::{Operand, Parser, Query, Segment, Selector, Test};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -72,7 +73,7 @@ impl JsonPath {
     /// # Errors
     /// The path takes too many steps.
     pub fn select<'a>(&self, document: &'a Document) -> Result<Vec<&'a Value>, TooExpensive> {
-        let mut run = Run { root: &document.root, steps_left: document.steps_max };
+        let mut run = Run { root: &document.root, steps_left: document.steps_max, match_steps_left: MATCH_STEPS_MAX };
         let nodes = run.query(&self.query, &document.root)?;
         nodes.iter().try_for_each(|node| run.charge_for(node))?;
         Ok(nodes)
@@ -82,6 +83,7 @@ impl JsonPath {
 struct Run<'a> {
     root: &'a Value,
     steps_left: usize,
+    match_steps_left: usize,
 }
 
 impl<'a> Run<'a> {
@@ -165,7 +167,7 @@ impl<'a> Run<'a> {
                 let value = self.operand(operand, node)?;
                 let text = value.as_deref().and_then(Value::as_str);
                 self.charge(text.map_or(0, str::len))?;
-                text.is_some_and(|text| pattern.is_match(text.as_bytes()))
+                text.map_or(Ok(false), |text| pattern.is_match(text.as_bytes(), &mut self.match_steps_left))?
             }
         })
     }

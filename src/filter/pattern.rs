@@ -2,7 +2,7 @@
 //!
 //! Invariant: the size of an expression is estimated from its syntax, so a large one is refused before it is compiled.
 
-use super::error::SyntaxError;
+use super::error::{SyntaxError, TooExpensive};
 use regex::bytes::{Regex, RegexBuilder};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, Hir, HirKind};
@@ -11,6 +11,8 @@ use regex_syntax::hir::{Class, Hir, HirKind};
 pub(super) const WEIGHT_MAX: usize = 100_000;
 /// The characters and classes of an expression, with repetitions written out. Matching takes at most this many steps for each byte.
 const POSITIONS_MAX: usize = 5000;
+/// The steps that the expressions of one condition may take on one record, in the worst case a few seconds. A match cannot be interrupted.
+pub(super) const MATCH_STEPS_MAX: usize = 500_000_000;
 /// What even the shortest expression weighs.
 const WEIGHT_MIN: usize = 100;
 const DEPTH_MAX: u32 = 64;
@@ -20,6 +22,8 @@ const DEPTH_MAX: u32 = 64;
 pub(super) struct Pattern {
     regex: Regex,
     pub(super) weight: usize,
+    /// In the worst case.
+    steps_per_byte: usize,
 }
 
 impl Pattern {
@@ -27,15 +31,19 @@ impl Pattern {
         let tree = ParserBuilder::new().utf8(false).nest_limit(DEPTH_MAX).build().parse(text);
         let tree = tree.map_err(|error| SyntaxError::Regex(error.to_string()))?;
         let weight = size(&tree, ranges).max(WEIGHT_MIN);
-        if weight > weight_max || size(&tree, |_| 1) > POSITIONS_MAX {
+        let positions = size(&tree, |_| 1);
+        if weight > weight_max || positions > POSITIONS_MAX {
             return Err(SyntaxError::TooLarge);
         }
         let regex = RegexBuilder::new(text).dfa_size_limit((weight * 1024).min(2 << 20)).build();
-        Ok(Pattern { regex: regex.map_err(|error| SyntaxError::Regex(error.to_string()))?, weight })
+        let regex = regex.map_err(|error| SyntaxError::Regex(error.to_string()))?;
+        let steps_per_byte = if tree.properties().is_alternation_literal() { 1 } else { positions };
+        Ok(Pattern { regex, weight, steps_per_byte })
     }
 
-    pub(super) fn is_match(&self, bytes: &[u8]) -> bool {
-        self.regex.is_match(bytes)
+    pub(super) fn is_match(&self, bytes: &[u8], steps_left: &mut usize) -> Result<bool, TooExpensive> {
+        *steps_left = steps_left.checked_sub(self.steps_per_byte.saturating_mul(bytes.len())).ok_or(TooExpensive)?;
+        Ok(self.regex.is_match(bytes))
     }
 }
 

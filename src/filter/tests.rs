@@ -140,6 +140,21 @@ fn paths_that_multiply_their_nodes_are_stopped() {
     assert_eq!(try_matches("$..[?@ == 1]", &deep), Ok(true));
 }
 
+#[test]
+fn a_long_expression_is_not_applied_to_a_large_value() {
+    let value = json_list(&"x".repeat(60_000), 2);
+    for condition in ["value~a[ab]{4900}[cd]", "$[?search(@, 'a[ab]{4900}[cd]')]"] {
+        assert_eq!(try_matches(condition, &value), Err(TooExpensive), "{condition}");
+        assert_eq!(try_matches(condition, &json_list("x", 2)), Ok(false), "{condition}");
+    }
+    let ids: Vec<String> = (0..400).map(|id| format!("{id:03}-order")).collect();
+    assert_eq!(try_matches(&format!("value~{}", ids.join("|")), &value.repeat(2)), Ok(false));
+}
+
+fn json_list(text: &str, count: usize) -> String {
+    Value::from(vec![text; count]).to_string()
+}
+
 fn valid_path() -> impl Strategy<Value = String> {
     let index = || prop_oneof![Just(String::new()), (-6..7).prop_map(|index: i32| index.to_string())];
     let operand = || select(vec!["@", "@.b", "@[0]", "$.b.b", "2", "'ab'", "length(@)", "count(@.*)", "value(@..b)"]);
