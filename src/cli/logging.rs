@@ -4,10 +4,11 @@
 //! * an event is one line, whatever its values contain;
 //! * in JSON, the reason for an exit is a line of JSON too, whatever the log filter is.
 
+use super::terminal::printable_json;
 use super::{log_filter, printable};
 use crate::runtime::Loggers;
 use std::fmt::Display;
-use std::io::{IsTerminal, stderr};
+use std::io::{self, IsTerminal, Write, stderr};
 use std::sync::OnceLock;
 use std::time::SystemTime;
 use tracing::warn;
@@ -39,7 +40,9 @@ pub(super) fn log_to_stderr() -> Result<(), String> {
     let lines = fmt::layer().with_writer(stderr).log_internal_errors(false);
     let lines = match format {
         Format::Text => lines.fmt_fields(EscapedFields).compact().with_ansi(stderr().is_terminal()).boxed(),
-        Format::Json => lines.json().flatten_event(true).with_span_list(false).boxed(),
+        Format::Json => {
+            lines.with_writer(|| EscapedJson(stderr())).json().flatten_event(true).with_span_list(false).boxed()
+        }
     };
     tracing_subscriber::registry().with(filter).with(lines).init();
     Loggers::install(directives, move |changed| {
@@ -62,6 +65,19 @@ impl<'writer> FormatFields<'writer> for EscapedFields {
     }
 }
 
+/// Escapes the control characters that JSON allows in strings. Each write must be a whole event.
+struct EscapedJson<W>(W);
+
+impl<W: Write> Write for EscapedJson<W> {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        self.0.write_all(printable_json(&String::from_utf8_lossy(event)).as_bytes()).map(|()| event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
 /// Reports why the process exits.
 pub(super) fn report_exit(reason: &dyn Display) {
     match FORMAT.get() {
@@ -71,7 +87,7 @@ pub(super) fn report_exit(reason: &dyn Display) {
             let message = reason.to_string();
             let line =
                 serde_json::json!({"timestamp": timestamp, "level": "ERROR", "message": message, "target": "klamm"});
-            eprintln!("{line}");
+            eprintln!("{}", printable_json(&line.to_string()));
         }
     }
 }
@@ -89,6 +105,13 @@ fn format_of_environment() -> Result<Format, String> {
 mod tests {
     use super::*;
     use std::sync::Arc;
+
+    #[test]
+    fn json_has_no_control_characters() {
+        let mut log = EscapedJson(Vec::new());
+        log.write_all("{\"group\":\"ö\u{9b}\u{2028}\"}\n".as_bytes()).unwrap();
+        assert_eq!(String::from_utf8(log.0).unwrap(), "{\"group\":\"ö\\u009b\\u2028\"}\n");
+    }
 
     #[test]
     fn a_value_cannot_begin_a_line_or_control_a_terminal() {

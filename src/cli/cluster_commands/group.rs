@@ -5,6 +5,7 @@ use super::group_lag::{groups, offsets_of};
 use super::group_offsets::{delete_offsets, export, import, seek};
 use super::output::{Output, Table, named, report_done};
 use super::{ClusterCommand, Confirmation, Failure, with_cluster};
+use crate::cli::printable;
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, check, text};
 use clap::Subcommand;
@@ -132,8 +133,8 @@ async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
 async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirmation) -> Result<(), Failure> {
     let mut preview = String::from("This deletes groups with their committed offsets:\n");
     for group in groups {
-        preview +=
-            &format!("  {group}: offsets of {}\n", plural(offsets_of(cluster, group).await?.1.len(), "partition"));
+        let partitions = plural(offsets_of(cluster, group).await?.1.len(), "partition");
+        preview += &format!("  {}: offsets of {partitions}\n", printable(group));
     }
     if !confirmation.confirm(&preview, "Delete these groups?")? {
         return Ok(());

@@ -153,7 +153,7 @@ async fn reset(
         table.row([topic.clone().into(), (*index).into(), from.into(), (*target).into()]);
     }
     output.print(&table)?;
-    let preview = format!("This resets the committed offsets of group {group}.");
+    let preview = format!("This resets the committed offsets of group {}.", printable(group));
     if confirmation.confirm(&preview, "Reset these offsets?")? {
         match kind {
             GroupKind::Consumer => commit(cluster, group, targets).await?,
@@ -187,7 +187,8 @@ pub(super) async fn delete_offsets(
         share_group::check_whole_topics(topics)?;
     }
     let count = partitions.iter().filter(|partition| committed.contains_key(*partition)).count();
-    let preview = format!("This deletes the committed offsets of group {group} for {}.", plural(count, "partition"));
+    let preview =
+        format!("This deletes the committed offsets of group {} for {}.", printable(group), plural(count, "partition"));
     if !confirmation.confirm(&preview, "Delete these offsets?")? {
         return Ok(());
     }

@@ -166,7 +166,7 @@ pub(super) struct Confirmation {
 impl Confirmation {
     /// Prints `preview`, then asks `question` unless `--yes` or `--dry-run` answers it. Returns whether to proceed.
     pub(super) fn confirm(self, preview: &str, question: &str) -> Result<bool, Failure> {
-        eprintln!("{}", preview.trim_end());
+        preview.trim_end().split('\n').for_each(|line| eprintln!("{}", printable(line)));
         if self.yes || self.dry_run {
             return Ok(self.yes);
         }

@@ -6,6 +6,7 @@
 
 use super::output::{Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, password_input, usage, with_cluster};
+use crate::cli::printable;
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use clap::Subcommand;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
@@ -85,9 +86,10 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 if deletions.is_empty() {
                     return Err(usage(format!("unknown user {user}: `klamm user list` lists all users")));
                 }
-                if confirmation
-                    .confirm(&format!("User {user} will no longer be able to log in."), "Delete this user?")?
-                {
+                if confirmation.confirm(
+                    &format!("User {} will no longer be able to log in.", printable(user)),
+                    "Delete this user?",
+                )? {
                     for credential in deletions {
                         alter(cluster, AlterUserScramCredentialsRequest::default().with_deletions(vec![credential]))
                             .await?;
