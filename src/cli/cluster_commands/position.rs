@@ -4,6 +4,7 @@ use super::{Failure, usage};
 use crate::client::{Cluster, OffsetSpec, Partition};
 use crate::types::{TimestampMs, moment};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A position that resolves to an offset in each partition.
@@ -36,7 +37,7 @@ impl Position {
             "stored" | "committed" => Position::Committed(0),
             _ if time.is_some() => Position::Spec(OffsetSpec::At(parse_time(time.unwrap_or_default())?)),
             number => match number.parse::<i64>() {
-                Ok(back) if back < 0 => Position::BeforeEnd(-back),
+                Ok(back) if back < 0 => Position::BeforeEnd(back.saturating_neg()),
                 Ok(offset) => Position::Offset(offset),
                 Err(_) => {
                     return Err(format!(
@@ -83,6 +84,11 @@ pub(super) async fn offsets_at(
 fn parse_time(text: &str) -> Result<i64, String> {
     let text = text.trim().trim_end_matches("ago").trim_end();
     if let Ok(milliseconds) = text.parse::<i64>() {
+        if let Some(meaning) = other_meaning(milliseconds) {
+            return Err(format!(
+                "time '{text}' looks like {meaning}: use milliseconds since 1970, or a time such as 2026-12-24T18:30"
+            ));
+        }
         // In the protocol, -1 is the end of a partition.
         return Ok(milliseconds.max(0));
     }
@@ -92,9 +98,31 @@ fn parse_time(text: &str) -> Result<i64, String> {
     })
 }
 
+/// What a number probably is, if it is a time in this century in another notation. As milliseconds, it would select all records or none.
+fn other_meaning(number: i64) -> Option<&'static str> {
+    const CENTURY_SECONDS: Range<i64> = 946_684_800..4_102_444_800;
+    if (20_000_101..21_000_101).contains(&number) {
+        return Some("a date");
+    }
+    let units = [(1, "seconds"), (1_000_000, "microseconds"), (1_000_000_000, "nanoseconds")];
+    units.into_iter().find(|(per_second, _)| CENTURY_SECONDS.contains(&(number / per_second))).map(|(_, unit)| unit)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_in_another_unit_is_refused() {
+        for (text, meaning) in [
+            ("@20261224", "a date"),
+            ("@1798137000", "seconds"),
+            ("s@1798137000000000", "microseconds"),
+            ("@1798137000000000000", "nanoseconds"),
+        ] {
+            assert!(Position::parse(text).unwrap_err().contains(&format!("like {meaning}")), "{text}");
+        }
+    }
 
     #[test]
     fn positions_have_several_forms() {
@@ -103,6 +131,8 @@ mod tests {
             ("end", Position::Spec(OffsetSpec::End)),
             ("7", Position::Offset(7)),
             ("-7", Position::BeforeEnd(7)),
+            ("-9223372036854775808", Position::BeforeEnd(i64::MAX)),
+            ("@1798137000000", Position::Spec(OffsetSpec::At(1_798_137_000_000))),
             ("stored", Position::Committed(0)),
             ("s@1500", Position::Spec(OffsetSpec::At(1500))),
             ("@-1", Position::Spec(OffsetSpec::At(0))),
