@@ -4,6 +4,7 @@
 
 use super::State;
 use crate::handlers::Fault;
+use crate::types::parse_duration;
 use crate::wire::api::APIS;
 use crate::wire::{ApiKey, ErrorCode, name_of};
 use axum::extract::Query;
@@ -62,7 +63,7 @@ fn parse_fault(text: &str) -> Result<Fault, String> {
     let errors = (-1..=i16::from(u8::MAX)).filter_map(ErrorCode::try_from_code);
     let mut known = errors.filter(|error| !matches!(error, ErrorCode::Unknown(_)));
     let error = known.find(|error| is_same_name(&name_of(error.code()), text));
-    error.map(Fault::Refuse).or_else(|| humantime::parse_duration(text).ok().map(Fault::Delay)).ok_or_else(|| {
+    error.map(Fault::Refuse).or_else(|| parse_duration(text).ok().map(Fault::Delay)).ok_or_else(|| {
         format!("fault={text:?} is unknown; use an error such as NOT_LEADER_OR_FOLLOWER, a delay such as 500ms, or disconnect")
     })
 }

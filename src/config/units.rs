@@ -1,6 +1,7 @@
 //! Parses the sizes and durations of Klamm's own keys, and those that users type for Kafka's settings.
 
 use super::{broker_table, topic_table};
+use crate::types::parse_duration;
 use std::time::Duration;
 
 /// Milliseconds of a duration such as `"7d"`, `"12h"` or `"1h 30m"`.
@@ -8,7 +9,7 @@ use std::time::Duration;
 /// # Errors
 /// The text is not a duration. The message shows valid ones.
 pub(super) fn milliseconds(text: &str) -> Result<i64, String> {
-    let duration: Duration = humantime::parse_duration(text).map_err(|_| {
+    let duration: Duration = parse_duration(text).map_err(|_| {
         format!("'{text}' is not a duration: write a number and a unit, such as \"250ms\", \"12h\" or \"7d\"")
     })?;
     i64::try_from(duration.as_millis()).map_err(|_| format!("'{text}' is too long"))
@@ -93,7 +94,7 @@ pub fn to_number(name: &str, value: &str) -> Option<String> {
     }
     let number = match unit {
         Unit::Time(unit) => {
-            let nanos = humantime::parse_duration(value).ok()?.as_nanos();
+            let nanos = parse_duration(value).ok()?.as_nanos();
             nanos.is_multiple_of(unit.as_nanos()).then(|| nanos / unit.as_nanos())?
         }
         Unit::Bytes => value.parse::<bytesize::ByteSize>().ok()?.0.into(),

@@ -5,11 +5,13 @@
 //! * the protocol's special values (−1, −2) are constants here, and are translated in `handlers`;
 //! * a [`TopicName`] always follows Kafka's naming rules.
 
+mod duration;
 mod group;
 mod moment;
 mod name;
 mod number;
 
+pub use duration::parse_duration;
 pub use group::{GroupId, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment};
 pub use name::{ClusterId, InvalidTopicName, TopicId, TopicName, TopicPartition, is_internal};

@@ -2,7 +2,7 @@
 //!
 //! Invariant: an offset from UTC is applied, or the text is refused.
 
-use super::TimestampMs;
+use super::{TimestampMs, parse_duration};
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::temporal::Pieces;
@@ -51,7 +51,7 @@ impl IsoTime {
 ///
 /// Times before 1970 become 0, because negative timestamps have special meanings in the protocol.
 pub fn moment(text: &str, now: TimestampMs) -> Option<TimestampMs> {
-    let milliseconds = match humantime::parse_duration(text) {
+    let milliseconds = match parse_duration(text) {
         Ok(ago) => now.0.saturating_sub(i64::try_from(ago.as_millis()).ok()?),
         Err(_) => i64::try_from(IsoTime::parse(text)?.nanos / NANOS_PER_MILLISECOND).ok()?,
     };

@@ -14,7 +14,7 @@ use crate::client::{
     topic_name,
 };
 use crate::record::BatchBuilder;
-use crate::types::{Offset, TimestampMs};
+use crate::types::{Offset, TimestampMs, parse_duration};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use futures_util::future::select_all;
@@ -61,8 +61,8 @@ pub(in crate::cli) struct Produce {
     /// Topic to write to [default: a temporary topic]
     topic: Option<String>,
     /// Run for this long.
-    #[arg(long, value_name = "TIME", default_value = "5s")]
-    time: humantime::Duration,
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
+    time: Duration,
     /// Set the size of a record.
     #[arg(long, value_name = "BYTES", default_value_t = 1000)]
     size: usize,
@@ -178,7 +178,7 @@ async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> R
     let interval = arguments.rate.map(|rate| Duration::from_secs_f64(count as f64 / rate));
     let (began, mut latencies, mut due) = (Instant::now(), Vec::new(), Instant::now());
     for (index, leader) in leaders.iter().cycle() {
-        if began.elapsed() >= *arguments.time {
+        if began.elapsed() >= arguments.time {
             break;
         }
         if let Some(interval) = interval {

@@ -7,6 +7,7 @@ use super::{
     with_cluster,
 };
 use crate::client::{Cluster, Destination, check, text};
+use crate::types::parse_duration;
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::{ApiVersionsRequest, DescribeLogDirsRequest};
 use std::process::ExitCode;
@@ -50,7 +51,7 @@ enum Command {
         /// Its node ID.
         id: i32,
         /// Wait this long for the cluster to become ready, such as 10min.
-        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         wait: Option<Duration>,
     },
     /// Replace the controllers of Apache Kafka by Klamm's, while the cluster runs.

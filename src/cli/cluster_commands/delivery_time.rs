@@ -3,7 +3,7 @@
 use super::{position, settings};
 use crate::cli::units;
 use crate::client::Cluster;
-use crate::types::{TimestampMs, moment};
+use crate::types::{TimestampMs, moment, parse_duration};
 use clap::Args;
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ enum DeliveryTime {
 
 impl DeliveryTime {
     fn parse(text: &str) -> Result<DeliveryTime, &'static str> {
-        let delay = humantime::parse_duration(text.strip_prefix('+').unwrap_or(text));
+        let delay = parse_duration(text.strip_prefix('+').unwrap_or(text));
         let time = match (delay, text.parse::<i64>()) {
             (Ok(delay), _) => i64::try_from(delay.as_millis()).ok().map(DeliveryTime::After),
             // Smaller numbers are probably seconds, or a delay without a unit.

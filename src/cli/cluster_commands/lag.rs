@@ -9,6 +9,7 @@ use super::{ConnectionOptions, Failure, position, share_group, with_cluster};
 use crate::cli::{FAILED, printable, units};
 use crate::client::{Cluster, Partition};
 use crate::config::Unit;
+use crate::types::parse_duration;
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
 use serde_json::Value;
@@ -74,7 +75,7 @@ impl Limit {
         if Unit::Time(Duration::from_secs(1)).ambiguity(text).is_some() {
             return Err("M is ambiguous: write a number of records such as 1000000, or a time such as 1min");
         }
-        let time = || humantime::parse_duration(text).map(Limit::Time).ok();
+        let time = || parse_duration(text).map(Limit::Time).ok();
         text.parse()
             .map(Limit::Records)
             .ok()

@@ -9,6 +9,7 @@ use crate::balance::{Goals, Move, Overview, plan};
 use crate::cli::FAILED;
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
+use crate::types::parse_duration;
 use bytesize::ByteSize;
 use clap::Args;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -36,7 +37,7 @@ pub(in crate::cli) struct Arguments {
     #[arg(long, value_name = "SIZE")]
     max_bytes: Option<ByteSize>,
     /// Keep running, and rebalance at this interval, such as 1h.
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "yes")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "yes")]
     every: Option<Duration>,
     #[command(flatten)]
     confirmation: Confirmation,

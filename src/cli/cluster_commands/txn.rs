@@ -3,6 +3,7 @@
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, position, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, text, topic_name};
+use crate::types::parse_duration;
 use crate::wire::ErrorCode;
 use clap::Subcommand;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -38,8 +39,8 @@ transaction.max.timeout.ms: a younger transaction may still be in use."
         #[arg(short, long)]
         topic: Option<String>,
         /// Show only transactions whose last record is at least this old.
-        #[arg(long, value_name = "TIME", default_value = "15min")]
-        older: humantime::Duration,
+        #[arg(long, value_name = "TIME", default_value = "15min", value_parser = parse_duration)]
+        older: Duration,
     },
     /// Abort a hanging transaction in one partition.
     Abort {
@@ -61,7 +62,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
         match &arguments.command {
             Command::List => list(cluster, output).await?,
             Command::Describe { id } => describe(cluster, output, id).await?,
-            Command::Hanging { topic, older } => hanging(cluster, output, topic.as_deref(), **older).await?,
+            Command::Hanging { topic, older } => hanging(cluster, output, topic.as_deref(), *older).await?,
             Command::Abort { topic, partition, producer_id, confirmation } => {
                 abort(cluster, topic, *partition, *producer_id, *confirmation).await?;
             }
