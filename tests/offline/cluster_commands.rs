@@ -321,3 +321,16 @@ fn klamm_dev_supports_tls_and_authenticates_its_users() {
     assert!(broker.wait().unwrap().success());
     assert!(!std::path::Path::new(authority).exists());
 }
+
+#[test]
+fn previews_escape_the_name_of_a_group() {
+    let broker = Broker::start();
+    let address = broker.address();
+    let group = "a\u{1b}[2J\nb";
+    output(address, &["topic", "create", "t", "-p", "1"], "");
+    output(address, &["group", "import", group, "-", "--yes"], "t,0,0");
+    for action in [&["seek", "--to", "end"][..], &["offset-delete", "-t", "t"], &["delete"]] {
+        let errors = klamm(address, &[&["group"][..], action, &[group, "--dry-run"]].concat(), "").errors;
+        assert!(errors.contains(r"a\u{1b}[2J\nb") && !errors.contains('\u{1b}'), "{errors:?}");
+    }
+}
