@@ -53,6 +53,7 @@ impl JsonRecord {
         for name in ["key", "value", "payload"] {
             restore_text(&mut object, line, name);
         }
+        restore_headers(&mut object, line);
         let key = take_bytes(&mut object, &["key"])?.flatten();
         let value = take_bytes(&mut object, &["value", "payload"])?;
         let headers = take_headers(&mut object)?;
@@ -80,6 +81,35 @@ fn restore_text(object: &mut Map<String, Value>, line: &[u8], name: &str) {
     if let Some(exact) = Json::field_text(line, name).and_then(|text| Json::parse(text).ok()) {
         *field = exact.to_string().into();
     }
+}
+
+/// Replaces headers with a list of names and texts, if they are an object or have other values. A `Value` would round their numbers, sort
+/// their names, and drop repeated ones.
+fn restore_headers(object: &mut Map<String, Value>, line: &[u8]) {
+    let is_exact = |items: &Vec<Value>| items.iter().all(|item| item.is_string() || item.is_null());
+    let Some(field) = object.get_mut("headers").filter(|field| !field.as_array().is_some_and(is_exact)) else { return };
+    let text = |value: Json| match value {
+        Json::Null => Value::Null,
+        Json::String(text) => text.into(),
+        other => other.to_string().into(),
+    };
+    let mut list: Vec<Value> = Vec::new();
+    match Json::field_text(line, "headers").and_then(|text| Json::parse(text).ok()) {
+        Some(Json::Array(items)) => {
+            // A name that is not a string stays invalid.
+            let is_valid = |at: usize, item: &Json| at % 2 == 1 || matches!(item, Json::String(_));
+            let items = items.into_iter().enumerate();
+            list.extend(items.map(|(at, item)| if is_valid(at, &item) { text(item) } else { Value::Null }));
+        }
+        Some(Json::Object(by_name)) => {
+            for (name, values) in by_name {
+                let values = if let Json::Array(values) = values { values } else { vec![values] };
+                list.extend(values.into_iter().flat_map(|value| [Value::from(name.as_str()), text(value)]));
+            }
+        }
+        _ => return,
+    }
+    *field = list.into();
 }
 
 /// Removes the headers. If some are not UTF-8, `headers_base64` has the exact bytes of all.
@@ -113,6 +143,7 @@ fn take_bytes(object: &mut Map<String, Value>, names: &[&str]) -> Result<Option<
             Value::String(text) if name.ends_with("_base64") => {
                 Some(BASE64_STANDARD.decode(text).map_err(|error| format!("{name} is not valid base64: {error}"))?)
             }
+            field if name.ends_with("_base64") && !field.is_null() => return Err(format!("{name} must be a string")),
             field => bytes(field),
         };
         if let Some((other, _)) = found.replace((name.clone(), bytes)) {
@@ -131,7 +162,7 @@ fn bytes(field: Value) -> Option<Vec<u8>> {
     }
 }
 
-/// Parses headers from a list of alternating names and values, or from an object with one value or a list of values for each name.
+/// Parses headers from a list of alternating names and values.
 fn headers(field: Value) -> Result<Vec<Header>, String> {
     let wrong = r#"headers must have the form ["name", "value", …]"#;
     match field {
@@ -144,13 +175,6 @@ fn headers(field: Value) -> Result<Vec<Header>, String> {
                 headers.push((name, bytes(value)));
             }
             Ok(headers)
-        }
-        Value::Object(by_name) => {
-            let values = |(name, values)| match values {
-                Value::Array(values) => values.into_iter().map(|value| (String::clone(&name), bytes(value))).collect(),
-                value => vec![(name, bytes(value))],
-            };
-            Ok(by_name.into_iter().flat_map(values).collect())
         }
         _ => Err(wrong.into()),
     }
@@ -206,6 +230,7 @@ mod tests {
             (r#"{"value":"x","headers":[1,"a"]}"#, "headers must"),
             (r#"{"value":"x","ts":"yesterday"}"#, "milliseconds"),
             (r#"{"value_base64":"?"}"#, "base64"),
+            (r#"{"value_base64":1234}"#, "must be a string"),
             (r#"{"value":"x""#, "JSON"),
         ] {
             let error = parsed(line).unwrap_err();
@@ -220,6 +245,18 @@ mod tests {
         let expected = [header("a", "1"), header("a", "2"), ("b".into(), None)];
         assert_eq!((&listed.headers[..], listed.timestamp), (&expected[..], Some(5)));
         assert_eq!(parsed(r#"{"value":"x","headers":{"a":["1","2"],"b":null}}"#).unwrap().headers, expected);
+    }
+
+    #[test]
+    fn headers_keep_their_digits_order_and_repeated_names() {
+        let expected = [("b", "123456789012345678901"), ("a", "1.10"), ("b", r#"{"z":1,"a":2}"#)];
+        let expected = expected.map(|(name, value)| (name.to_owned(), Some(value.as_bytes().to_vec())));
+        for headers in [
+            r#"["b",123456789012345678901,"a",1.10,"b",{"z":1,"a":2}]"#,
+            r#"{"b":123456789012345678901,"a":[1.10],"b":{"z":1,"a":2}}"#,
+        ] {
+            assert_eq!(parsed(&format!(r#"{{"value":"x","headers":{headers}}}"#)).unwrap().headers, expected);
+        }
     }
 
     #[test]
