@@ -13,6 +13,7 @@ mod avro;
 mod built_in;
 mod json;
 mod json_tree;
+mod proto_limits;
 mod proto_text;
 mod protobuf;
 mod registry;

@@ -2,12 +2,14 @@
 //! messages in every inner name.
 
 /// Of messages and of option values.
-const DEPTH_MAX: usize = 32;
+pub(super) const DEPTH_MAX: usize = 32;
 /// The parts of one name.
-const PARTS_MAX: usize = 32;
+pub(super) const PARTS_MAX: usize = 32;
 /// A name together with those of the messages around it.
-const NAME_BYTES_MAX: usize = 2000;
-const DECLARATIONS_MAX: usize = 50_000;
+pub(super) const NAME_BYTES_MAX: usize = 2000;
+pub(super) const DECLARATIONS_MAX: usize = 50_000;
+/// The reserved ranges of one message or enum, and those for its extensions.
+pub(super) const RANGES_MAX: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Excess {
@@ -17,6 +19,10 @@ pub(super) enum Excess {
     Name,
     #[error("it has more than {DECLARATIONS_MAX} declarations")]
     Declarations,
+    #[error("its full names together have more than {0} bytes")]
+    Names(usize),
+    #[error("a message or enum has overlapping ranges of numbers, or more than {RANGES_MAX} of them")]
+    Ranges,
     #[error("a comment contains /*")]
     NestedComment,
 }
@@ -48,7 +54,7 @@ pub(super) fn check(text: &str) -> Result<(), Excess> {
                     let outer = open.last().map_or(0, |(_, bytes)| *bytes);
                     open.push((if byte == b'{' { b'}' } else { b'>' }, outer + name_bytes));
                 }
-                declarations += usize::from(matches!(byte, b'{' | b';'));
+                declarations += usize::from(matches!(byte, b'{' | b';' | b','));
                 name_bytes = 0;
                 parts = 0;
             }

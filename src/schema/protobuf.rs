@@ -7,6 +7,7 @@
 //! Invariant: [`Guard`] checks each record before `prost-reflect` builds a tree of it.
 
 use super::json::{DEPTH_MAX, JsonText, too_deep};
+use super::proto_limits::Limits;
 use super::{built_in, proto_text};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -97,7 +98,7 @@ impl Schema {
             .filter(|text| serialized(text).is_none())
             .try_for_each(|text| proto_text::check(text))
             .map_err(|excess| excess.to_string())?;
-        let mut compiler = Compiler::with_file_resolver(Imports(files));
+        let mut compiler = Compiler::with_file_resolver(Imports { texts: files, limits: Limits::default() });
         compiler.open_file(ROOT).map_err(|error| error.to_string())?;
         let file = compiler.descriptor_pool().get_file_by_name(ROOT).ok_or("it is empty")?;
         let declares_map_entries = text.contains("map_entry") || serialized(text).is_some();
@@ -179,21 +180,25 @@ impl Message {
 }
 
 /// The texts of a schema and its references, by file name.
-struct Imports(HashMap<String, String>);
+struct Imports {
+    texts: HashMap<String, String>,
+    limits: Limits,
+}
 
 impl FileResolver for Imports {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
         if let Ok(file) = GoogleFileResolver::new().open_file(name) {
             return Ok(file);
         }
-        let Some(text) = self.0.get(name) else {
+        let Some(text) = self.texts.get(name) else {
             let text = built_in::text(name).ok_or_else(|| protox::Error::file_not_found(name))?;
             return File::from_source(name, &text);
         };
-        match serialized(text) {
-            Some(file) => Ok(File::from_file_descriptor_proto(FileDescriptorProto { name: Some(name.into()), ..file })),
-            None => File::from_source(name, text),
-        }
+        let file = match serialized(text) {
+            Some(file) => FileDescriptorProto { name: Some(name.into()), ..file },
+            None => File::from_source(name, text)?.file_descriptor_proto().clone(),
+        };
+        self.limits.admit(file).map(File::from_file_descriptor_proto).map_err(protox::Error::new)
     }
 }
 
