@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use super::raw::Client;
+
 /// The time a broker has to print its ready line.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -33,6 +35,8 @@ pub struct Broker {
 struct Ours {
     process: Child,
     directory: TempDir,
+    /// The command of the first start.
+    command: Command,
 }
 
 impl Broker {
@@ -56,21 +60,35 @@ impl Broker {
     }
 
     /// Runs this command, with its log in this directory. Returns the broker and its ready line.
-    pub fn start_by(directory: TempDir, command: Command) -> (Broker, String) {
-        let (process, address, ready) = launch(&directory, command);
-        let broker = Broker { address, ready: ready.clone(), ours: Some(Ours { process, directory }) };
+    pub fn start_by(directory: TempDir, mut command: Command) -> (Broker, String) {
+        let (process, address, ready) = launch(&directory, &mut command);
+        let broker = Broker { address, ready: ready.clone(), ours: Some(Ours { process, directory, command }) };
         (broker, ready)
     }
 
     /// Like [`Broker::start_in`], but returns the directory and the log if the process does not start.
     pub fn try_start_in(directory: TempDir, overrides: &[&str]) -> Result<Broker, (TempDir, String)> {
-        match try_launch(&directory, command(&directory.path().join(DATA), overrides)) {
-            Ok((process, address, ready)) => Ok(Broker { address, ready, ours: Some(Ours { process, directory }) }),
+        let command = command(&directory.path().join(DATA), overrides);
+        Broker::try_start_by(directory, command)
+    }
+
+    /// Like [`Broker::start_by`], but returns the directory and the log if the process does not start.
+    pub fn try_start_by(directory: TempDir, mut command: Command) -> Result<Broker, (TempDir, String)> {
+        match try_launch(&directory, &mut command) {
+            Ok((process, address, ready)) => {
+                Ok(Broker { address, ready, ours: Some(Ours { process, directory, command }) })
+            }
             Err(_) => {
                 let log = std::fs::read_to_string(log_path(&directory)).unwrap_or_default();
                 Err((directory, log))
             }
         }
+    }
+
+    /// Like [`Broker::start_by`], but does not wait for the ready line. The broker has no address.
+    pub fn spawn(directory: TempDir, mut command: Command) -> Broker {
+        let process = spawn(&directory, command.stdout(Stdio::null()));
+        Broker { address: String::new(), ready: String::new(), ours: Some(Ours { process, directory, command }) }
     }
 
     /// Like [`Broker::start_with`], but ignores `KLAMM_TEST_BOOTSTRAP`.
@@ -98,8 +116,7 @@ impl Broker {
         for name in &listeners[1..] {
             command.args(["--listen", &format!("{name}://127.0.0.1:0")]);
         }
-        let (process, address, ready) = launch(&directory, command);
-        Broker { address, ready, ours: Some(Ours { process, directory }) }
+        Broker::start_by(directory, command).0
     }
 
     /// `host:port` of the listener with this name.
@@ -127,6 +144,11 @@ impl Broker {
     /// `host:port` of the first listener.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Connects to the first listener.
+    pub fn client(&self) -> Client {
+        Client::connect(&self.address)
     }
 
     /// Whether the broker is Klamm. Tests check this where Klamm is deliberately stricter than Apache Kafka.
@@ -174,11 +196,34 @@ impl Broker {
         kill_process(Pid::from_child(&self.ours().process), signal).expect("the broker can be signalled");
     }
 
-    /// Restarts an ended process on the same data and returns its ready line.
+    /// Runs the command of the first start again, after the process has ended.
+    pub fn restart(&mut self) {
+        self.restart_with(&[]);
+    }
+
+    /// Like [`Broker::restart`], with further settings for this start.
+    pub fn restart_with(&mut self, overrides: &[&str]) {
+        let first = &self.ours().command;
+        let mut command = Command::new(first.get_program());
+        command.args(first.get_args()).args(overrides.iter().flat_map(|setting| ["--override", setting]));
+        command.envs(first.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        self.start_again_by(command);
+    }
+
+    /// Deletes the data of an ended process.
+    pub fn wipe(&self) {
+        std::fs::remove_dir_all(self.data()).expect("the data can be deleted");
+    }
+
+    /// Restarts an ended process on the same data with only these settings, and returns its ready line.
     pub fn start_again(&mut self, overrides: &[&str]) -> String {
+        self.start_again_by(command(&self.data(), overrides))
+    }
+
+    /// Runs this command in place of an ended process, and returns its ready line.
+    fn start_again_by(&mut self, mut command: Command) -> String {
         let ours = self.ours_mut();
-        let command = command(&ours.directory.path().join(DATA), overrides);
-        let (process, address, ready) = launch(&ours.directory, command);
+        let (process, address, ready) = launch(&ours.directory, &mut command);
         ours.process = process;
         self.address = address;
         self.ready.clone_from(&ready);
@@ -192,12 +237,7 @@ impl Broker {
 
     /// Like [`Broker::start_again_in_place`], with these settings.
     pub fn start_again_in_place_with(&mut self, overrides: &[&str]) -> String {
-        let address = self.address.clone();
-        let ours = self.ours_mut();
-        let (process, _, ready) =
-            launch(&ours.directory, command_at(&address, &ours.directory.path().join(DATA), overrides));
-        ours.process = process;
-        ready
+        self.start_again_by(command_at(&self.address, &self.data(), overrides))
     }
 
     /// The process ID. Only for a process started here.
@@ -261,7 +301,7 @@ fn log_path(directory: &TempDir) -> PathBuf {
 }
 
 /// Runs the command and waits for the ready line. Returns the process, its address and the line.
-fn launch(directory: &TempDir, command: Command) -> (Child, String, String) {
+fn launch(directory: &TempDir, command: &mut Command) -> (Child, String, String) {
     try_launch(directory, command).unwrap_or_else(|reason| {
         let log = std::fs::read_to_string(log_path(directory)).unwrap_or_default();
         panic!("the broker printed no ready line ({reason}); its log:\n{log}");
@@ -269,10 +309,8 @@ fn launch(directory: &TempDir, command: Command) -> (Child, String, String) {
 }
 
 /// Like [`launch`], but returns the exit status if the process ends without a ready line.
-fn try_launch(directory: &TempDir, mut command: Command) -> Result<(Child, String, String), String> {
-    let log = File::options().create(true).append(true).open(log_path(directory)).expect("the log can be opened");
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
-    let mut process = command.spawn().expect("the broker can be started");
+fn try_launch(directory: &TempDir, command: &mut Command) -> Result<(Child, String, String), String> {
+    let mut process = spawn(directory, command.stdout(Stdio::piped()));
     let output = process.stdout.take().expect("standard output is piped");
     let (sender, receiver) = mpsc::channel();
     // Continue reading after the ready line: the broker must not write to a closed pipe.
@@ -296,15 +334,23 @@ fn try_launch(directory: &TempDir, mut command: Command) -> Result<(Child, Strin
     }
 }
 
+fn spawn(directory: &TempDir, command: &mut Command) -> Child {
+    let log = File::options().create(true).append(true).open(log_path(directory)).expect("the log can be opened");
+    command.stdin(Stdio::null()).stderr(log).spawn().expect("the broker can be started")
+}
+
+/// Klamm's program, or the build that `KLAMM_TEST_BINARY` names, such as a release.
+pub fn program() -> Command {
+    Command::new(std::env::var("KLAMM_TEST_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_klamm").into()))
+}
+
 /// The command that starts a broker with this data directory on a free port.
 pub fn command(data: &Path, overrides: &[&str]) -> Command {
     command_at("127.0.0.1:0", data, overrides)
 }
 
 fn command_at(address: &str, data: &Path, overrides: &[&str]) -> Command {
-    // A different build of Klamm, such as a release.
-    let program = std::env::var("KLAMM_TEST_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_klamm").into());
-    let mut command = Command::new(program);
+    let mut command = program();
     command.args(["serve", "--listen", address, "--data-dir"]).arg(data);
     for setting in overrides {
         command.args(["--override", setting]);

@@ -6,9 +6,42 @@ use rcgen::{
 };
 use std::path::Path;
 use std::time::{Duration, SystemTime};
+use tempfile::TempDir;
 
 /// A certificate authority.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
+
+/// A directory with `authority.pem`, and with `node.pem` for all nodes of a cluster.
+pub struct NodeCertificates(TempDir);
+
+impl NodeCertificates {
+    /// For nodes on loopback.
+    pub fn new() -> NodeCertificates {
+        NodeCertificates::for_hosts(&["localhost", "127.0.0.1"])
+    }
+
+    pub fn for_hosts(names: &[impl ToString]) -> NodeCertificates {
+        let directory = tempfile::tempdir().expect("a temporary directory can be made");
+        let authority = Authority::new("authority");
+        std::fs::write(directory.path().join("authority.pem"), authority.pem()).expect("the file can be written");
+        authority.sign_broker_at(names, &directory.path().join("node.pem"), 90);
+        NodeCertificates(directory)
+    }
+
+    pub fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    /// The key store and the trust store of a node.
+    pub fn settings(&self) -> [String; 4] {
+        [
+            "ssl.keystore.type=PEM".into(),
+            format!("ssl.keystore.location={}/node.pem", self.path().display()),
+            "ssl.truststore.type=PEM".into(),
+            format!("ssl.truststore.location={}/authority.pem", self.path().display()),
+        ]
+    }
+}
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

@@ -9,6 +9,7 @@ pub mod batch;
 pub mod broker;
 pub mod certificates;
 pub mod cleaner;
+pub mod cluster;
 pub mod console;
 pub mod controller;
 pub mod damage;

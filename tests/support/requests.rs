@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
@@ -89,6 +91,18 @@ pub fn create_request(name: &TopicName, partitions: i32, configs: &[(&str, &str)
         .with_replication_factor(1)
         .with_configs(configs.iter().map(config).collect());
     CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(15000)
+}
+
+/// Creates one topic with a partition for each list of replicas.
+pub fn create_request_on(name: &TopicName, replicas: &[&[i32]], configs: &[(&str, &str)]) -> CreateTopicsRequest {
+    let assignment = |(index, ids): (i32, &&[i32])| {
+        let ids = ids.iter().map(|id| (*id).into()).collect();
+        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(ids)
+    };
+    let mut request = create_request(name, -1, configs);
+    request.topics[0].replication_factor = -1;
+    request.topics[0].assignments = (0..).zip(replicas).map(assignment).collect();
+    request
 }
 
 /// Requests metadata of these topics without creating them.

@@ -5,7 +5,7 @@
 //!   directory.
 
 use std::fs::File;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -15,6 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use super::java::Tools;
+use crate::support::cluster::reserve_port;
 use crate::support::memory_directory;
 use crate::support::process::run;
 use crate::support::raw::Client;
@@ -78,7 +79,8 @@ impl ApacheKafka {
     /// Like [`ApacheKafka::join`], for the cluster of the controller at this address.
     pub fn join_at(controller: &str, node_id: i32, directory: TempDir, settings: &[&str]) -> ApacheKafka {
         let tools = gather();
-        let ([port, ..], data) = (free_ports(), directory.path().join(DATA));
+        let port = reserve_port();
+        let data = directory.path().join(DATA);
         let text = format!(
             "node.id={node_id}\nprocess.roles=broker\ncontroller.quorum.bootstrap.servers={controller}\n\
              listeners=PLAINTEXT://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\nlog.dirs={}\n{}\n",
@@ -188,7 +190,8 @@ impl NewController {
     /// Formats the only controller of a cluster with these features.
     pub fn format(features: &[&str]) -> NewController {
         let tools = gather();
-        let (directory, [port, ..]) = (memory_directory::make(), free_ports());
+        let directory = memory_directory::make();
+        let port = reserve_port();
         let text = format!(
             "node.id=100\nprocess.roles=controller\ncontroller.quorum.bootstrap.servers=127.0.0.1:{port}\n\
              listeners=CONTROLLER://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\nlog.dirs={}\n",
@@ -227,7 +230,7 @@ fn format(tools: &Tools, directory: &TempDir, features: &[&str], more: &[&str]) 
 
 /// Writes the settings and returns the ports of the broker and the controller. Adds a listener INSIDE if the settings mention one.
 fn configure(directory: &TempDir, settings: &[&str]) -> [u16; 2] {
-    let [port, controller_port, inside_port] = free_ports();
+    let [port, controller_port, inside_port] = [(); 3].map(|()| reserve_port());
     let has_inside = settings.iter().any(|setting| setting.contains("INSIDE"));
     let inside = if has_inside { format!(",INSIDE://127.0.0.1:{inside_port}") } else { String::new() };
     let text = format!(
@@ -239,10 +242,4 @@ fn configure(directory: &TempDir, settings: &[&str]) -> [u16; 2] {
     );
     std::fs::write(directory.path().join(SETTINGS), text).expect("the settings can be written");
     [port, controller_port]
-}
-
-/// Free ports, chosen in advance because the quorum's configuration names the port.
-fn free_ports() -> [u16; 3] {
-    let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    listeners.map(|listener| listener.local_addr().expect("a listener has an address").port())
 }
