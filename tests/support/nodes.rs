@@ -1,6 +1,5 @@
 //! Controllers and brokers of Klamm on loopback, and replicated topics on them.
 
-use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
 
@@ -8,67 +7,40 @@ use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use tempfile::TempDir;
 
 use super::batch::Batch;
-use super::broker::{Broker, command};
+use super::broker::Broker;
+use super::cluster::{CONTROLLER, Cluster, Node};
 use super::process::{Finished, run};
 use super::raw::Client;
 use super::requests::{Topic, create_request, metadata_request, new_name, produce};
 use super::wait_until;
 
 pub const CONTROLLER_ID: &str = "node.id=100";
-
-pub const CONTROLLER_SETTINGS: [&str; 4] = [
-    CONTROLLER_ID,
-    "process.roles=controller",
-    "controller.listener.names=CONTROLLER",
-    "broker.session.timeout.ms=2000",
-];
-
+pub const CONTROLLER_SETTINGS: [&str; 1] = ["broker.session.timeout.ms=2000"];
+pub const BROKER_SETTINGS: [&str; 3] =
+    ["broker.heartbeat.interval.ms=300", "replica.lag.time.max.ms=2000", "group.initial.rebalance.delay.ms=0"];
+/// Short timeouts for nodes with both roles.
+pub const COMBINED_SETTINGS: [&str; 3] =
+    ["broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300", "controller.quorum.fetch.timeout.ms=1000"];
 pub const TOPIC_ALREADY_EXISTS: i16 = 36;
 
-/// Starts a controller at this address, with the data in this directory.
+/// A cluster with a separate controller and short timeouts.
+pub fn quick_cluster() -> Cluster {
+    Cluster::separate().on_controllers(CONTROLLER_SETTINGS).on_brokers(BROKER_SETTINGS)
+}
+
+/// Starts a controller like that of [`quick_cluster`] at this address, with the data in this directory.
 pub fn start_controller(directory: TempDir, address: &str, settings: &[&str]) -> Broker {
-    let command = controller_command(&directory, address, settings);
-    Broker::start_by(directory, command).0
+    Node::controller(CONTROLLER, address).in_directory(directory).set(CONTROLLER_SETTINGS).set(settings).start()
 }
 
-pub fn controller_command(directory: &TempDir, address: &str, settings: &[&str]) -> Command {
-    let mut command = command(&directory.path().join("data"), &[&CONTROLLER_SETTINGS[..], settings].concat());
-    // The last one counts.
-    listen(&mut command, &format!("CONTROLLER://{address}"));
-    command
-}
-
-/// Replaces the address of the listener in a command of `support`.
-pub fn listen(command: &mut Command, address: &str) {
-    let program = command.get_program().to_owned();
-    let arguments: Vec<_> = command.get_args().map(|argument| argument.to_owned()).collect();
-    let mut replaced = Command::new(program);
-    let mut is_address = false;
-    for argument in arguments {
-        if is_address {
-            replaced.arg(address);
-        } else {
-            replaced.arg(&argument);
-        }
-        is_address = argument == "--listen";
-    }
-    *command = replaced;
-}
-
-pub fn membership(id: i32, controller: &str) -> Vec<String> {
-    let settings = [
-        "process.roles=broker",
-        "broker.heartbeat.interval.ms=300",
-        "replica.lag.time.max.ms=2000",
-        "group.initial.rebalance.delay.ms=0",
-    ];
-    let own = [format!("node.id={id}"), format!("controller.quorum.bootstrap.servers={controller}")];
-    settings.map(str::to_owned).into_iter().chain(own).collect()
-}
-
+/// Starts a broker like those of [`quick_cluster`] for the controller at this address.
 pub fn start_broker(id: i32, controller: &str) -> Broker {
-    let settings = membership(id, controller);
-    Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>())
+    Node::broker(id, controller).set(BROKER_SETTINGS).start()
+}
+
+/// The settings of [`start_broker`].
+pub fn membership(id: i32, controller: &str) -> Vec<String> {
+    Node::broker(id, controller).set(BROKER_SETTINGS).settings()
 }
 
 pub fn partitions(client: &mut Client, topic: &Topic) -> Vec<MetadataResponsePartition> {
@@ -121,30 +93,6 @@ pub fn wait_until_in_sync(broker: &Broker, topic: &Topic, replicas: usize) {
     });
 }
 
-const QUICK: [&str; 3] =
-    ["broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300", "controller.quorum.fetch.timeout.ms=1000"];
-
-/// Free addresses for three controllers. Their ports are below those that the system gives to other tests.
-pub fn addresses(first_port: u16) -> [String; 3] {
-    let mut free = (first_port..).map(|port| format!("127.0.0.1:{port}")).filter(|at| TcpListener::bind(at).is_ok());
-    [(); 3].map(|()| free.next().expect("a port is free"))
-}
-
-pub fn voters(addresses: &[String]) -> String {
-    addresses.iter().zip(1..).map(|(address, id)| format!("{id}@{address}")).collect::<Vec<_>>().join(",")
-}
-
 pub fn klamm(arguments: &[&str]) -> Finished {
     run(Command::new(env!("CARGO_BIN_EXE_klamm")).args(arguments), b"", Duration::from_secs(30))
-}
-
-/// Starts three nodes at once, because none is ready without the others.
-pub fn start_all(prepare: impl Fn(usize, &TempDir, &mut Command) + Sync) -> [Broker; 3] {
-    let start = |id: usize| {
-        let directory = tempfile::tempdir().unwrap();
-        let mut command = command(&directory.path().join("data"), &QUICK);
-        prepare(id, &directory, command.args(["--node-id", &id.to_string()]));
-        Broker::start_by(directory, command).0
-    };
-    std::thread::scope(|scope| [1, 2, 3].map(|id| scope.spawn(move || start(id))).map(|node| node.join().unwrap()))
 }

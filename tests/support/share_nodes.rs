@@ -1,7 +1,7 @@
 //! Brokers and topics for share groups in a cluster.
 
 use super::broker::Broker;
-use super::nodes::{id_of, membership};
+use super::cluster::{Cluster, reserve_address};
 use super::raw::Client;
 use super::requests::{Topic, create_request, topic_name};
 
@@ -14,14 +14,9 @@ pub fn internal_topics(replicas: usize) -> Vec<String> {
     ["offsets.topic", "share.coordinator.state.topic"].into_iter().flat_map(of).chain([in_sync]).collect()
 }
 
-pub fn start_broker(id: i32, controller: &str, replicas: usize) -> Broker {
-    let settings = [membership(id, controller), internal_topics(replicas)].concat();
-    Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>())
-}
-
-pub fn start_again(broker: &mut Broker, controller: &str, replicas: usize) {
-    let settings = [membership(id_of(broker), controller), internal_topics(replicas)].concat();
-    broker.start_again_in_place_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+/// Starts a broker that keeps its address, because the members of the queue do not look for another one.
+pub fn start_broker(cluster: &Cluster, id: i32, replicas: usize) -> Broker {
+    cluster.node(id).listen(&reserve_address()).set(internal_topics(replicas)).start()
 }
 
 /// The topic of the queue and its dead-letter topic, each with one partition.

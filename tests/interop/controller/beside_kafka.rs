@@ -4,9 +4,8 @@ use kafka_protocol::messages::MetadataResponse;
 
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::broker::Broker;
-use crate::support::nodes::{
-    batch, controller_command, membership, replicated, start_broker, start_controller, wait_until_in_sync,
-};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::{batch, quick_cluster, replicated, wait_until_in_sync};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce, produce_request, values};
 use crate::support::{memory_directory, wait_until};
@@ -35,12 +34,10 @@ fn write(broker: &Broker, topic: &Topic, value: &str) {
 
 #[test]
 fn a_broker_of_apache_kafka_replicates_and_survives_a_restart_of_the_controller() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut command = controller_command(&directory, "127.0.0.1:0", &[]);
-    command.env("CLUSTER_ID", CLUSTER_ID);
-    let (mut controller, _) = Broker::start_by(directory, command);
+    let cluster = quick_cluster();
+    let mut controller = cluster.node(CONTROLLER).env("CLUSTER_ID", CLUSTER_ID).start();
     let address = controller.address().to_owned();
-    let ours = start_broker(1, &address);
+    let ours = cluster.node(1).start();
     let kafka = ApacheKafka::join_at(&address, KAFKA_ID, memory_directory::make(), &[]);
 
     let topic = replicated(&[&ours], 2);
@@ -50,7 +47,7 @@ fn a_broker_of_apache_kafka_replicates_and_survives_a_restart_of_the_controller(
     write(&ours, &topic, "first");
 
     controller.kill();
-    let controller = start_controller(controller.into_directory(), &address, &[]);
+    controller.restart();
     let later = replicated(&[&ours], 2);
     write(&ours, &later, "after the restart");
 
@@ -73,11 +70,9 @@ fn a_broker_of_apache_kafka_replicates_and_survives_a_restart_of_the_controller(
 
 #[test]
 fn after_a_crash_of_both_brokers_the_longer_log_of_apache_kafka_wins() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut command = controller_command(&directory, "127.0.0.1:0", &[]);
-    command.env("CLUSTER_ID", CLUSTER_ID);
-    let (controller, _) = Broker::start_by(directory, command);
-    let mut ours = start_broker(1, controller.address());
+    let cluster = quick_cluster();
+    let controller = cluster.node(CONTROLLER).env("CLUSTER_ID", CLUSTER_ID).start();
+    let mut ours = cluster.node(1).start();
     let kafka = ApacheKafka::join_at(controller.address(), KAFKA_ID, memory_directory::make(), &[]);
     let topic = replicated(&[&ours], 2);
     write(&ours, &topic, "first");
@@ -94,8 +89,7 @@ fn after_a_crash_of_both_brokers_the_longer_log_of_apache_kafka_wins() {
     // Both start as after a power failure.
     std::fs::remove_file(data.join(".kafka_cleanshutdown")).unwrap();
     std::fs::remove_file(ours.data().join("klamm.boot")).unwrap();
-    let settings = membership(1, controller.address());
-    ours.start_again(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    ours.restart();
     let kafka = ApacheKafka::join_at(controller.address(), KAFKA_ID, directory, &[]);
 
     for partition in 0..3 {

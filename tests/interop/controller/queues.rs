@@ -8,23 +8,22 @@ use kafka_protocol::messages::{
 
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::broker::Broker;
+use crate::support::cluster::CONTROLLER;
 use crate::support::memory_directory;
-use crate::support::nodes::{controller_command, partitions, wait_until_in_sync};
+use crate::support::nodes::{partitions, quick_cluster, wait_until_in_sync};
 use crate::support::queue::{Copies, Queue, SELECTING, create_group, settings};
 use crate::support::random::seed;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, text};
-use crate::support::share_nodes::{GROUP, internal_topics, start_again, start_broker, state_topic, topics};
+use crate::support::share_nodes::{GROUP, internal_topics, start_broker, state_topic, topics};
 use crate::support::share_session::settings_request;
 use crate::support::wait_until;
 
 #[test]
 fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut command = controller_command(&directory, "127.0.0.1:0", &["broker.session.timeout.ms=9000"]);
-    command.env("CLUSTER_ID", CLUSTER_ID);
-    let (controller, _) = Broker::start_by(directory, command);
-    let mut ours = start_broker(1, controller.address(), 2);
+    let cluster = quick_cluster().on_controllers(["broker.session.timeout.ms=9000"]);
+    let controller = cluster.node(CONTROLLER).env("CLUSTER_ID", CLUSTER_ID).start();
+    let mut ours = start_broker(&cluster, 1, 2);
     let feature =
         FeatureUpdateKey::default().with_feature(text("share.version")).with_max_version_level(2).with_upgrade_type(1);
     let upgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![feature]);
@@ -49,7 +48,7 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
             // Apache Kafka leads and coordinates everything.
             assert!(ours.stop().0.success());
             progress();
-            start_again(&mut ours, controller.address(), 2);
+            ours.restart();
             all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
             // Each of them leads the partition whose state the other one coordinates.
             for (led, coordinated) in [([1, 2], [2, 1]), ([2, 1], [1, 2])] {

@@ -2,30 +2,18 @@
 
 use crate::external::commands::METADATA_QUORUM;
 use crate::external::java::Tools;
-use crate::support::nodes::{addresses, klamm, listen, replicated, start_all, voters, wait_until_in_sync, write};
+use crate::support::cluster::{Cluster, Node, concurrently};
+use crate::support::nodes::{COMBINED_SETTINGS, klamm, replicated, wait_until_in_sync, write};
 use crate::support::wait_until;
 
 #[test]
 fn kafka_metadata_quorum_adds_and_removes_voters_of_a_formatted_cluster() {
     let tools = Tools::gather();
-    let addresses = addresses(22_000);
-    let [mut one, two, three] = start_all(|id, directory, command| {
-        let (data, file) = (directory.path().join("data"), directory.path().join("server.properties"));
-        let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", addresses[id - 1]);
-        let settings = format!(
-            "node.id={id}\nprocess.roles=broker,controller\nlisteners={listeners}\ncontroller.listener.names=CONTROLLER\n\
-             controller.quorum.bootstrap.servers={}\nlog.dirs={}\n",
-            addresses.join(","),
-            data.display()
-        );
-        std::fs::write(&file, settings).unwrap();
-        if id < 3 {
-            let first = format!("{}:MvDxzVmcRsaTz33bUuRU6A", voters(&addresses[..2]));
-            let format = ["format", "--cluster-id", "ours", "--initial-controllers", &first, "--config"];
-            klamm(&[&format[..], &[file.to_str().unwrap()]].concat()).expect_success("klamm format");
-        }
-        listen(command.arg("--config").arg(file), &listeners);
-    });
+    let cluster = Cluster::dynamic().on_all(COMBINED_SETTINGS);
+    let first =
+        format!("1@{},2@{}:MvDxzVmcRsaTz33bUuRU6A", cluster.controller_address(1), cluster.controller_address(2));
+    let formatted = |id| cluster.node(id).format(&["--cluster-id", "ours", "--initial-controllers", &first]);
+    let [mut one, two, three] = concurrently([formatted(1), formatted(2), cluster.node(3).with_file()], Node::start);
     let session = tools.session(&two);
     let roles = || {
         let described = session.output(METADATA_QUORUM, &["describe", "--replication"]);
@@ -42,7 +30,7 @@ fn kafka_metadata_quorum_adds_and_removes_voters_of_a_formatted_cluster() {
     session.output(METADATA_QUORUM, &add);
     assert!(session.expect_failure(METADATA_QUORUM, &add).contains("DuplicateVoterException"));
     let remove = ["remove-controller", "--controller-id", "1", "--controller-directory-id", &roles()[0].1];
-    let at_controller = [&["--bootstrap-controller", &addresses[2]], &remove[..]].concat();
+    let at_controller = [&["--bootstrap-controller", cluster.controller_address(3)], &remove[..]].concat();
     session.run_as_given(METADATA_QUORUM, &at_controller).expect_success("remove-controller");
     wait_until("the founder is an observer", || votes() == [false, true, true]);
 

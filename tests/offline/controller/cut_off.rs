@@ -7,10 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest};
 
-use crate::support::broker::{Broker, DATA, command};
-use crate::support::nodes::{
-    batch, membership, partitions, replicated, start_broker, start_controller, wait_until_in_sync, write,
-};
+use crate::support::broker::Broker;
+use crate::support::cluster::{CONTROLLER, Node};
+use crate::support::nodes::{BROKER_SETTINGS, batch, partitions, quick_cluster, replicated, wait_until_in_sync, write};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce_request};
 use crate::support::{readiness, wait_until};
@@ -29,7 +28,7 @@ impl Proxied {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("the listener is bound").to_string();
         let advertised = format!("advertised.listeners=CONTROLLER://{address}");
-        let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[&advertised]);
+        let controller = quick_cluster().node(CONTROLLER).set([advertised]).start();
         let is_cut = Arc::new(AtomicBool::new(false));
         let (target, cut) = (controller.address().to_owned(), is_cut.clone());
         std::thread::spawn(move || {
@@ -44,6 +43,10 @@ impl Proxied {
         });
         Proxied { controller, address, is_cut }
     }
+
+    fn broker(&self, id: i32) -> Node {
+        Node::broker(id, &self.address).set(BROKER_SETTINGS)
+    }
 }
 
 /// Copies bytes until a request has the client id of broker 1 during a cut.
@@ -56,13 +59,6 @@ fn copy(mut from: TcpStream, mut to: TcpStream, is_cut: &AtomicBool) {
         }
     }
     let _ = to.shutdown(Shutdown::Both);
-}
-
-fn start_with_console(id: i32, controller: &str) -> Broker {
-    let (directory, settings) = (tempfile::tempdir().unwrap(), membership(id, controller));
-    let mut command = command(&directory.path().join(DATA), &settings.iter().map(String::as_str).collect::<Vec<_>>());
-    command.args(["--admin-listen", "127.0.0.1:0"]);
-    Broker::start_by(directory, command).0
 }
 
 /// A partition that broker 1 leads.
@@ -79,7 +75,7 @@ fn write_to_leader_alone(broker: &Broker, topic: &Topic, index: i32) -> i16 {
 #[test]
 fn a_replaced_leader_learns_from_other_brokers_and_sends_clients_on() {
     let mut proxied = Proxied::start();
-    let brokers = [1, 2, 3].map(|id| start_with_console(id, &proxied.address));
+    let brokers = [1, 2, 3].map(|id| proxied.broker(id).with_console().start());
     let [one, two, three] = &brokers;
     let topic = replicated(&[one], 3);
     wait_until_in_sync(one, &topic, 3);
@@ -110,13 +106,13 @@ fn a_replaced_leader_learns_from_other_brokers_and_sends_clients_on() {
 #[test]
 fn a_broker_that_starts_without_a_controller_takes_records_only_if_it_is_the_only_replica() {
     let proxied = Proxied::start();
-    let [mut one, two, three] = [1, 2, 3].map(|id| start_broker(id, &proxied.address));
+    let [mut one, two, three] = [1, 2, 3].map(|id| proxied.broker(id).start());
     let [shared, own] = [3, 1].map(|replicas| replicated(&[&one], replicas));
     wait_until_in_sync(&one, &shared, 3);
     let [shared_index, own_index] = [&shared, &own].map(|topic| led_by_first(&one, topic));
     proxied.is_cut.store(true, Ordering::Relaxed);
     one.kill();
-    one.start_again(&membership(1, &proxied.address).iter().map(String::as_str).collect::<Vec<_>>());
+    one.restart();
     assert_eq!(led_by_first(&one, &shared), shared_index, "the stored metadata is old");
     assert_eq!(write_to_leader_alone(&one, &shared, shared_index), NOT_LEADER);
     assert_eq!(write_to_leader_alone(&one, &own, own_index), 0);
@@ -133,10 +129,7 @@ fn a_broker_that_starts_without_a_controller_takes_records_only_if_it_is_the_onl
 fn a_fenced_broker_lists_itself_in_metadata() {
     let proxied = Proxied::start();
     // After it was fenced, its next heartbeat comes too late for this test.
-    let mut settings = membership(1, &proxied.address);
-    settings.retain(|setting| !setting.starts_with("broker.heartbeat"));
-    settings.push("broker.heartbeat.interval.ms=600000".into());
-    let broker = Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    let broker = proxied.broker(1).set(["broker.heartbeat.interval.ms=600000"]).start();
     let mut client = Client::connect(broker.address());
     wait_until("the broker is fenced", || client.call(&DescribeClusterRequest::default(), 1).brokers.is_empty());
     let listed = client.call(&metadata_request(&[]), 12).brokers;

@@ -8,7 +8,8 @@ use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryDat
 use rustix::process::Signal;
 
 use crate::controller::own_controller::start_with_controller;
-use crate::support::nodes::{start_broker, start_controller};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::quick_cluster;
 use crate::support::raw::Client;
 use crate::support::requests::{create_request, new_name, text};
 
@@ -16,9 +17,8 @@ use crate::support::requests::{create_request, new_name, text};
 fn a_request_is_not_repeated_while_a_slow_controller_has_it() {
     /// Longer than a broker waits for the responses to its own requests.
     const PAUSE: Duration = Duration::from_millis(6500);
-    let settings = ["broker.session.timeout.ms=30000"];
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &settings);
-    let broker = start_broker(1, controller.address());
+    let cluster = quick_cluster().on_controllers(["broker.session.timeout.ms=30000"]);
+    let [controller, broker] = cluster.start([CONTROLLER, 1]);
     // Concurrent requests leave the broker with idle connections, on which the next request reaches the controller at once.
     let mut clients = [(); 4].map(|()| Client::connect(broker.address()));
     clients.iter_mut().for_each(|client| client.send(&create_request(&new_name(), 1, &[]), 7));

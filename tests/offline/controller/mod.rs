@@ -20,9 +20,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::support::broker::Broker;
-use crate::support::nodes::{
-    CONTROLLER_ID, id_of, membership, partitions, replicated, start_broker, start_controller, wait_until_in_sync, write,
-};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::{CONTROLLER_ID, id_of, partitions, quick_cluster, replicated, wait_until_in_sync, write};
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, new_name, new_producer, values, wait_until_led};
@@ -44,9 +43,7 @@ fn describe_without_a_leader(broker: &Broker, topic: &Topic) {
 
 #[test]
 fn three_brokers_replicate_while_a_broker_and_the_controller_are_killed() {
-    let mut controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let address = controller.address().to_owned();
-    let mut brokers = [1, 2, 3].map(|id| start_broker(id, &address));
+    let [mut controller, mut brokers @ ..] = quick_cluster().start([CONTROLLER, 1, 2, 3]);
     let [one, two, three] = &brokers;
     let topic = replicated(&[one, two, three], 3);
     wait_until_in_sync(one, &topic, 3);
@@ -60,14 +57,13 @@ fn three_brokers_replicate_while_a_broker_and_the_controller_are_killed() {
         partitions.iter().all(|partition| [1, 2].contains(&partition.leader_id.0) && partition.isr_nodes.len() == 2)
     });
     write(&[one, two], &topic, "second");
-    let settings = membership(3, &address);
-    brokers[2].start_again(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    brokers[2].restart();
     let [one, two, three] = &brokers;
     wait_until_in_sync(one, &topic, 3);
 
     controller.kill();
     write(&[one, two, three], &topic, "without a controller");
-    let controller = start_controller(controller.into_directory(), &address, &[]);
+    controller.restart();
     let later = replicated(&[two], 2);
     write(&[one, two, three], &later, "after the restart");
     write(&[one, two, three], &topic, "third");
@@ -82,7 +78,6 @@ fn three_brokers_replicate_while_a_broker_and_the_controller_are_killed() {
     }
     let ids = brokers.each_ref().map(|broker| new_producer(&mut Client::connect(broker.address())));
     assert!(ids[0] != ids[1] && ids[1] != ids[2] && ids[0] != ids[2], "{ids:?}");
-    drop(controller);
 }
 
 #[test]
@@ -98,15 +93,14 @@ fn a_directory_belongs_to_one_role() {
     assert!(message.contains("belongs to a broker. A controller needs a data directory of its own"), "{message}");
     drop(Broker::start_in(directory, &[CONTROLLER_ID]));
 
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let [controller] = quick_cluster().start([CONTROLLER]);
     let (_, message) = refused(controller.into_directory(), &[CONTROLLER_ID]);
     assert!(message.contains("belongs to the controller of a cluster. Set process.roles=controller"), "{message}");
 }
 
 #[test]
 fn a_topic_of_one_replica_is_created_automatically() {
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &["num.partitions=2"]);
-    let broker = start_broker(1, controller.address());
+    let [_controller, broker] = quick_cluster().on_controllers(["num.partitions=2"]).start([CONTROLLER, 1]);
     let name = new_name();
     let mut client = Client::connect(broker.address());
     client.call(&metadata_request(&[&name]).with_allow_auto_topic_creation(true), 12);

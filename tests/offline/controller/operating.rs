@@ -4,16 +4,16 @@ use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
-use crate::support::nodes::{start_broker, start_controller};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::quick_cluster;
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
-use crate::support::requests::{create_request, topic_name};
+use crate::support::requests::{create_request_on, topic_name};
 use crate::support::wait_until;
 
 fn klamm(brokers: &str, line: &str, timeout: Duration) -> Finished {
@@ -42,20 +42,13 @@ fn expect_healthy(broker: &Broker) {
 
 /// Creates a topic with a partition for each list of replicas.
 fn create(broker: &Broker, name: &str, replicas: &[&[i32]], settings: &[(&str, &str)]) {
-    let mut request = create_request(&topic_name(name), -1, settings);
-    request.topics[0].replication_factor = -1;
-    let assignments = (0..).zip(replicas).map(|(index, ids)| {
-        let ids = ids.iter().copied().map(BrokerId).collect();
-        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(ids)
-    });
-    request.topics[0].assignments = assignments.collect();
+    let request = create_request_on(&topic_name(name), replicas, settings);
     assert_eq!(Client::connect(broker.address()).call(&request, 7).topics[0].error_code, 0);
 }
 
 #[test]
 fn health_names_a_frozen_broker_its_partitions_and_a_lost_controller() {
-    let mut controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let [one, two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    let [mut controller, one, two] = quick_cluster().start([CONTROLLER, 1, 2]);
     create(&one, "alone", &[&[2]], &[]);
     create(&one, "strict", &[&[1, 2]], &[("min.insync.replicas", "2")]);
     create(&one, "lenient", &[&[1, 2]], &[]);
@@ -79,21 +72,20 @@ fn health_names_a_frozen_broker_its_partitions_and_a_lost_controller() {
 
 #[test]
 fn health_does_not_blame_a_new_disk_whose_replica_waits_for_a_leader() {
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let [mut one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    let [_controller, mut one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
     create(&one, "a", &[&[1, 2]], &[]);
     expect_healthy(&one);
     one.kill();
     two.kill();
-    let two = start_broker(2, controller.address());
+    two.wipe();
+    two.restart();
     let output = expect_ill(two.address(), &["broker 1 is down", "offline, without a leader: a-0"]);
     assert!(!output.contains("broker 2"), "{output}");
 }
 
 #[test]
 fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered() {
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let [one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
     create(&one, "a", &[&[1], &[1], &[1]], &[("leader.replication.throttled.replicas", "*")]);
     expect_healthy(&one);
     let refused = cluster(&one, "unregister 2");

@@ -4,16 +4,16 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::{DeleteTopicsRequest, FindCoordinatorRequest, GroupId, OffsetFetchRequest};
 use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
-use crate::support::nodes::{membership, partitions, start_broker, start_controller, wait_until_in_sync, write};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::{partitions, quick_cluster, wait_until_in_sync, write};
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{
-    Topic, commit_request, create_request, fetch, metadata_request, new_name, set, topic_name, values,
+    Topic, commit_request, create_request_on, fetch, metadata_request, new_name, set, topic_name, values,
 };
 use crate::support::wait_until;
 
@@ -27,8 +27,7 @@ struct Cluster {
 
 impl Cluster {
     fn start() -> Cluster {
-        let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-        let brokers = [1, 2, 3].map(|id| start_broker(id, controller.address()));
+        let [controller, brokers @ ..] = quick_cluster().start([CONTROLLER, 1, 2, 3]);
         Cluster { controller, brokers }
     }
 
@@ -40,10 +39,7 @@ impl Cluster {
     fn create(&self, settings: &[(&str, &str)]) -> Topic {
         let mut client = Client::connect(self.broker(1).address());
         let name = new_name();
-        let mut request = create_request(&name, -1, &[settings, &[("min.insync.replicas", "2")]].concat());
-        request.topics[0].replication_factor = -1;
-        let replicas = [3, 1, 2].map(Into::into).to_vec();
-        request.topics[0].assignments = vec![CreatableReplicaAssignment::default().with_broker_ids(replicas)];
+        let request = create_request_on(&name, &[&[3, 1, 2]], &[settings, &[("min.insync.replicas", "2")]].concat());
         let created = client.call(&request, 7).topics.remove(0);
         assert_eq!(created.error_code, 0, "{:?}", created.error_message);
         wait_until("the topic is known", || client.call(&metadata_request(&[&name]), 12).topics[0].error_code == 0);
@@ -64,8 +60,7 @@ impl Cluster {
     }
 
     fn start_again(&mut self, id: usize) {
-        let settings = membership(i32::try_from(id).unwrap(), self.controller.address());
-        self.brokers[id - 1].start_again(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+        self.brokers[id - 1].restart();
     }
 
     fn leader(&self, topic: &Topic) -> i32 {
@@ -111,7 +106,7 @@ fn the_longest_log_wins_against_the_last_leader_with_an_empty_disk() {
     cluster.kill(2, &topic, 1);
     cluster.brokers[2].kill();
     cluster.reboot(2);
-    fs::remove_dir_all(cluster.broker(3).data()).unwrap();
+    cluster.broker(3).wipe();
     cluster.start_again(3);
     cluster.start_again(1);
     cluster.wait_for_warning();
@@ -246,12 +241,7 @@ fn commands_answer_with_what_is_known_while_a_partition_is_offline() {
     let mut cluster = Cluster::start();
     let mut client = Client::connect(cluster.broker(1).address());
     let name = new_name();
-    let mut request = create_request(&name, -1, &[]);
-    request.topics[0].replication_factor = -1;
-    let on = |index: i32, broker: i32| {
-        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(vec![broker.into()])
-    };
-    request.topics[0].assignments = vec![on(0, 3), on(1, 1)];
+    let request = create_request_on(&name, &[&[3], &[1]], &[]);
     let topic = Topic { name, id: client.call(&request, 7).topics[0].topic_id };
     wait_until("the topic is known", || client.call(&metadata_request(&[&topic.name]), 12).topics[0].error_code == 0);
     cluster.brokers[2].kill();

@@ -1,29 +1,22 @@
 //! A standalone broker that other brokers join: it is also the controller of their cluster.
 
-use std::process::Command;
-
-use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use tempfile::TempDir;
 
-use crate::support::broker::{Broker, command};
-use crate::support::nodes::{batch, listen, replicated, start_broker, wait_until_in_sync, write};
+use crate::support::broker::Broker;
+use crate::support::cluster::{Node, Role, reserve_address};
+use crate::support::nodes::{batch, replicated, start_broker, wait_until_in_sync, write};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, fetch, new_name, produce, values, wait_until_led};
+use crate::support::requests::{
+    Topic, create_request, create_request_on, fetch, new_name, produce, values, wait_until_led,
+};
 
 const SETTINGS: [&str; 3] =
     ["controller.listener.names=CONTROLLER", "broker.session.timeout.ms=2000", "replica.lag.time.max.ms=2000"];
 
-/// The command for a broker whose controller has a listener at this address.
-fn with_controller(directory: &TempDir, address: &str) -> Command {
-    let mut command = command(&directory.path().join("data"), &SETTINGS);
-    listen(&mut command, &format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{address}"));
-    command
-}
-
+/// Starts a broker whose controller has a listener at this address.
 pub fn start_with_controller(directory: TempDir, address: &str) -> Broker {
-    let command = with_controller(&directory, address);
-    Broker::start_by(directory, command).0
+    Node::new(1).in_directory(directory).listen(&Role::Both.listeners("127.0.0.1:0", address)).set(SETTINGS).start()
 }
 
 fn read(broker: &Broker, topic: &Topic, partition: i32) -> Vec<String> {
@@ -40,8 +33,8 @@ fn others_join_a_standalone_broker_and_leave_it() {
     let old = Topic { name, id };
     assert_eq!(produce(&mut client, 9, &old, 0, batch("alone")).error_code, 0);
 
-    let one = start_with_controller(broker.into_directory(), "127.0.0.1:0");
-    let controller = one.address_of("CONTROLLER");
+    let controller = reserve_address();
+    let mut one = start_with_controller(broker.into_directory(), &controller);
     let two = start_broker(2, &controller);
     let shared = replicated(&[&one, &two], 2);
     wait_until_in_sync(&one, &shared, 2);
@@ -49,9 +42,8 @@ fn others_join_a_standalone_broker_and_leave_it() {
     assert_eq!(read(&one, &old, 0), ["alone"]);
 
     // Broker and controller fail together. The other broker leads when they are back, or earlier.
-    let mut one = one;
     one.kill();
-    let one = start_with_controller(one.into_directory(), &controller);
+    one.restart();
     wait_until_in_sync(&two, &shared, 2);
     write(&[&one, &two], &shared, "again");
     assert_eq!(read(&one, &old, 0), ["alone"]);
@@ -85,10 +77,7 @@ fn a_broker_is_standalone_again_when_the_others_have_left() {
 /// Creates a topic with one partition, on broker 1.
 fn on_first_broker(client: &mut Client) -> Topic {
     let name = new_name();
-    let mut request = create_request(&name, -1, &[]);
-    request.topics[0].replication_factor = -1;
-    request.topics[0].assignments = vec![CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(1)])];
-    assert_eq!(client.call(&request, 7).topics[0].error_code, 0);
+    assert_eq!(client.call(&create_request_on(&name, &[&[1]], &[]), 7).topics[0].error_code, 0);
     let id = wait_until_led(client, &name).topic_id;
     Topic { name, id }
 }

@@ -1,17 +1,19 @@
 //! Share groups in a cluster: leaders and share coordinators change under load.
 
-use crate::support::nodes::{id_of, partitions, start_controller, wait_until_in_sync};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::{id_of, partitions, quick_cluster, wait_until_in_sync};
 use crate::support::queue::{Queue, create_group, settings};
 use crate::support::random::seed;
 use crate::support::raw::Client;
-use crate::support::share_nodes::{GROUP, start_again, start_broker, state_topic, topics};
+use crate::support::share_nodes::{GROUP, start_broker, state_topic, topics};
 use crate::support::share_session::settings_request;
 use crate::support::wait_until;
 
 #[test]
 fn delays_and_order_per_key_hold_while_leaders_and_share_coordinators_are_killed() {
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let mut nodes = [1, 2, 3].map(|id| start_broker(id, controller.address(), 3));
+    let cluster = quick_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let mut nodes = [1, 2, 3].map(|id| start_broker(&cluster, id, 3));
     let [topic, dead_letters] = &topics(&nodes[0], 3);
     let brokers = &nodes.each_ref().map(|node| node.address().to_owned());
     create_group(brokers, GROUP, topic, &settings(dead_letters, true));
@@ -24,15 +26,16 @@ fn delays_and_order_per_key_hold_while_leaders_and_share_coordinators_are_killed
             let node = nodes.iter_mut().find(|node| id_of(node) == leader).expect("the partition has a leader");
             node.kill();
             progress();
-            start_again(node, controller.address(), 3);
+            node.restart();
         }
     });
 }
 
 #[test]
 fn every_broker_refuses_a_dead_letter_topic_that_the_group_reads() {
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let nodes = [1, 2].map(|id| start_broker(id, controller.address(), 2));
+    let cluster = quick_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let nodes = [1, 2].map(|id| start_broker(&cluster, id, 2));
     let [_, dead_letters] = &topics(&nodes[0], 2);
     create_group(&nodes.each_ref().map(|node| node.address().to_owned()), "support", dead_letters, &[]);
     for node in &nodes {

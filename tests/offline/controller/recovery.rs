@@ -1,6 +1,5 @@
 //! The procedures of docs/recovery.md, and first starts that must not found a second cluster.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -8,8 +7,9 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::support::broker::{Broker, DATA, command};
+use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently, reserve_address};
 use crate::support::nodes::{
-    controller_command, id_of, listen, membership, partitions, replicated, start_broker, start_controller,
+    CONTROLLER_SETTINGS, id_of, membership, partitions, quick_cluster, replicated, start_broker, start_controller,
     wait_until_in_sync, write,
 };
 use crate::support::process::{Finished, run};
@@ -22,45 +22,23 @@ const QUICK: [&str; 3] =
 const METADATA: &str = "data/__cluster_metadata-0";
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The addresses of three nodes. Their ports are below those that the system gives to other tests.
-struct Site {
-    brokers: [String; 3],
-    controllers: [String; 3],
+/// Three combined nodes at addresses of their own.
+fn new_site() -> Cluster {
+    Cluster::combined().on_all(QUICK)
 }
 
-impl Site {
-    fn new(first_port: u16) -> Site {
-        let mut free =
-            (first_port..).map(|port| format!("127.0.0.1:{port}")).filter(|at| TcpListener::bind(at).is_ok());
-        let mut three = || [(); 3].map(|()| free.next().expect("a port is free"));
-        Site { brokers: three(), controllers: three() }
-    }
+/// Starts nodes in these directories at once, and waits until all are ready.
+fn start_in<const N: usize>(site: &Cluster, nodes: [(i32, TempDir); N]) -> [Broker; N] {
+    concurrently(nodes, |(id, directory)| site.node(id).in_directory(directory).start())
+}
 
-    fn command(&self, id: usize, directory: &TempDir) -> Command {
-        let voters: Vec<_> = self.controllers.iter().zip(1..).map(|(address, id)| format!("{id}@{address}")).collect();
-        let mut command = command(&directory.path().join(DATA), &QUICK);
-        listen(&mut command, &self.brokers[id - 1]);
-        command.args(["--node-id", &id.to_string(), "--controllers", &voters.join(",")]);
-        command
-    }
-
-    /// Starts nodes at once, and waits until all are ready.
-    fn start<const N: usize>(&self, nodes: [(usize, TempDir); N]) -> [Broker; N] {
-        let start = |(id, directory): (usize, TempDir)| {
-            let command = self.command(id, &directory);
-            Broker::start_by(directory, command).0
-        };
-        std::thread::scope(|scope| nodes.map(|node| scope.spawn(move || start(node))).map(|node| node.join().unwrap()))
-    }
-
-    /// A new cluster with a topic that has a record in each partition.
-    fn found(&self) -> ([Broker; 3], Topic) {
-        let nodes = self.start([1, 2, 3].map(|id| (id, empty())));
-        let topic = replicated(&[&nodes[0]], 3);
-        nodes.iter().for_each(|node| wait_until_in_sync(node, &topic, 3));
-        write(&nodes.each_ref(), &topic, "first");
-        (nodes, topic)
-    }
+/// A new cluster with a topic that has a record in each partition.
+fn found(site: &Cluster) -> ([Broker; 3], Topic) {
+    let nodes = site.start([1, 2, 3]);
+    let topic = replicated(&[&nodes[0]], 3);
+    nodes.iter().for_each(|node| wait_until_in_sync(node, &topic, 3));
+    write(&nodes.each_ref(), &topic, "first");
+    (nodes, topic)
 }
 
 fn empty() -> TempDir {
@@ -90,8 +68,8 @@ fn expect_records(nodes: &[&Broker], topic: &Topic, earlier: &[&str]) {
 
 #[test]
 fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
-    let site = Site::new(27_000);
-    let ([one, two, three], topic) = site.found();
+    let site = new_site();
+    let ([one, two, three], topic) = found(&site);
     klamm(&["topic", "create", "single", "-p", "3", "-r", "1", "-b", two.address()]).expect_success("topic create");
     let data = two.data();
     let recover = |more: &[&str]| klamm(&[&["cluster", "recover", "--data-dir", text(&data)][..], more].concat());
@@ -106,23 +84,24 @@ fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     assert!(advice.contains("node 2 is the only voter. Start it") && advice.contains("still has partitions"));
     assert!(advice.contains("klamm txn hanging"), "{advice}");
     assert!(recover(&["--yes"]).expect_success("recover").contains("already"));
-    let [two] = site.start([(2, survivor)]);
+    let [two] = start_in(&site, [(2, survivor)]);
     let epochs: Vec<i32> =
         partitions(&mut Client::connect(two.address()), &topic).iter().map(|one| one.leader_epoch).collect();
     assert!(epochs.iter().all(|epoch| *epoch > 1000), "the former voters may have used {epochs:?}");
 
-    let returned = run(&mut site.command(1, &former), b"", COMMAND_TIMEOUT);
+    let former = site.node(1).in_directory(former);
+    let returned = run(&mut former.command(), b"", COMMAND_TIMEOUT);
     assert_eq!(returned.code, Some(1));
     assert!(returned.errors.contains("`klamm cluster recover` has continued without it"), "{}", returned.errors);
-    std::fs::remove_dir_all(former.path().join(METADATA)).unwrap();
-    let [one, three] = site.start([(1, former), (3, empty())]);
+    std::fs::remove_dir_all(former.directory().join(METADATA)).unwrap();
+    let [one, three] = concurrently([former, site.node(3)], Node::start);
     expect_records(&[&one, &two, &three], &topic, &["first"]);
 }
 
 #[test]
 fn a_node_with_a_damaged_metadata_log_joins_again_with_its_partitions() {
-    let site = Site::new(27_100);
-    let ([one, two, mut three], topic) = site.found();
+    let site = new_site();
+    let ([one, two, mut three], topic) = found(&site);
     let create = [
         "topic",
         "create",
@@ -150,7 +129,7 @@ fn a_node_with_a_damaged_metadata_log_joins_again_with_its_partitions() {
     bytes[100] ^= 1;
     std::fs::write(segment, bytes).unwrap();
 
-    let [three] = site.start([(3, directory)]);
+    let [three] = start_in(&site, [(3, directory)]);
     assert!(three.log().contains("set the damaged metadata log aside"), "{}", three.log());
     assert_eq!(std::fs::read(three.data().join("meta.properties")).unwrap(), identity);
     expect_records(&[&one, &two, &three], &topic, &["first"]);
@@ -160,67 +139,60 @@ fn a_node_with_a_damaged_metadata_log_joins_again_with_its_partitions() {
 
 #[test]
 fn backups_run_as_a_second_cluster_beside_the_first() {
-    let (site, staging) = (Site::new(27_200), Site::new(27_300));
-    let (nodes, topic) = site.found();
-    let backups = [1, 2, 3].map(|id| {
+    let [site, staging] = [new_site(), new_site()];
+    let (nodes, topic) = found(&site);
+    let backups = nodes.each_ref().map(|node| {
         let backup = empty();
-        klamm(&["backup", text(&nodes[id - 1].data()), text(&backup.path().join(DATA))]).expect_success("backup");
-        (id, backup)
+        klamm(&["backup", text(&node.data()), text(&backup.path().join(DATA))]).expect_success("backup");
+        (id_of(node), backup)
     });
     write(&nodes.each_ref(), &topic, "only in the original");
-    let copies = staging.start(backups);
+    let copies = start_in(&staging, backups);
     expect_records(&copies.each_ref(), &topic, &["first"]);
     expect_records(&nodes.each_ref(), &topic, &["first", "only in the original"]);
     for node in &nodes {
-        assert!(staging.controllers.iter().all(|address| !node.log().contains(address)), "{}", node.log());
+        assert!((1..=3).all(|id| !node.log().contains(staging.controller_address(id))), "{}", node.log());
     }
 }
 
 #[test]
 fn the_first_node_takes_the_cluster_id_of_the_others() {
-    let site = Site::new(27_400);
-    let (nodes, topic) = site.found();
+    let site = new_site();
+    let (nodes, topic) = found(&site);
     let [_, second, third] = nodes.map(Broker::into_directory);
     // An earlier version has chosen an ID while the others were down.
-    let first = empty();
-    let mut alone = site.command(1, &first);
-    let mut alone = alone.env("CLUSTER_ID", "invented").stderr(std::process::Stdio::null()).spawn().unwrap();
-    wait_until("the ID is stored", || first.path().join(METADATA).join("partition.metadata").exists());
-    alone.kill().unwrap();
-    alone.wait().unwrap();
-    let [two, three] = site.start([(2, second), (3, third)]);
-    let [one] = site.start([(1, first)]);
+    let alone = site.node(1).env("CLUSTER_ID", "invented").spawn();
+    wait_until("the ID is stored", || alone.directory().join(METADATA).join("partition.metadata").exists());
+    let first = alone.into_directory();
+    let [two, three] = start_in(&site, [(2, second), (3, third)]);
+    let [one] = start_in(&site, [(1, first)]);
     assert!(one.log().contains("taking the ID of the other controllers"), "{}", one.log());
     expect_records(&[&one, &two, &three], &topic, &["first"]);
 }
 
 #[test]
 fn a_node_reports_that_a_controller_is_waiting_for_its_cluster_id() {
-    let site = Site::new(27_500);
-    let directories = [empty(), empty(), empty()];
-    let log = directories[0].path().join("broker.log");
-    let [first, second, third] = directories;
+    let site = new_site();
+    let nodes = [site.node(1), site.node(2)];
+    let log = nodes[0].directory().join("broker.log");
     std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| site.start([(1, first), (2, second)]));
-        let expected = format!("the controller at {} is waiting for its cluster ID", site.controllers[1]);
+        let waiting = scope.spawn(|| concurrently(nodes, Node::start));
+        let expected = format!("the controller at {} is waiting for its cluster ID", site.controller_address(2));
         wait_until("node 1 names the cause", || std::fs::read_to_string(&log).is_ok_and(|log| log.contains(&expected)));
         assert!(!log.with_file_name("data/meta.properties").exists(), "node 3 may belong to a cluster");
-        let _three = site.start([(3, third)]);
+        let _three = site.node(3).start();
         waiting.join().unwrap();
     });
 }
 
 #[test]
 fn a_controller_with_one_bootstrap_address_joins_the_controller_there() {
-    let site = Site::new(27_600);
-    let bootstrap = format!("controller.quorum.bootstrap.servers={}", site.controllers[0]);
-    let start = |id: usize| {
-        let directory = empty();
-        let settings = [bootstrap.as_str(), "controller.quorum.auto.join.enable=true", &format!("node.id=10{id}")];
-        let command = controller_command(&directory, &site.controllers[id], &settings);
-        Broker::start_by(directory, command).0
-    };
-    let controllers = [start(0), start(1)];
+    let addresses = [reserve_address(), reserve_address()];
+    let bootstrap = format!("controller.quorum.bootstrap.servers={}", addresses[0]);
+    let controllers = [(100, &addresses[0]), (101, &addresses[1])].map(|(id, address)| {
+        let node = Node::controller(id, address).set(CONTROLLER_SETTINGS);
+        node.set([bootstrap.as_str(), "controller.quorum.auto.join.enable=true"]).start()
+    });
     let broker = start_broker(1, controllers[1].address());
     wait_until("both controllers vote", || {
         let quorum = klamm(&["cluster", "quorum", "-b", broker.address()]).output;
@@ -242,10 +214,8 @@ fn a_node_with_an_unprotected_listener_founds_no_cluster_beside_its_bootstrap_se
 
 #[test]
 fn the_only_controller_advertises_its_address_in_the_voters() {
-    let directory = empty();
-    let command =
-        controller_command(&directory, "127.0.0.1:0", &["controller.quorum.voters=100@controller.invalid:9093"]);
-    let controller = Broker::start_by(directory, command).0;
+    let voters = "controller.quorum.voters=100@controller.invalid:9093";
+    let controller = start_controller(empty(), "127.0.0.1:0", &[voters]);
     let request = kafka_protocol::messages::DescribeClusterRequest::default().with_endpoint_type(2);
     let described = Client::connect(controller.address()).call(&request, 1).brokers.remove(0);
     assert_eq!((described.host.as_str(), described.port), ("controller.invalid", 9093));
@@ -272,11 +242,10 @@ fn a_broker_that_has_never_joined_takes_the_cluster_id_of_its_controllers_unless
 
 #[test]
 fn a_follower_closes_a_connection_if_the_name_of_its_leader_leads_to_another_broker() {
-    let controller = start_controller(empty(), "127.0.0.1:0", &[]);
-    let one = start_broker(1, controller.address());
-    let mut settings = membership(2, controller.address());
-    settings.push(format!("advertised.listeners=PLAINTEXT://{}", one.address().replace("127.0.0.1", "localhost")));
-    let _two = Broker::start_ours(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    let cluster = quick_cluster();
+    let [_controller, one] = cluster.start([CONTROLLER, 1]);
+    let advertised = format!("advertised.listeners=PLAINTEXT://{}", one.address().replace("127.0.0.1", "localhost"));
+    let _two = cluster.node(2).set([advertised]).start();
     replicated(&[&one], 2);
     wait_until("broker 1 detects it", || one.log().contains("another node than broker 2 is there"));
 }

@@ -5,54 +5,42 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
+use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest};
 
 use crate::support::batch::Batch;
-use crate::support::broker::{Broker, DATA, command};
+use crate::support::broker::Broker;
+use crate::support::cluster::{CONTROLLER, Cluster};
 use crate::support::directory::{EARLIEST, offset, records};
-use crate::support::nodes::{membership, partitions, start_controller};
+use crate::support::nodes::{partitions, quick_cluster};
 use crate::support::process::run;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, new_name, produce, wait_until_led};
+use crate::support::requests::{Topic, create_request_on, new_name, produce, wait_until_led};
 use crate::support::wait_until;
 
 /// A controller, and brokers 1 and 2.
 struct Pair {
-    controller: Broker,
+    cluster: Cluster,
+    _controller: Broker,
     one: Broker,
     two: Broker,
 }
 
 impl Pair {
     fn start() -> Pair {
-        let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-        let [one, two] = [1, 2].map(|id| with_settings(id, &controller, Broker::start_ours));
-        Pair { controller, one, two }
+        let cluster = quick_cluster().on_brokers(["log.cleaner.backoff.ms=100"]);
+        let [controller, one, two] = cluster.start([CONTROLLER, 1, 2]);
+        Pair { cluster, _controller: controller, one, two }
     }
 
     /// A topic with one partition, which broker 1 leads.
     fn create(&self, settings: &[(&str, &str)]) -> Topic {
         let (name, mut client) = (new_name(), connect(&self.one));
-        let mut request = create_request(&name, -1, &[&[("min.insync.replicas", "1")], settings].concat());
-        request.topics[0].replication_factor = -1;
-        let replicas = vec![BrokerId(1), BrokerId(2)];
-        request.topics[0].assignments = vec![CreatableReplicaAssignment::default().with_broker_ids(replicas)];
+        let request = create_request_on(&name, &[&[1, 2]], &[&[("min.insync.replicas", "1")], settings].concat());
         assert_eq!(client.call(&request, 7).topics[0].error_code, 0);
         let id = wait_until_led(&mut client, &name).topic_id;
         Topic { name, id }
     }
-
-    fn start_again(&mut self, id: i32) {
-        let broker = if id == 1 { &mut self.one } else { &mut self.two };
-        with_settings(id, &self.controller, |settings| broker.start_again(settings));
-    }
-}
-
-fn with_settings<T>(id: i32, controller: &Broker, start: impl FnOnce(&[&str]) -> T) -> T {
-    let settings = membership(id, controller.address());
-    start(&settings.iter().map(String::as_str).chain(["log.cleaner.backoff.ms=100"]).collect::<Vec<_>>())
 }
 
 fn connect(broker: &Broker) -> Client {
@@ -129,7 +117,7 @@ fn a_log_that_starts_inside_a_batch_is_copied_and_its_start_survives_kills() {
     pair.two.stop();
     write(&pair.one, &topic, Batch::of(&["a", "b", "c", "d"]));
     delete_records(&pair.one, &topic, 1);
-    pair.start_again(2);
+    pair.two.restart();
     wait_for(&pair.one, &topic, 1, 2);
 
     delete_records(&pair.one, &topic, 2);
@@ -146,13 +134,11 @@ fn a_follower_that_retention_has_emptied_before_its_leader_keeps_its_end() {
     let topic = pair.create(&[("retention.ms", "1"), ("retention.bytes", "0")]);
     write(&pair.one, &topic, Batch::of(&["a", "b"]));
     pair.two.stop();
-    with_settings(2, &pair.controller, |settings| {
-        pair.two.start_again(&[settings, &["log.retention.check.interval.ms=100"]].concat())
-    });
+    pair.two.restart_with(&["log.retention.check.interval.ms=100"]);
     wait_until("the follower has deleted its records", || pair.two.log().contains("deleted a segment"));
     pair.two.stop();
     wait_for(&pair.one, &topic, 1, 1);
-    pair.start_again(2);
+    pair.two.restart();
     wait_for(&pair.one, &topic, 1, 2);
     write(&pair.one, &topic, Batch::of(&["c"]));
     assert_eq!(cat(&pair.one, &topic, "-0"), "0:0=a 0:1=b 0:2=c ");
@@ -179,7 +165,7 @@ fn a_replica_that_has_missed_a_tombstone_copies_the_log_again() {
         let log = cat(&pair.one, &topic, "-0");
         log.starts_with("0:0=kept ") && log.ends_with("=end ") && !log.contains(":1=") && !log.contains(":2=")
     });
-    pair.start_again(2);
+    pair.two.restart();
     wait_for(&pair.one, &topic, 1, 2);
     pair.one.stop();
     wait_for(&pair.two, &topic, 2, 1);
@@ -199,14 +185,11 @@ fn after_an_unclean_election_the_former_leader_sets_its_records_aside_and_follow
     delete_records(&pair.one, &overtaken, 3);
     // Its stored high watermark is 0.
     pair.one.kill();
-    pair.start_again(2);
+    pair.two.restart();
     all.iter().for_each(|topic| wait_for(&pair.two, topic, 2, 1));
     ["x", "y", "z"].into_iter().for_each(|value| write(&pair.two, &overtaken, Batch::of(&[value])));
 
-    let directory = pair.one.into_directory();
-    let mut serve = with_settings(1, &pair.controller, |settings| command(&directory.path().join(DATA), settings));
-    serve.env("KLAMM_ADMIN_LISTEN", "127.0.0.1:0");
-    pair.one = Broker::start_by(directory, serve).0;
+    pair.one = pair.cluster.node(1).in_directory(pair.one.into_directory()).with_console().start();
     all.iter().for_each(|topic| wait_for(&pair.two, topic, 2, 2));
     assert_eq!(cat(&pair.one, &longer, "-truncated-stray"), "0:1=lost 0:2=too ");
     assert!(pair.one.log().contains("set aside records that the leader does not have"), "{}", pair.one.log());

@@ -11,7 +11,8 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use crate::support::broker::Broker;
-use crate::support::nodes::{start_broker, start_controller};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::quick_cluster;
 use crate::support::raw::Client;
 use crate::support::requests::{metadata_request, new_name, text};
 use crate::support::wait_until;
@@ -20,7 +21,7 @@ const OF_CONTROLLERS: i8 = 2;
 const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 
 fn start() -> Broker {
-    start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[])
+    quick_cluster().node(CONTROLLER).start()
 }
 
 fn fetch_metadata(client: &mut Client, partition: FetchPartition) -> PartitionData {
@@ -135,11 +136,9 @@ fn only_requests_of_clients_to_controllers_are_accepted_in_an_envelope() {
 
 #[test]
 fn requests_of_nodes_need_cluster_action() {
-    let controller = start_controller(
-        tempfile::tempdir().unwrap(),
-        "127.0.0.1:0",
-        &["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:broker"],
-    );
+    let acls =
+        ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:broker"];
+    let [controller] = quick_cluster().on_all(acls).start([CONTROLLER]);
     let mut client = Client::connect(controller.address());
     let refused = ResponseError::ClusterAuthorizationFailed.code();
     assert_eq!(client.call(&BrokerHeartbeatRequest::default(), 1).error_code, refused);
@@ -149,8 +148,7 @@ fn requests_of_nodes_need_cluster_action() {
 
 #[test]
 fn features_change_if_all_nodes_support_the_level() {
-    let controller = start();
-    let broker = start_broker(1, controller.address());
+    let [_controller, broker] = quick_cluster().start([CONTROLLER, 1]);
     let mut client = Client::connect(broker.address());
     const DOWNGRADE: i8 = 2;
     for (feature, level, refusal) in [

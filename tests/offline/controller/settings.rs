@@ -4,17 +4,12 @@ use std::fs;
 
 use kafka_protocol::messages::ApiVersionsRequest;
 
-use crate::support::broker::{Broker, command};
-use crate::support::nodes::{addresses, klamm, start_all, voters};
-use crate::support::nodes::{membership, replicated, start_broker, start_controller, wait_until_in_sync, write};
+use crate::support::broker::Broker;
+use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently};
+use crate::support::nodes::{COMBINED_SETTINGS, klamm, quick_cluster, replicated, wait_until_in_sync, write};
 use crate::support::raw::Client;
 use crate::support::requests::{metadata_request, new_name};
 use crate::support::wait_until;
-
-fn start_broker_with(id: i32, controller: &Broker, more: &[&str]) -> Broker {
-    let settings = membership(id, controller.address());
-    Broker::start_ours(&settings.iter().map(String::as_str).chain(more.iter().copied()).collect::<Vec<_>>())
-}
 
 /// The numbers of partitions and replicas of a topic that this broker creates automatically.
 fn automatic_topic(broker: &Broker) -> (usize, usize) {
@@ -28,13 +23,10 @@ fn automatic_topic(broker: &Broker) -> (usize, usize) {
 
 #[test]
 fn an_automatic_topic_gets_the_defaults_of_the_broker_that_sets_them() {
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &["num.partitions=2"]);
-    let without = start_broker(1, controller.address());
-    let with = start_broker_with(
-        2,
-        &controller,
-        &["num.partitions=3", "default.replication.factor=2", "min.insync.replicas=2"],
-    );
+    let cluster = quick_cluster().on_controllers(["num.partitions=2"]);
+    let [_controller, without] = cluster.start([CONTROLLER, 1]);
+    let with =
+        cluster.node(2).set(["num.partitions=3", "default.replication.factor=2", "min.insync.replicas=2"]).start();
     assert_eq!(automatic_topic(&with), (3, 2));
     assert_eq!(automatic_topic(&without), (2, 1));
     assert!(with.log().contains("min.insync.replicas=2 has no effect, because the cluster has the value 1"));
@@ -42,40 +34,32 @@ fn an_automatic_topic_gets_the_defaults_of_the_broker_that_sets_them() {
 
 #[test]
 fn the_log_names_a_shared_address_and_a_shared_id() {
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let brokers =
-        [1, 2].map(|id| start_broker_with(id, &controller, &["advertised.listeners=PLAINTEXT://localhost:1"]));
+    let cluster = quick_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let brokers = [1, 2].map(|id| cluster.node(id).set(["advertised.listeners=PLAINTEXT://localhost:1"]).start());
     for broker in &brokers {
         wait_until("both warn", || broker.log().contains("another broker advertises the same address"));
     }
 
-    let directory = tempfile::tempdir().unwrap();
-    let (settings, log) = (membership(1, controller.address()), directory.path().join("log"));
-    let mut twin = command(&directory.path().join("data"), &settings.iter().map(String::as_str).collect::<Vec<_>>());
-    let mut twin = twin.stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
-    let warned = std::panic::catch_unwind(|| {
-        let has_warned =
-            || fs::read_to_string(&log).unwrap().contains("another broker has registered with this node.id");
-        wait_until("the second broker 1 warns", has_warned);
-    });
-    twin.kill().unwrap();
-    twin.wait().unwrap();
-    warned.unwrap();
+    let twin = cluster.node(1).spawn();
+    wait_until("the second broker 1 warns", || twin.log().contains("another broker has registered with this node.id"));
 }
 
 #[test]
 fn initial_controllers_with_two_replicas_and_separate_metadata_take_writes_while_one_is_down() {
-    let addresses = addresses(23_000);
-    let list = voters(&addresses).replace(',', ":MvDxzVmcRsaTz33bUuRU6A,");
-    let [mut one, two, three] = start_all(|_, directory, command| {
-        command.env("KAFKA_METADATA_LOG_DIR", directory.path().join("metadata")).envs([
-            ("KAFKA_PROCESS_ROLES", "controller,broker"),
-            ("KAFKA_INITIAL_CONTROLLERS", &list),
-            ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &addresses.join(",")),
-            ("KAFKA_DEFAULT_REPLICATION_FACTOR", "2"),
-            ("KAFKA_KRAFT_CLUSTER_ID", "ours"),
-        ]);
+    // The nodes take only their addresses from the cluster, and their roles from the environment.
+    let cluster = Cluster::dynamic();
+    let nodes = [1, 2, 3].map(|id| {
+        let node = Node::new(id).set(COMBINED_SETTINGS);
+        let metadata = node.directory().join("metadata");
+        node.env("KAFKA_METADATA_LOG_DIR", metadata)
+            .env("KAFKA_PROCESS_ROLES", "controller,broker")
+            .env("KAFKA_INITIAL_CONTROLLERS", cluster.voters().replace(',', ":MvDxzVmcRsaTz33bUuRU6A,"))
+            .env("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", cluster.bootstrap_servers())
+            .env("KAFKA_DEFAULT_REPLICATION_FACTOR", "2")
+            .env("KAFKA_KRAFT_CLUSTER_ID", "ours")
     });
+    let [mut one, two, three] = concurrently(nodes, Node::start);
     assert!(fs::read_to_string(three.data().join("meta.properties")).unwrap().contains("cluster.id=ours\n"));
     assert!(one.directory().join("metadata/__cluster_metadata-0/quorum-state").exists());
     assert!(!one.data().join("__cluster_metadata-0").exists());
@@ -156,31 +140,16 @@ fn the_options_of_kafka_storage_give_a_new_cluster_its_users_and_features() {
 
 #[test]
 fn a_node_without_initial_controllers_waits_for_the_standalone_one() {
-    let (addresses, folder) = (addresses(23_100), tempfile::tempdir().unwrap());
-    let formatted = |id: usize, option: &str| {
-        let (directory, file) = (tempfile::tempdir().unwrap(), folder.path().join(format!("{id}.properties")));
-        let settings = format!(
-            "node.id={id}\nprocess.roles=broker,controller\nlisteners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{}\n\
-             controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers={}\nlog.dirs={}\n\
-             controller.quorum.fetch.timeout.ms=500\n",
-            addresses[id - 1],
-            addresses[0],
-            directory.path().join("data").display()
-        );
-        fs::write(&file, settings).unwrap();
-        klamm(&["format", "-t", "ours", "-c", file.to_str().unwrap(), option]).expect_success("klamm format");
-        let mut serve = std::process::Command::new(env!("CARGO_BIN_EXE_klamm"));
-        serve.args(["serve", "--config"]).arg(file);
-        (directory, serve)
-    };
-    let (directory, serve) = formatted(2, "--no-initial-controllers");
-    let log = directory.path().join("broker.log");
-    let two = std::thread::spawn(move || Broker::start_by(directory, serve).0);
+    let cluster = Cluster::dynamic().on_all(["controller.quorum.fetch.timeout.ms=500"]);
+    let bootstrap = format!("controller.quorum.bootstrap.servers={}", cluster.controller_address(1));
+    let formatted = |id, option| cluster.node(id).set([&bootstrap]).format(&["-t", "ours", option]);
+    let two = formatted(2, "--no-initial-controllers");
+    let log = two.directory().join("broker.log");
+    let two = std::thread::spawn(move || two.start());
     wait_until("node 2 waits", || {
         fs::read_to_string(&log).is_ok_and(|log| log.contains("waiting for other controllers"))
     });
-    let (directory, serve) = formatted(1, "--standalone");
-    let one = Broker::start_by(directory, serve).0;
+    let one = formatted(1, "--standalone").start();
     let two = two.join().unwrap();
     write(&[&one, &two], &replicated(&[&two], 2), "in one cluster");
 }

@@ -17,6 +17,7 @@ use klamm::runtime::{Change, DiskWatcher};
 use rustix::process::{Signal, getpid, kill_process};
 
 use crate::support::broker::Broker;
+use crate::support::cluster::{CONTROLLER, Node};
 use crate::support::nodes::{CONTROLLER_SETTINGS, TOPIC_ALREADY_EXISTS};
 use crate::support::raw::Client;
 use crate::support::requests::{create_request, metadata_request, new_name};
@@ -51,11 +52,12 @@ impl DiskWatcher for Failpoint {
 fn runs_a_controller_until_the_failpoint() {
     let [data, address, point] = [DATA, ADDRESS, POINT].map(|name| env::var(name).expect("the other test sets it"));
     let failpoint = Arc::new(Failpoint { changes: AtomicUsize::new(0), last: point.parse().expect("a number") });
+    let overrides = Node::controller(CONTROLLER, &address).set(CONTROLLER_SETTINGS).settings();
     let flags = Flags {
         listen: vec![format!("CONTROLLER://{address}")],
         data_dir: Some(data.clone()),
         admin_listen: Some(String::new()),
-        overrides: CONTROLLER_SETTINGS.map(str::to_owned).to_vec(),
+        overrides,
         ..Flags::default()
     };
     let config = BrokerConfig::load(None, &flags).expect("the configuration is valid");
