@@ -1,40 +1,35 @@
 //! The console of a broker in a cluster.
 
-use crate::console::{record, start};
+use crate::console::record;
 use crate::support::batch::{Batch, Record};
 use crate::support::broker::Broker;
+use crate::support::cluster::{CONTROLLER, Cluster, Node};
 use crate::support::console::{Console, each};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, produce, topic_name};
 use crate::support::wait_until;
 use serde_json::{Value, json};
 
-/// Starts a controller. `kafka` has further settings of the section `[kafka]`.
-pub fn start_controller(kafka: &str) -> Broker {
-    let mut text = "[admin]\nlisten = \"\"\n[node]\nid = 100\n[kafka]\n\"process.roles\" = \"controller\"\n".to_owned();
-    text += &format!("\"controller.listener.names\" = \"CONTROLLER\"\n{kafka}");
-    Broker::start_listening(tempfile::tempdir().unwrap(), &["CONTROLLER"], &text)
+/// A cluster whose internal topics have one partition with one replica.
+pub fn new_cluster() -> Cluster {
+    let single = |topic| [format!("{topic}.num.partitions=1"), format!("{topic}.replication.factor=1")];
+    Cluster::separate()
+        .on_brokers(["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"].map(single).concat())
+        .on_brokers(["transaction.state.log.min.isr=1", "share.coordinator.state.topic.min.isr=1"])
 }
 
-/// Starts a broker whose internal topics have one partition with one replica. `admin` has settings of its console.
-pub fn start_broker(id: i32, controller: &Broker, admin: &str) -> (Broker, Console) {
-    start(&broker_settings(id, controller, admin))
-}
-
-/// The settings of [`start_broker`], from within the section `[admin]` into the section `[kafka]`.
-pub fn broker_settings(id: i32, controller: &Broker, admin: &str) -> String {
-    let mut text = format!("{admin}\n[node]\nid = {id}\n[kafka]\n\"process.roles\" = \"broker\"\n");
-    text += &format!("\"controller.quorum.bootstrap.servers\" = {:?}\n", controller.address());
-    for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
-        text += &format!("\"{topic}.num.partitions\" = 1\n\"{topic}.replication.factor\" = 1\n");
-    }
-    text + "\"transaction.state.log.min.isr\" = 1\n\"share.coordinator.state.topic.min.isr\" = 1\n"
+/// Starts a broker whose console allows changes.
+pub fn start_with_console(node: Node) -> (Broker, Console) {
+    let broker = node.with_console().env("KLAMM_ADMIN_WRITE", "true").start();
+    let console = Console::of(&broker);
+    (broker, console)
 }
 
 #[test]
 fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
-    let mut controller = start_controller("");
-    let [(one, console), (mut two, other)] = [1, 2].map(|id| start_broker(id, &controller, ""));
+    let cluster = new_cluster();
+    let mut controller = cluster.node(CONTROLLER).start();
+    let [(one, console), (mut two, other)] = [1, 2].map(|id| start_with_console(cluster.node(id)));
     for name in ["relaxed", "strict", "gone"] {
         console.change("/topics", &format!("name={name}&partitions=2&replicas=2"));
     }

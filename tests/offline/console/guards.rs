@@ -1,8 +1,9 @@
 //! What a careless or hostile user cannot do to the console, to the broker's log, or to copies of records.
 
-use crate::console::cluster::{start_broker, start_controller};
+use crate::console::cluster::{new_cluster, start_with_console};
 use crate::console::{record, start, topic_with};
 use crate::support::batch::Batch;
+use crate::support::cluster::CONTROLLER;
 use crate::support::console::{each, query};
 use crate::support::raw::Client;
 use crate::support::requests::{produce, produce_request};
@@ -50,8 +51,9 @@ fn a_failed_login_is_logged_without_its_password() {
 
 #[test]
 fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() {
-    let controller = start_controller("");
-    let (broker, console) = start_broker(1, &controller, "");
+    let cluster = new_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let (broker, console) = start_with_console(cluster.node(1));
     let topic = topic_with(&broker, "t", vec![record("k", "plain", &[])]);
     topic_with(&broker, "copy", Vec::new());
     let mut client = Client::connect(broker.address());
@@ -87,7 +89,7 @@ fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() 
     assert_eq!(each(&copied["records"], "payload"), json!(["plain", "committed"]));
     assert_eq!(console.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
 
-    let (_without_replicas, remote) = start_broker(2, &controller, "");
+    let (_without_replicas, remote) = start_with_console(cluster.node(2));
     assert_eq!(remote.json("/topics/t/messages?from=oldest")["records"], listed["records"]);
     assert_eq!(remote.get("/topics/t/download?format=jsonl").1.lines().count(), 2);
 }

@@ -1,9 +1,10 @@
 //! The console shows and changes what other brokers hold. In these tests, broker 1 holds everything, and broker 2 joins later.
 
-use crate::console::cluster::{start_broker, start_controller};
+use crate::console::cluster::{new_cluster, start_with_console};
 use crate::console::queues::redrive;
 use crate::console::{record, topic_with};
 use crate::support::broker::Broker;
+use crate::support::cluster::{CONTROLLER, Cluster};
 use crate::support::console::{Console, each, query};
 use crate::support::group_member::GroupMember;
 use crate::support::raw::Client;
@@ -15,7 +16,8 @@ use kafka_protocol::messages::{GroupId, TransactionalId};
 use serde_json::{Value, json};
 
 /// A cluster with the topic `t`, which has four records.
-struct Cluster {
+struct Fixture {
+    nodes: Cluster,
     controller: Broker,
     holder: Broker,
     /// The console of `holder`.
@@ -24,20 +26,21 @@ struct Cluster {
     topic: Topic,
 }
 
-impl Cluster {
-    fn start() -> Cluster {
-        let controller = start_controller("");
-        let (holder, local) = start_broker(1, &controller, "");
+impl Fixture {
+    fn start() -> Fixture {
+        let nodes = new_cluster();
+        let controller = nodes.node(CONTROLLER).start();
+        let (holder, local) = start_with_console(nodes.node(1));
         let mut records = ["a", "b", "c", "d"].map(|key| record(key, format!(r#"{{"id": "{key}"}}"#), &[]));
         (1..).zip(&mut records).for_each(|(second, record)| record.timestamp -= 60_000 - second * 1000);
         let (topic, mut client) = (topic_with(&holder, "t", records.into()), Client::connect(holder.address()));
         new_group(&mut client);
-        Cluster { controller, holder, local, client, topic }
+        Fixture { nodes, controller, holder, local, client, topic }
     }
 
     /// Starts a broker without any replica.
     fn join(&self) -> (Broker, Console) {
-        start_broker(2, &self.controller, "")
+        start_with_console(self.nodes.node(2))
     }
 }
 
@@ -48,7 +51,7 @@ fn fields(list: &Value, names: &[&str]) -> Vec<Value> {
 
 #[test]
 fn records_are_searched_sent_and_copied_at_their_leader() {
-    let cluster = Cluster::start();
+    let cluster = Fixture::start();
     topic_with(&cluster.holder, "copies", Vec::new());
     let (_other, console) = cluster.join();
     assert_eq!(console.json("/topics/t/0/2")["key"], "c");
@@ -82,7 +85,7 @@ fn spread(console: &Console) {
 
 #[test]
 fn a_groups_lag_includes_other_brokers_or_says_that_it_cannot() {
-    let cluster = Cluster::start();
+    let cluster = Fixture::start();
     let (mut other, console) = cluster.join();
     spread(&console);
     let topics = fields(&console.json("/topics")["topics"], &["name", "records", "local_partitions"]);
@@ -98,7 +101,7 @@ fn a_groups_lag_includes_other_brokers_or_says_that_it_cannot() {
 
 #[test]
 fn a_topic_is_emptied_at_all_its_leaders() {
-    let cluster = Cluster::start();
+    let cluster = Fixture::start();
     let (_other, console) = cluster.join();
     spread(&console);
     console.change("/topics/spread/change", "what=empty&name=spread");
@@ -113,7 +116,7 @@ fn a_topic_is_emptied_at_all_its_leaders() {
 
 #[test]
 fn groups_are_listed_reset_and_deleted_at_their_coordinator() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Fixture::start();
     let (client, topic) = (&mut cluster.client, &cluster.topic);
     let [idle, active] = ["idle", "active"].map(|name| GroupId(text(name)));
     client.call(&commit_request(&idle, topic, 1), 8);
@@ -159,7 +162,7 @@ fn groups_are_listed_reset_and_deleted_at_their_coordinator() {
 
 #[test]
 fn a_partition_without_a_commit_lags_from_its_first_offset() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Fixture::start();
     let mut member = GroupMember::new("member", &GroupId(text("stuck")), std::slice::from_ref(&cluster.topic.name));
     wait_until("the member has its partition", || {
         member.apply(&cluster.client.call(&member.heartbeat(), 1)).unwrap();
@@ -184,7 +187,7 @@ fn a_partition_without_a_commit_lags_from_its_first_offset() {
 
 #[test]
 fn a_transaction_is_aborted_at_its_coordinator() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Fixture::start();
     let (client, name) = (&mut cluster.client, TransactionalId(text("payments")));
     wait_until("the transaction has a coordinator", || {
         client.call(&find_coordinator(&name), 3).error_code == 0
@@ -210,7 +213,7 @@ fn a_transaction_is_aborted_at_its_coordinator() {
 
 #[test]
 fn dead_letters_are_sent_back_once_by_any_console() {
-    let cluster = Cluster::start();
+    let cluster = Fixture::start();
     let origin =
         |offset| [("__dlq.errors.topic", "t"), ("__dlq.errors.partition", "0"), ("__dlq.errors.offset", offset)];
     let mut letters = vec![record("k", "copy", &origin("0")), record("", "", &origin("1"))];
@@ -227,7 +230,7 @@ fn dead_letters_are_sent_back_once_by_any_console() {
 
 #[test]
 fn a_page_names_the_broker_whose_data_it_lacks() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Fixture::start();
     cluster.client.call(&commit_request(&GroupId(text("idle")), &cluster.topic, 1), 8);
     let (_other, console) = cluster.join();
     assert_eq!(console.json("/groups").get("errors"), None);

@@ -1,10 +1,11 @@
 //! The console in a cluster with TLS, logins and ACLs between its nodes. Broker 1 holds everything, and the viewers use broker 2.
 
-use crate::console::cluster::{broker_settings, start_controller};
-use crate::console::permissions::{AUTHORIZER, allow};
+use crate::console::cluster::{new_cluster, start_with_console};
+use crate::console::permissions::allow;
 use crate::console::{record, topic_with};
 use crate::support::broker::Broker;
-use crate::support::certificates::Authority;
+use crate::support::certificates::NodeCertificates;
+use crate::support::cluster::{CONTROLLER, Cluster, Node};
 use crate::support::console::{Console, each};
 use crate::support::raw::Client;
 use crate::support::requests::{commit_request, new_group, text};
@@ -12,24 +13,23 @@ use crate::support::transactions::{Transactor, find_coordinator, init, partition
 use crate::support::wait_until;
 use kafka_protocol::messages::{GroupId, TransactionalId};
 use serde_json::json;
-use tempfile::TempDir;
 
 /// A cluster with a topic, a group and a transaction under each of the names `open` and `closed`, and the user ada.
-struct Cluster {
-    controller: Broker,
+struct Fixture {
+    nodes: Cluster,
+    _controller: Broker,
     _holder: Broker,
     /// The console of broker 1, for a super user.
     operator: Console,
-    certificates: TempDir,
+    _certificates: NodeCertificates,
 }
 
-impl Cluster {
-    fn start() -> Cluster {
-        let (certificates, authority) = (tempfile::tempdir().unwrap(), Authority::new("authority"));
-        std::fs::write(certificates.path().join("authority.pem"), authority.pem()).unwrap();
-        authority.sign_broker(&certificates.path().join("node.pem"), 90);
-        let controller = start_controller(&security(&certificates, "node"));
-        let (holder, operator) = start_broker(1, &controller, &security(&certificates, "node"));
+impl Fixture {
+    fn start() -> Fixture {
+        let certificates = NodeCertificates::new();
+        let nodes = new_cluster().on_all(SECURITY).on_all(certificates.settings()).on_all(logins("node"));
+        let controller = nodes.node(CONTROLLER).start();
+        let (holder, operator) = start_broker(nodes.node(1));
         let mut client = Client::connect(holder.address());
         new_group(&mut client);
         for name in ["open", "closed"] {
@@ -47,50 +47,43 @@ impl Cluster {
             client.call(&producer.add(3, vec![partitions(&topic, &[0])]), 3);
         }
         operator.change("/users", "user=ada&password=secret");
-        Cluster { controller, _holder: holder, operator, certificates }
+        Fixture { nodes, _controller: controller, _holder: holder, operator, _certificates: certificates }
     }
 
     /// Starts broker 2, which logs in to the other nodes as this user. Returns its console for a super user.
     fn join(&self, user: &str) -> (Broker, Console) {
-        start_broker(2, &self.controller, &security(&self.certificates, user))
+        start_broker(self.nodes.node(2).set(logins(user)))
     }
 }
 
-/// The settings of a node that logs in as `user`. Only the test's own clients connect without TLS.
-fn security(certificates: &TempDir, user: &str) -> String {
-    let folder = certificates.path().display();
+/// Only the test's own clients connect without TLS.
+const SECURITY: [&str; 6] = [
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users=User:node;User:ANONYMOUS",
+    "listener.security.protocol.map=CONTROLLER:SASL_SSL,INSIDE:SASL_SSL,PLAINTEXT:PLAINTEXT",
+    "sasl.enabled.mechanisms=PLAIN",
+    "sasl.mechanism.controller.protocol=PLAIN",
+    "sasl.mechanism.inter.broker.protocol=PLAIN",
+];
+
+/// The settings of a node that logs in as `user`.
+fn logins(user: &str) -> [String; 2] {
     let login =
-        format!(r#"'a.PlainLoginModule required username="{user}" password="s" user_node="s" user_limited="s";'"#);
-    format!(
-        r#"
-        {AUTHORIZER}
-        "super.users" = "User:node;User:ANONYMOUS"
-        "listener.security.protocol.map" = "CONTROLLER:SASL_SSL,INSIDE:SASL_SSL,PLAINTEXT:PLAINTEXT"
-        "sasl.enabled.mechanisms" = "PLAIN"
-        "sasl.mechanism.controller.protocol" = "PLAIN"
-        "sasl.mechanism.inter.broker.protocol" = "PLAIN"
-        "listener.name.controller.plain.sasl.jaas.config" = {login}
-        "listener.name.inside.plain.sasl.jaas.config" = {login}
-        "ssl.keystore.type" = "PEM"
-        "ssl.keystore.location" = "{folder}/node.pem"
-        "ssl.truststore.type" = "PEM"
-        "ssl.truststore.location" = "{folder}/authority.pem"
-        "#
-    )
+        format!(r#"a.PlainLoginModule required username="{user}" password="s" user_node="s" user_limited="s";"#);
+    ["controller", "inside"].map(|listener| format!("listener.name.{listener}.plain.sasl.jaas.config={login}"))
 }
 
-fn start_broker(id: i32, controller: &Broker, security: &str) -> (Broker, Console) {
-    let admin = "[admin]\nlisten = \"127.0.0.1:0\"\nwrite = true\npassword = \"sesame\"\nacls = true";
-    let listeners = "\"controller.listener.names\" = \"CONTROLLER\"\n\"inter.broker.listener.name\" = \"INSIDE\"";
-    let text = format!("{}{listeners}{security}", broker_settings(id, controller, admin));
-    let broker = Broker::start_listening(tempfile::tempdir().unwrap(), &["PLAINTEXT", "INSIDE"], &text);
-    let console = Console::of(&broker).log_in(":sesame");
-    (broker, console)
+fn start_broker(node: Node) -> (Broker, Console) {
+    let node =
+        node.with_listener("INSIDE").set(["controller.listener.names=CONTROLLER", "inter.broker.listener.name=INSIDE"]);
+    let (broker, console) =
+        start_with_console(node.env("KLAMM_ADMIN_PASSWORD", "sesame").env("KLAMM_ADMIN_ACLS", "true"));
+    (broker, console.log_in(":sesame"))
 }
 
 #[test]
 fn the_viewers_acls_apply_to_what_other_brokers_hold() {
-    let cluster = Cluster::start();
+    let cluster = Fixture::start();
     for (operation, kind) in [("Read", "Topic"), ("Describe", "Group"), ("Describe", "TransactionalId")] {
         allow(&cluster.operator, "ada", operation, kind, "");
     }
@@ -131,7 +124,7 @@ fn the_viewers_acls_apply_to_what_other_brokers_hold() {
 
 #[test]
 fn pages_say_when_the_brokers_user_lacks_permissions() {
-    let cluster = Cluster::start();
+    let cluster = Fixture::start();
     for operation in ["ClusterAction", "Alter"] {
         allow(&cluster.operator, "limited", operation, "Cluster", "");
     }
