@@ -3,6 +3,7 @@
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::cluster::{Node, reserve_address};
 use crate::support::controller::Controller;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce, topic_name, values};
@@ -38,8 +39,7 @@ fn whole_log() -> (Bytes, i64) {
 #[test]
 fn a_broker_leads_the_partitions_that_recorded_metadata_assigns_to_it() {
     let controller = Controller::start("recorded", whole_log(), BROKER_EPOCH);
-    let servers = format!("controller.quorum.bootstrap.servers={}", controller.address());
-    let mut broker = Broker::start_ours(&["process.roles=broker", "node.id=1", &servers]);
+    let mut broker = Node::broker(1, controller.address()).start();
     let mut client = Client::connect(broker.address());
     let name = topic_name("orders");
     let known: MetadataResponse = client.call(&metadata_request(&[&name]), 12);
@@ -56,9 +56,7 @@ fn a_broker_leads_the_partitions_that_recorded_metadata_assigns_to_it() {
 #[test]
 fn a_broker_stops_and_keeps_its_data_if_its_controllers_have_an_older_log() {
     let controller = Controller::start("recorded", whole_log(), BROKER_EPOCH);
-    let servers = format!("controller.quorum.bootstrap.servers={}", controller.address());
-    let settings = ["process.roles=broker", "node.id=1", &servers];
-    let mut broker = Broker::start_ours(&settings);
+    let mut broker = Node::broker(1, controller.address()).start();
     let has_data = |data: &Path| ["orders-1", "orders-2"].iter().all(|folder| data.join(folder).exists());
     assert!(has_data(&broker.data()));
 
@@ -74,8 +72,8 @@ fn a_broker_stops_and_keeps_its_data_if_its_controllers_have_an_older_log() {
         controller.replace_log(log_until(end));
         std::fs::remove_file(directory.path().join("broker.log")).expect("the broker wrote a log");
         let fresh = tempfile::tempdir().expect("a temporary directory can be created");
-        let started = Broker::try_start_in(std::mem::replace(&mut directory, fresh), &settings);
-        let Err((left, log)) = started else { panic!("the broker accepted an older log") };
+        let node = Node::broker(1, controller.address()).in_directory(std::mem::replace(&mut directory, fresh));
+        let (left, log) = node.expect_failure();
         directory = left;
         assert!(has_reason(&log), "{log}");
         assert!(has_data(&data));
@@ -93,13 +91,10 @@ fn a_broker_stops_and_keeps_its_data_if_its_controllers_have_an_older_log() {
 #[test]
 fn a_broker_serves_with_its_stored_metadata_if_no_controller_responds() {
     let controller = Controller::start("recorded", whole_log(), BROKER_EPOCH);
-    let servers = format!("controller.quorum.bootstrap.servers={}", controller.address());
-    let mut broker = Broker::start_ours(&["process.roles=broker", "node.id=1", &servers]);
+    let mut broker = Node::broker(1, controller.address()).start();
     assert!(broker.stop().0.success());
     // Nobody listens there.
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    let servers = format!("controller.quorum.bootstrap.servers={}", closed.expect("a port is free"));
-    broker.start_again(&["process.roles=broker", "node.id=1", &servers]);
+    broker.restart_with(&[&format!("controller.quorum.bootstrap.servers={}", reserve_address())]);
     let mut client = Client::connect(broker.address());
     let known: MetadataResponse = client.call(&metadata_request(&[&topic_name("orders")]), 12);
     assert_eq!(known.topics[0].partitions[1].leader_id.0, 1);
@@ -110,13 +105,9 @@ fn a_broker_serves_with_its_stored_metadata_if_no_controller_responds() {
 #[test]
 fn a_broker_does_not_start_with_the_node_id_of_a_controller() {
     // The id of the active controller, and another one from the metadata.
-    for id in ["node.id=3000", "node.id=101"] {
+    for id in [3000, 101] {
         let controller = Controller::start("recorded", whole_log(), BROKER_EPOCH);
-        let servers = format!("controller.quorum.bootstrap.servers={}", controller.address());
-        let directory = tempfile::tempdir().expect("a temporary directory can be created");
-        let Err((_, log)) = Broker::try_start_in(directory, &["process.roles=broker", id, &servers]) else {
-            panic!("the broker started with {id}")
-        };
+        let (_, log) = Node::broker(id, controller.address()).expect_failure();
         assert!(log.contains("belongs to a controller of the cluster"), "{log}");
     }
 }
@@ -124,10 +115,6 @@ fn a_broker_does_not_start_with_the_node_id_of_a_controller() {
 #[test]
 fn a_broker_does_not_start_if_the_controllers_address_is_a_brokers() {
     let other = Broker::start_ours(&[]);
-    let servers = format!("controller.quorum.bootstrap.servers={}", other.address());
-    let directory = tempfile::tempdir().expect("a temporary directory can be created");
-    let Err((_, log)) = Broker::try_start_in(directory, &["process.roles=broker", "node.id=7", &servers]) else {
-        panic!("the broker started")
-    };
+    let (_, log) = Node::broker(7, other.address()).expect_failure();
     assert!(log.contains("set controller.quorum.bootstrap.servers to the listeners of controllers"), "{log}");
 }

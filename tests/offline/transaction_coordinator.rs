@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::Broker;
+use crate::support::cluster::Node;
 use crate::support::controller::Controller;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, produce_request, text, topic_name, wait_until_led};
@@ -190,7 +191,7 @@ fn metadata(records: Vec<Vec<u8>>) -> (Bytes, i64) {
 }
 
 /// A broker that leads the topic `t` and the offsets topic, and producer 7 with its transactional id.
-struct Cluster {
+struct Fixture {
     id: &'static str,
     coordinator: Coordinator,
     broker: Broker,
@@ -198,8 +199,8 @@ struct Cluster {
     topic: Topic,
 }
 
-impl Cluster {
-    fn start(settings: &[&str]) -> Cluster {
+impl Fixture {
+    fn start(settings: &[&str]) -> Fixture {
         let coordinator = Coordinator::default();
         let new = |name: &str| Topic { name: topic_name(name), id: Uuid::new_v4() };
         let t = new("t");
@@ -208,12 +209,10 @@ impl Cluster {
             vec![registration(1, BROKER_EPOCH, ADVERTISED_PORT), registration(2, 100, coordinator.start()), acl()];
         records.extend(topics.iter().flat_map(|(name, broker)| topic(name, *broker)));
         let controller = Controller::start("recorded", metadata(records), BROKER_EPOCH);
-        let joins = format!("controller.quorum.bootstrap.servers={}", controller.address());
         let advertised = format!("advertised.listeners=PLAINTEXT://127.0.0.1:{ADVERTISED_PORT}");
-        let broker =
-            Broker::start_ours(&[&["process.roles=broker", "node.id=1", &joins, &advertised], settings].concat());
+        let broker = Node::broker(1, controller.address()).set([advertised]).set(settings).start();
         let client = Client::connect(broker.address());
-        Cluster { id: "one", coordinator, broker, client, topic: t }
+        Fixture { id: "one", coordinator, broker, client, topic: t }
     }
 
     fn write(&mut self, version: i16, sequence: i32) -> i16 {
@@ -238,7 +237,7 @@ impl Cluster {
 
 #[test]
 fn the_coordinator_verifies_the_first_batch_of_older_clients_kip_890() {
-    let mut cluster = Cluster::start(&[]);
+    let mut cluster = Fixture::start(&[]);
     wait_until_led(&mut cluster.client, &cluster.topic.name);
     cluster.coordinator.respond_with(Some(ResponseError::TransactionAbortable));
     for (version, error) in [(7, ResponseError::InvalidTxnState), (11, ResponseError::TransactionAbortable)] {
@@ -260,7 +259,7 @@ fn the_coordinator_verifies_the_first_batch_of_older_clients_kip_890() {
 
 #[test]
 fn the_coordinator_adds_the_partition_of_the_first_batch_kip_890() {
-    let mut cluster = Cluster::start(&["transaction.partition.verification.enable=false"]);
+    let mut cluster = Fixture::start(&["transaction.partition.verification.enable=false"]);
     wait_until_led(&mut cluster.client, &cluster.topic.name);
     for (answer, error) in [
         (ResponseError::ProducerFenced, ResponseError::InvalidProducerEpoch),
@@ -280,7 +279,7 @@ fn the_coordinator_adds_the_partition_of_the_first_batch_kip_890() {
 #[test]
 fn requests_of_an_unauthorized_client_are_not_sent_to_the_coordinator() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let mut cluster = Cluster::start(&[authorizer, "super.users=User:admin"]);
+    let mut cluster = Fixture::start(&[authorizer, "super.users=User:admin"]);
     // Once the broker has applied the ACL, it has all of its metadata.
     wait_until("the client may use its transactional id", || {
         cluster.id = "mine";

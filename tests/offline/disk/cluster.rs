@@ -1,12 +1,10 @@
 //! Three nodes whose disks hang or are full: the others take over, and the node returns when its disk does.
 
 use std::io;
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
@@ -20,9 +18,10 @@ use tempfile::TempDir;
 
 use super::broker::{InProcess, config};
 use crate::support::batch::Batch;
+use crate::support::cluster::{Cluster, concurrently};
 use crate::support::raw::{Client, decode_response};
 use crate::support::requests::{
-    Topic, commit_request, create_request, fetch, metadata_request, new_name, produce, produce_request, topic_name,
+    Topic, commit_request, create_request_on, fetch, metadata_request, new_name, produce, produce_request, topic_name,
     values,
 };
 use crate::support::{readiness, wait_until};
@@ -116,37 +115,28 @@ impl Drop for Node {
 }
 
 /// Starts three nodes with both roles. No session and no lag ends within a test, so only the nodes themselves can give way.
-fn start(first_port: u16) -> [Node; 3] {
-    let mut free = (first_port..).map(|port| format!("127.0.0.1:{port}")).filter(|at| TcpListener::bind(at).is_ok());
-    let voters: Vec<String> = (1..=3).map(|id| format!("{id}@{}", free.next().expect("a port is free"))).collect();
-    let voters = format!("controller.quorum.voters={}", voters.join(","));
-    let start = |id: i32| {
+fn start() -> [Node; 3] {
+    let cluster = Cluster::combined().on_all([
+        "broker.session.timeout.ms=600000",
+        "replica.lag.time.max.ms=600000",
+        "controller.quorum.fetch.timeout.ms=1000",
+        "offsets.topic.num.partitions=1",
+    ]);
+    concurrently([1, 2, 3], |id| {
         let data = tempfile::tempdir_in(super::memory_directory()).expect("a temporary directory can be made");
-        let settings = [
-            &format!("node.id={id}"),
-            &voters,
-            "broker.session.timeout.ms=600000",
-            "replica.lag.time.max.ms=600000",
-            "controller.quorum.fetch.timeout.ms=1000",
-            "offsets.topic.num.partitions=1",
-        ];
+        let settings = cluster.node(id).settings();
         let disk = Arc::new(IllDisk::default());
-        let mut config = config(data.path(), &settings);
+        let mut config = config(data.path(), &settings.iter().map(String::as_str).collect::<Vec<_>>());
         config.admin.listen = Some(HostPort { host: "127.0.0.1".into(), port: 0 });
         Node { id, broker: InProcess::start(config, Disk::watched(disk.clone())), disk, _data: data }
-    };
-    std::thread::scope(|scope| [1, 2, 3].map(|id| scope.spawn(move || start(id))).map(|node| node.join().unwrap()))
+    })
 }
 
 /// Creates a topic whose partitions have these leaders, and writes "first" to each.
 fn create(nodes: &[Node; 3], leaders: &[i32]) -> Topic {
-    let mut request = create_request(&new_name(), -1, &[("min.insync.replicas", "2")]);
-    let assignment = |(index, leader): (i32, &i32)| {
-        let replicas = (0..3).map(|next| BrokerId((leader + next - 1) % 3 + 1)).collect();
-        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(replicas)
-    };
-    request.topics[0].replication_factor = -1;
-    request.topics[0].assignments = (0..).zip(leaders).map(assignment).collect();
+    let replicas: Vec<_> = leaders.iter().map(|leader| [0, 1, 2].map(|next| (leader + next - 1) % 3 + 1)).collect();
+    let replicas: Vec<_> = replicas.iter().map(|ids| &ids[..]).collect();
+    let request = create_request_on(&new_name(), &replicas, &[("min.insync.replicas", "2")]);
     let created = nodes[0].client().call(&request, 7).topics.remove(0);
     assert_eq!(created.error_code, 0, "{:?}", created.error_message);
     let topic = Topic { name: created.name, id: created.topic_id };
@@ -167,7 +157,7 @@ fn write(nodes: &[Node; 3], guide: &Node, topic: &Topic, value: &str) {
 
 #[test]
 fn an_active_controller_whose_disk_hangs_responds_resigns_and_hands_over_its_partitions() {
-    let nodes = start(26_100);
+    let nodes = start();
     let active = nodes[0].active_controller();
     let (ill, healthy) = (&nodes[active as usize - 1], &nodes[active as usize % 3]);
     let topic = create(&nodes, &[ill.id, ill.id, ill.id, healthy.id]);
@@ -202,7 +192,7 @@ fn an_active_controller_whose_disk_hangs_responds_resigns_and_hands_over_its_par
 
 #[test]
 fn a_node_whose_syncs_hang_gives_way_although_its_writes_succeed() {
-    let nodes = start(26_200);
+    let nodes = start();
     let topic = create(&nodes, &[1, 2]);
     nodes[0].freeze(|change| matches!(change, Change::SyncFile(_) | Change::SyncFolder(_)));
     write(&nodes, &nodes[1], &topic, "second");
@@ -212,7 +202,7 @@ fn a_node_whose_syncs_hang_gives_way_although_its_writes_succeed() {
 
 #[test]
 fn a_full_node_leaves_the_isrs_and_returns_and_consumers_continue_if_all_are_full() {
-    let nodes = start(26_300);
+    let nodes = start();
     let topic = create(&nodes, &[1, 2, 3]);
     let group = GroupId(new_name().0);
     let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.0.clone()]);
@@ -246,7 +236,7 @@ fn a_full_node_leaves_the_isrs_and_returns_and_consumers_continue_if_all_are_ful
 
 #[test]
 fn a_full_node_that_has_left_the_isr_deletes_the_records_that_its_leader_deletes() {
-    let nodes = start(26_400);
+    let nodes = start();
     let topic = create(&nodes, &[1]);
     let on_follower = || fetch(&mut nodes[1].client(), 12, &topic, 0, 1);
     wait_until("the follower has the high watermark", || on_follower().high_watermark == 1);
