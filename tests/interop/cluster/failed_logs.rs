@@ -6,10 +6,11 @@ use kafka_protocol::ResponseError;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tempfile::TempDir;
 
-use super::{ALONE, FEATURES, create, membership, partition_state, produce};
+use super::{ALONE, FEATURES, create, partition_state, produce};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::support::batch::Batch;
-use crate::support::broker::{Broker, command};
+use crate::support::broker::Broker;
+use crate::support::cluster::Node;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_request};
 use crate::support::wait_until;
@@ -17,13 +18,9 @@ use crate::support::wait_until;
 /// Starts Klamm as broker 2. A write above the file size limit is an error for the broker instead of a signal. Its log goes through a pipe,
 /// which the limit does not affect.
 fn join(kafka: &ApacheKafka, directory: TempDir) -> Broker {
-    let membership = membership(kafka, 2);
-    let settings = [&membership.each_ref().map(String::as_str)[..], ALONE].concat();
-    let unlimited = command(&directory.path().join("data"), &settings);
     let mut limited = Command::new("bash");
     limited.args(["-c", "trap '' XFSZ; exec \"$0\" \"$@\" 2> >(cat >&2)"]);
-    limited.arg(unlimited.get_program()).args(unlimited.get_args());
-    Broker::start_by(directory, limited).0
+    Node::broker(2, kafka.controller()).set(ALONE).in_directory(directory).start_under(limited)
 }
 
 /// Limits the size of the broker's files from now on.

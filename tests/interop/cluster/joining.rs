@@ -1,6 +1,6 @@
 //! A broker joins a cluster, replicates, leads, stops and returns.
 
-use super::{ALONE, FEATURES, Node, create, join, join_again, log, partition_state, produce, replicate_both_ways};
+use super::{ALONE, Endpoint, FEATURES, create, join, log, partition_state, produce, replicate_both_ways};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::support::raw::Client;
 use crate::support::requests::{fetch, values};
@@ -10,7 +10,8 @@ use crate::support::wait_until;
 fn a_broker_joins_a_cluster_replicates_leads_and_stops_without_a_failed_produce() {
     let kafka = ApacheKafka::start(ALONE, FEATURES);
     let mut klamm = join(&kafka, 2, &[]);
-    let [_, led] = replicate_both_ways([&Node::theirs(&kafka), &Node::ours(2, &klamm)], &["one", "two", "three"]);
+    let [_, led] =
+        replicate_both_ways([&Endpoint::theirs(&kafka), &Endpoint::ours(2, &klamm)], &["one", "two", "three"]);
     let mut theirs = Client::connect(kafka.address());
 
     // A clean stop moves leadership to other brokers first.
@@ -19,7 +20,7 @@ fn a_broker_joins_a_cluster_replicates_leads_and_stops_without_a_failed_produce(
     assert_eq!(partition_state(&mut theirs, &led), (1, vec![1]));
 
     // The broker returns under the same ID and catches up.
-    join_again(&kafka, 2, &mut klamm);
+    klamm.restart();
     wait_until("the replica is in sync again", || partition_state(&mut theirs, &led).1 == [1, 2]);
     produce(&mut theirs, &led, "four");
     let theirs = log(&kafka.data(), &led, 0);

@@ -3,9 +3,9 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use super::{ALONE, FEATURES, Node, controllers, create, join, join_again, partition_state, replicate_both_ways};
+use super::{ALONE, Endpoint, FEATURES, create, join, partition_state, replicate_both_ways};
 use crate::external::apache_kafka::ApacheKafka;
-use crate::support::broker::Broker;
+use crate::support::cluster::Node;
 use crate::support::wait_until;
 
 /// The value of a metric on this page.
@@ -17,11 +17,7 @@ fn metric(page: &str, name: &str) -> f64 {
 #[test]
 fn metrics_show_replication_and_in_sync_replicas() {
     let kafka = ApacheKafka::start(ALONE, FEATURES);
-    let settings = format!(
-        "[admin]\nlisten = \"127.0.0.1:0\"\n[kafka]\n\"process.roles\" = \"broker\"\n\"node.id\" = 2\n\"{}\"\n",
-        controllers(&kafka).replace('=', "\" = \"")
-    );
-    let klamm = Broker::start_by_file(tempfile::tempdir().expect("a directory can be made"), &settings);
+    let klamm = Node::broker(2, kafka.controller()).with_console().start();
     let mut other = join(&kafka, 3, &[]);
     let address = klamm.console();
     let page = || {
@@ -32,7 +28,7 @@ fn metrics_show_replication_and_in_sync_replicas() {
         page
     };
 
-    let (one, two) = (Node::theirs(&kafka), Node::ours(2, &klamm));
+    let (one, two) = (Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm));
     let [copied, led] = replicate_both_ways([&one, &two], &["one", "two", "three"]).map(|topic| topic.name);
     let metrics = page();
     let of = |metric: &str, topic: &str| format!("kafka_server_brokertopicmetrics_{metric}_total{{topic=\"{topic}\"}}");
@@ -56,7 +52,7 @@ fn metrics_show_replication_and_in_sync_replicas() {
     assert!(other.stop().0.success());
     wait_until("a partition is under-replicated", || behind(&page()) == 1.0);
     wait_until("a partition has no leader", || leaderless(&page()) == 1.0);
-    join_again(&kafka, 3, &mut other);
+    other.restart();
     wait_until("all replicas are in sync again", || behind(&page()) == 0.0);
     assert!(metric(&page(), "kafka_server_replicamanager_isrexpands_total") >= 1.0);
 }

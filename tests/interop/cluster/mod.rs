@@ -15,32 +15,30 @@ use std::path::PathBuf;
 use crate::external::apache_kafka::{ALONE, ApacheKafka, FEATURES};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::cluster::Node;
 use crate::support::directory::log;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, metadata_request, new_name, produce_request, text};
+use crate::support::requests::{Topic, create_request_on, metadata_request, new_name, produce_request};
 use crate::support::wait_until;
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
-};
-use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, MetadataResponse};
+use kafka_protocol::messages::MetadataResponse;
 
 /// A broker, Klamm or Apache Kafka.
-struct Node {
+struct Endpoint {
     id: i32,
     address: String,
     data: PathBuf,
 }
 
-impl Node {
+impl Endpoint {
     /// Apache Kafka's node, which has ID 1 and is the controller, too.
-    fn theirs(kafka: &ApacheKafka) -> Node {
-        Node { id: 1, address: kafka.address().into(), data: kafka.data() }
+    fn theirs(kafka: &ApacheKafka) -> Endpoint {
+        Endpoint { id: 1, address: kafka.address().into(), data: kafka.data() }
     }
 
-    fn ours(id: i32, klamm: &Broker) -> Node {
-        Node { id, address: klamm.address().into(), data: klamm.data() }
+    fn ours(id: i32, klamm: &Broker) -> Endpoint {
+        Endpoint { id, address: klamm.address().into(), data: klamm.data() }
     }
 
     fn client(&self) -> Client {
@@ -50,38 +48,14 @@ impl Node {
 
 /// Starts Klamm with this ID and these settings in Apache Kafka's cluster.
 fn join(kafka: &ApacheKafka, id: i32, settings: &[&str]) -> Broker {
-    Broker::start_ours(&[&membership(kafka, id).each_ref().map(String::as_str), ALONE, settings].concat())
-}
-
-/// Restarts a stopped broker.
-fn join_again(kafka: &ApacheKafka, id: i32, broker: &mut Broker) {
-    broker.start_again(&[&membership(kafka, id).each_ref().map(String::as_str), ALONE].concat());
-}
-
-/// Settings with which a broker joins the cluster.
-fn membership(kafka: &ApacheKafka, id: i32) -> [String; 3] {
-    ["process.roles=broker".into(), format!("node.id={id}"), controllers(kafka)]
-}
-
-fn controllers(kafka: &ApacheKafka) -> String {
-    format!("controller.quorum.bootstrap.servers={}", kafka.controller())
+    Node::broker(id, kafka.controller()).set(ALONE).set(settings).start()
 }
 
 /// Creates a topic with one partition on these brokers. `min.insync.replicas` is the number of replicas.
 fn create(client: &mut Client, replicas: &[i32]) -> Topic {
     let name = new_name();
-    let ids = replicas.iter().copied().map(BrokerId).collect();
-    let assignment = CreatableReplicaAssignment::default().with_broker_ids(ids);
-    let all = CreatableTopicConfig::default()
-        .with_name(text("min.insync.replicas"))
-        .with_value(Some(text(&replicas.len().to_string())));
-    let topic = CreatableTopic::default()
-        .with_name(name.clone())
-        .with_num_partitions(-1)
-        .with_replication_factor(-1)
-        .with_assignments(vec![assignment])
-        .with_configs(vec![all]);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+    let in_sync = replicas.len().to_string();
+    let request = create_request_on(&name, &[replicas], &[("min.insync.replicas", &in_sync)]).with_timeout_ms(10_000);
     let answer = client.call(&request, 7);
     assert_eq!(answer.topics[0].error_code, 0, "{:?}", answer.topics[0].error_message);
     Topic { name, id: answer.topics[0].topic_id }
@@ -112,7 +86,7 @@ fn produce(client: &mut Client, topic: &Topic, value: &str) {
 
 /// Creates a topic for each of two brokers to lead and the other to follow, and checks that both have the same bytes. The first topic is
 /// led by the first broker.
-fn replicate_both_ways([one, other]: [&Node; 2], values: &[&str]) -> [Topic; 2] {
+fn replicate_both_ways([one, other]: [&Endpoint; 2], values: &[&str]) -> [Topic; 2] {
     [(one, other), (other, one)].map(|(leader, follower)| {
         let (mut leading, mut following) = (leader.client(), follower.client());
         // Brokers forward the request to a controller.

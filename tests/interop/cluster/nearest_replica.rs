@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, TransactionalId};
 
-use super::{ALONE, FEATURES, Node, join, produce, replicate_both_ways};
+use super::{ALONE, Endpoint, FEATURES, join, produce, replicate_both_ways};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::external::java::Tools;
 use crate::support::batch::{Batch, TRANSACTIONAL};
@@ -36,7 +36,7 @@ fn kip_392_consumers_read_from_the_follower_in_their_rack() {
     let tools = Tools::gather();
     let (klamm, second) =
         (join(&kafka, 2, &[SELECTOR, "broker.rack=b"]), join(&kafka, 3, &[SELECTOR, "broker.rack=c"]));
-    let (one, two, three) = (Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &second));
+    let (one, two, three) = (Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm), Endpoint::ours(3, &second));
     let large = "x".repeat(VALUE_BYTES);
     for (leader, follower, racks) in [(&one, &two, ["a", "b"]), (&two, &three, ["b", "c"])] {
         let [first, other] = replicate_both_ways([leader, follower], &[&large, &large, &large]);
@@ -47,7 +47,7 @@ fn kip_392_consumers_read_from_the_follower_in_their_rack() {
 }
 
 /// Checks that a follower withholds records of an open transaction and reports aborted ones.
-fn read_committed(topic: &Topic, [leader, follower]: [&Node; 2]) {
+fn read_committed(topic: &Topic, [leader, follower]: [&Endpoint; 2]) {
     let name = TransactionalId(new_name().0);
     let mut coordinator = None;
     wait_until("the transaction has a coordinator", || {
@@ -85,7 +85,7 @@ fn read_committed(topic: &Topic, [leader, follower]: [&Node; 2]) {
 }
 
 /// Reads a topic from its leader and its follower, in these racks.
-fn read_from_nearest_replica(tools: &Tools, topic: &Topic, [leader, follower]: [&Node; 2], [far, near]: [&str; 2]) {
+fn read_from_nearest_replica(tools: &Tools, topic: &Topic, [leader, follower]: [&Endpoint; 2], [far, near]: [&str; 2]) {
     let (mut leading, mut following) = (leader.client(), follower.client());
     wait_until("the follower has the high watermark", || {
         fetch(&mut following, VERSION, topic, 0, 3).high_watermark == 3
@@ -111,7 +111,7 @@ fn read_from_nearest_replica(tools: &Tools, topic: &Topic, [leader, follower]: [
     let mut consumer = tools.program("NearbyConsumer");
     consumer.args([&leader.address, topic.name.as_str(), near, "4"]);
     let output = run(&mut consumer, b"", Duration::from_secs(60)).expect_success("NearbyConsumer");
-    let from = |broker: &Node| {
+    let from = |broker: &Endpoint| {
         let line = output.lines().find_map(|line| line.strip_prefix(&format!("node-{} ", broker.id))).unwrap_or("0");
         line.parse::<f64>().unwrap_or_else(|_| panic!("{output}"))
     };

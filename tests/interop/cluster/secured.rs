@@ -1,7 +1,6 @@
 //! Clusters with TLS and SASL.
 
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
@@ -15,22 +14,21 @@ use kafka_protocol::messages::{
 };
 use klamm::client::salted_password;
 
-use super::{ALONE, FEATURES, Node, controllers, replicate_both_ways};
+use super::{ALONE, Endpoint, FEATURES, replicate_both_ways};
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::acls::{ALLOW, CLUSTER, LITERAL, allow_only_localhost, operation};
-use crate::support::broker::{Broker, command};
-use crate::support::certificates::Authority;
+use crate::support::certificates::NodeCertificates;
+use crate::support::cluster::Node;
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch_request, metadata_request, new_name, text, the_partition};
 use crate::support::wait_until;
 
 /// The security settings of all nodes: PLAIN for controllers, SCRAM for brokers, and certificates for both.
-fn secured(folder: &Path) -> Vec<String> {
-    let path = folder.display();
+fn secured(certificates: &NodeCertificates) -> Vec<String> {
     let module = "org.apache.kafka.common.security";
     let own = |name: &str| format!("username=\"{name}\" password=\"{name}-secret\"");
-    vec![
+    let settings = [
         "listener.security.protocol.map=CONTROLLER:SASL_SSL,INSIDE:SASL_SSL,PLAINTEXT:PLAINTEXT".into(),
         "controller.listener.names=CONTROLLER".into(),
         "inter.broker.listener.name=INSIDE".into(),
@@ -49,16 +47,13 @@ fn secured(folder: &Path) -> Vec<String> {
             "listener.name.inside.scram-sha-512.sasl.jaas.config={module}.scram.ScramLoginModule required {};",
             own("admin")
         ),
-        "ssl.keystore.type=PEM".into(),
-        format!("ssl.keystore.location={path}/node.pem"),
-        "ssl.truststore.type=PEM".into(),
-        format!("ssl.truststore.location={path}/authority.pem"),
         "listener.name.controller.ssl.client.auth=required".into(),
         "listener.name.inside.ssl.client.auth=required".into(),
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".into(),
         "allow.everyone.if.no.acl.found=true".into(),
         "super.users=User:node".into(),
-    ]
+    ];
+    settings.into_iter().chain(certificates.settings()).collect()
 }
 
 /// Creates the user `admin` for connections between brokers, and allows `admin` and `limited` only cluster actions.
@@ -89,7 +84,7 @@ fn create_broker_users(client: &mut Client) {
 }
 
 /// Checks that the leader of this topic rejects requests for brokers from an unauthorized client.
-fn check_broker_requests_are_rejected(broker: &Node, topic: &Topic) {
+fn check_broker_requests_are_rejected(broker: &Endpoint, topic: &Topic) {
     const FOLLOWER: BrokerId = BrokerId(2);
     let mut client = Client::connect_from([127, 0, 0, 2].into(), &broker.address);
     let copying = fetch_request(12, topic, &[(0, 0)]).with_replica_id(FOLLOWER);
@@ -117,32 +112,18 @@ fn create_topics_for_clients(client: &mut Client) {
 
 #[test]
 fn a_broker_joins_a_cluster_with_tls_and_sasl_and_logs_wrong_credentials_once() {
-    let folder = tempfile::tempdir().expect("a temporary directory can be made");
-    let authority = Authority::new("authority");
-    std::fs::write(folder.path().join("authority.pem"), authority.pem()).expect("the file can be written");
-    authority.sign_broker(&folder.path().join("node.pem"), 90);
-    let secured = secured(folder.path());
+    let certificates = NodeCertificates::new();
+    let secured = secured(&certificates);
     let secured: Vec<&str> = secured.iter().map(String::as_str).collect();
     let kafka = ApacheKafka::start(&[&secured[..], ALONE].concat(), FEATURES);
     allow_only_localhost(kafka.address());
     create_broker_users(&mut Client::connect(kafka.address()));
 
-    let controllers = controllers(&kafka);
-    let settings = |id| [&["process.roles=broker", id, &controllers][..], &secured, ALONE].concat();
-    let start = |id, more: &[&str]| {
-        let directory = tempfile::tempdir().expect("a temporary directory can be made");
-        let mut command = command(&directory.path().join("data"), &[&settings(id)[..], more].concat());
-        command.args(["--listen", "INSIDE://127.0.0.1:0"]);
-        (directory, command)
-    };
+    let node = |id| Node::broker(id, kafka.controller()).with_listener("INSIDE").set(&secured).set(ALONE);
     let limited = "listener.name.controller.plain.sasl.jaas.config=a.PlainLoginModule required username=\"limited\" password=\"limited-secret\";";
-    let [klamm, second] = [("node.id=2", &[][..]), ("node.id=3", &[limited][..])].map(|(id, more)| {
-        let (directory, mut command) = start(id, more);
-        // A user who is only allowed cluster actions cannot read the cluster ID from the controllers.
-        command.env("CLUSTER_ID", CLUSTER_ID);
-        Broker::start_by(directory, command).0
-    });
-    let (one, two, three) = (Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &second));
+    // A user who is only allowed cluster actions cannot read the cluster ID from the controllers.
+    let [klamm, second] = [node(2), node(3).set([limited])].map(|node| node.env("CLUSTER_ID", CLUSTER_ID).start());
+    let (one, two, three) = (Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm), Endpoint::ours(3, &second));
     let [theirs, ours] = replicate_both_ways([&one, &two], &["one", "two", "three"]);
     check_broker_requests_are_rejected(&one, &theirs);
     check_broker_requests_are_rejected(&two, &ours);
@@ -154,7 +135,7 @@ fn a_broker_joins_a_cluster_with_tls_and_sasl_and_logs_wrong_credentials_once() 
 
     // The controllers check the permissions of the client, not those of the forwarding broker. This user may act as a broker, but not
     // create topics.
-    let path = folder.path().display();
+    let path = certificates.path().display();
     let mut create = Command::new(env!("CARGO_BIN_EXE_klamm"));
     create.args(["topic", "create", "forbidden", "-b", &klamm.address_of("INSIDE")]);
     for setting in [
@@ -172,14 +153,11 @@ fn a_broker_joins_a_cluster_with_tls_and_sasl_and_logs_wrong_credentials_once() 
 
     // A broker with a wrong password logs the reason once, and retries without further warnings.
     let wrong = "listener.name.controller.plain.sasl.jaas.config=a.PlainLoginModule required username=\"node\" password=\"wrong\";";
-    let (directory, mut command) = start("node.id=4", &[wrong]);
-    let path = directory.path().join("log");
-    let output = std::fs::File::create(&path).expect("the log can be made");
-    command.env("KLAMM_LOG", "info,klamm::broker=debug").stdout(Stdio::null()).stderr(output);
-    let mut rejected = command.spawn().expect("the broker can be started");
-    let log = || std::fs::read_to_string(&path).unwrap_or_default();
-    wait_until("the broker has retried several times", || log().matches("SASL_AUTHENTICATION_FAILED").count() > 3);
-    rejected.kill().and_then(|()| rejected.wait()).expect("the broker can be killed");
-    let log = log();
+    let mut rejected = node(4).set([wrong]).env("KLAMM_LOG", "info,klamm::broker=debug").spawn();
+    wait_until("the broker has retried several times", || {
+        rejected.log().matches("SASL_AUTHENTICATION_FAILED").count() > 3
+    });
+    rejected.kill();
+    let log = rejected.log();
     assert!(log.matches("WARN").count() == 1 && log.contains("or sasl.jaas.config"), "{log}");
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
-use super::{ALONE, FEATURES, Node, create, join, partition_state, produce};
+use super::{ALONE, Endpoint, FEATURES, create, join, partition_state, produce};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::external::commands::REASSIGN_PARTITIONS;
 use crate::external::java::{Session, Tools};
@@ -22,7 +22,7 @@ const DURATION_MIN: Duration = Duration::from_secs(4);
 const DURATION_MAX: Duration = Duration::from_secs(30);
 
 /// Creates a topic on one broker, with records.
-fn fill(broker: &Node) -> Topic {
+fn fill(broker: &Endpoint) -> Topic {
     let mut client = broker.client();
     let topic = create(&mut client, &[broker.id]);
     wait_until("the partition has a leader", || partition_state(&mut client, &topic).0 == broker.id);
@@ -33,7 +33,7 @@ fn fill(broker: &Node) -> Topic {
 }
 
 /// Adds the second broker as a replica of the only partition. Returns how long it took, and the tool's output.
-fn add_replica(tools: &Session<'_>, topic: &Topic, brokers: [&Node; 2], more: &[&str]) -> (Duration, String) {
+fn add_replica(tools: &Session<'_>, topic: &Topic, brokers: [&Endpoint; 2], more: &[&str]) -> (Duration, String) {
     let mut replicas = brokers.map(|broker| broker.id);
     let file = tempfile::NamedTempFile::new().expect("a file can be made");
     let name = topic.name.as_str();
@@ -74,7 +74,7 @@ fn throttled_replication_stays_below_its_limit() {
     let kafka = ApacheKafka::start(&[&[SHORT], ALONE].concat(), FEATURES);
     let tools = Tools::gather();
     let (klamm, other, tools) = (join(&kafka, 2, &[SHORT]), join(&kafka, 3, &[SHORT]), tools.machine());
-    let (one, two, three) = (Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &other));
+    let (one, two, three) = (Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm), Endpoint::ours(3, &other));
 
     let free = fill(&one);
     let (taken, _) = add_replica(&tools, &free, [&one, &two], &[]);

@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use uuid::Uuid;
 
-use super::{ALONE, FEATURES, Node, create, join, join_again, log, partition_state, produce};
+use super::{ALONE, Endpoint, FEATURES, create, join, log, partition_state, produce};
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::external::commands::{
     BROKER_API_VERSIONS, CLUSTER_TOOL, CONFIG_COMMAND, CONSUMER_GROUPS, DELETE_RECORDS, FEATURE_COMMAND, GET_OFFSETS,
@@ -20,7 +20,7 @@ use crate::support::wait_until;
 const VERIFICATION: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
 
 /// Runs a tool against this broker and returns its output.
-fn run_tool(tools: &Session<'_>, at: &Node, tool: &str, words: &[&str]) -> String {
+fn run_tool(tools: &Session<'_>, at: &Endpoint, tool: &str, words: &[&str]) -> String {
     // kafka-cluster expects its subcommand first.
     let (verb, more) = words.split_at(usize::from(tool == CLUSTER_TOOL));
     let words = [verb, &["--bootstrap-server", &at.address], more].concat();
@@ -49,7 +49,7 @@ fn cluster_tools_print_the_same_for_every_broker() {
     let kafka = ApacheKafka::start(ALONE, FEATURES);
     let tools = Tools::gather();
     let (klamm, other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
-    let nodes = [Node::theirs(&kafka), Node::ours(2, &klamm), Node::ours(3, &other)];
+    let nodes = [Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm), Endpoint::ours(3, &other)];
     let topics = [[1, 2, 3], [2, 3, 1], [3, 1, 2]].map(|replicas| {
         let topic = create(&mut nodes[0].client(), &replicas);
         for node in &nodes {
@@ -80,7 +80,7 @@ fn cluster_tools_print_the_same_for_every_broker() {
     same(TRANSACTIONS, &["describe-producers", "--topic", &topics[1], "--partition", "0"], &["ProducerId"]);
     same(LOG_DIRS, &["--describe", "--topic-list", &topics.join(",")], &[&topics[2], "\"broker\":3"]);
     same(CLUSTER_TOOL, &["cluster-id"], &[CLUSTER_ID]);
-    let port = |node: &Node| node.address.replace(':', " ");
+    let port = |node: &Endpoint| node.address.replace(':', " ");
     same(CLUSTER_TOOL, &["list-endpoints"], &[&port(ours), &port(&nodes[2])]);
     same(CONSUMER_GROUPS, &["--list"], &[]);
     same(TRANSACTIONS, &["list"], &["TransactionalId"]);
@@ -115,7 +115,7 @@ fn cluster_tools_can_make_changes_through_any_broker() {
     let kafka = ApacheKafka::start(ALONE, FEATURES);
     let tools = Tools::gather();
     let (klamm, mut other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
-    let (theirs, ours) = (Node::theirs(&kafka), Node::ours(2, &klamm));
+    let (theirs, ours) = (Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm));
     let change = |tool: &str, words: &[&str]| run_tool(&session, &ours, tool, words);
     let seen = |tool: &str, words: &[&str], expected: &str| {
         wait_until(expected, || run_tool(&session, &theirs, tool, words).contains(expected));
@@ -163,7 +163,7 @@ fn after_an_unclean_election_all_replicas_follow_the_new_leader() {
     let kafka = ApacheKafka::start(ALONE, FEATURES);
     let tools = Tools::gather();
     let (mut klamm, mut other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
-    let theirs = Node::theirs(&kafka);
+    let theirs = Endpoint::theirs(&kafka);
     let mut client = theirs.client();
     // The first topic needs a manual unclean election. The controllers elect a leader for the second one automatically.
     let topics = ["false", "true"].map(|is_allowed| {
@@ -172,21 +172,22 @@ fn after_an_unclean_election_all_replicas_follow_the_new_leader() {
         run_tool(&session, &theirs, TOPIC_COMMAND, &words);
         find(&mut client, &name)
     });
-    let write = |node: &Node, value: &str| topics.iter().for_each(|topic| produce(&mut node.client(), topic, value));
+    let write =
+        |node: &Endpoint, value: &str| topics.iter().for_each(|topic| produce(&mut node.client(), topic, value));
     let mut wait_for = |topic: &Topic, leader: i32, isr: &[i32]| {
         wait_until(&format!("broker {leader} leads, with the ISR {isr:?}"), || {
             partition_state(&mut client, topic) == (leader, isr.into())
         });
     };
     topics.iter().for_each(|topic| wait_for(topic, 2, &[2, 3]));
-    write(&Node::ours(2, &klamm), "on both");
+    write(&Endpoint::ours(2, &klamm), "on both");
     assert!(other.stop().0.success());
     topics.iter().for_each(|topic| wait_for(topic, 2, &[2]));
-    write(&Node::ours(2, &klamm), "on one");
+    write(&Endpoint::ours(2, &klamm), "on one");
     assert!(klamm.stop().0.success());
 
-    join_again(&kafka, 3, &mut other);
-    let three = Node::ours(3, &other);
+    other.restart();
+    let three = Endpoint::ours(3, &other);
     wait_for(&topics[1], 3, &[3]);
     assert_eq!(
         partition_state(&mut three.client(), &topics[0]).0,
@@ -199,7 +200,7 @@ fn after_an_unclean_election_all_replicas_follow_the_new_leader() {
     wait_for(&topics[0], 3, &[3]);
     write(&three, "after the election");
 
-    join_again(&kafka, 2, &mut klamm);
+    klamm.restart();
     for topic in &topics {
         wait_for(topic, 3, &[2, 3]);
         let remaining = records(&mut three.client(), topic, 0);

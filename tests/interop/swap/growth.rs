@@ -7,11 +7,12 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, Gro
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID, NewController};
 use crate::support::batch::Batch;
 use crate::support::broker::{self, Broker};
+use crate::support::cluster::Node;
 use crate::support::directory::{OF_TOPIC, config, contents, records, topic};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, produce_at, wait_until_led};
 use crate::support::{memory_directory, wait_until};
-use crate::swap::{ALONE, FEATURES, Producer, are_in_sync, as_strs, assert_done, assert_rejected, joining, log};
+use crate::swap::{ALONE, FEATURES, Producer, are_in_sync, assert_done, assert_rejected, log};
 
 /// The committed offsets of a group, once its coordinator has loaded them.
 fn committed(client: &mut Client, group: &GroupId) -> Vec<i64> {
@@ -74,7 +75,7 @@ fn a_single_broker_becomes_the_first_of_a_cluster_and_keeps_its_data() {
     assert!(error.contains("If the directory belongs to a broker of a cluster, set process.roles=broker"), "{error}");
 
     let controller = controller.start();
-    let mut ours = Broker::start_in(directory, &as_strs(&joining(1, controller.controller(), ALONE)));
+    let mut ours = Node::broker(1, controller.controller()).set(ALONE).in_directory(directory).start();
     let mut client = Client::connect(ours.address());
     producer.retry_and_continue(&mut client);
     assert_eq!(committed(&mut client, &group), [2]);

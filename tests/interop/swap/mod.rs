@@ -12,17 +12,16 @@ use crate::external::apache_kafka::{ALONE, ApacheKafka, FEATURES};
 use crate::external::commands::DUMP_LOG;
 use crate::external::java::Tools;
 use crate::support::batch::Batch;
-use crate::support::broker::Broker;
+use crate::support::cluster::Node;
 use crate::support::directory::{contents, log};
 use crate::support::handover::{assert_done, klamm};
 use crate::support::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{
-    self, Topic, create_request, init_producer_request, metadata_request, new_name, produce_at, wait_until_led,
+    self, Topic, create_request_on, init_producer_request, metadata_request, new_name, produce_at, wait_until_led,
 };
 use crate::support::wait_until;
-use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
-use kafka_protocol::messages::{BrokerId, MetadataResponse};
+use kafka_protocol::messages::MetadataResponse;
 
 /// Checks that the command fails with this message and changes nothing.
 #[track_caller]
@@ -40,25 +39,10 @@ fn assert_rejected(verb: &str, data: &Path, more: &[&str], message: &str) {
     assert!(without_lock() == before, "{message}");
 }
 
-/// Settings with which Klamm joins the cluster under this node ID.
-fn joining(node_id: i32, controller: &str, more: &[&str]) -> Vec<String> {
-    let own = ["process.roles=broker".into(), format!("node.id={node_id}")];
-    let controllers = format!("controller.quorum.bootstrap.servers={controller}");
-    own.into_iter().chain([controllers]).chain(more.iter().map(ToString::to_string)).collect()
-}
-
-fn as_strs(settings: &[String]) -> Vec<&str> {
-    settings.iter().map(String::as_str).collect()
-}
-
 /// Creates a topic with one partition on these brokers.
 fn create_on(client: &mut Client, replicas: &[i32]) -> Topic {
     let name = new_name();
-    let mut request = create_request(&name, -1, &[("min.insync.replicas", "2")]);
-    let ids = replicas.iter().copied().map(BrokerId).collect();
-    request.topics[0].replication_factor = -1;
-    request.topics[0].assignments = vec![CreatableReplicaAssignment::default().with_broker_ids(ids)];
-    let answer = client.call(&request, 7);
+    let answer = client.call(&create_request_on(&name, &[replicas], &[("min.insync.replicas", "2")]), 7);
     assert_eq!(answer.topics[0].error_code, 0, "{:?}", answer.topics[0].error_message);
     Topic { name, id: answer.topics[0].topic_id }
 }
@@ -146,21 +130,17 @@ fn a_broker_switches_to_klamm_and_back_and_keeps_its_data() {
     assert!(String::from_utf8_lossy(&rejected.stderr).contains("is in use by another process"), "{rejected:?}");
 
     let directory = second.stop();
-    let settings = joining(2, kafka.controller(), ALONE);
-    let Err((directory, error)) = Broker::try_start_in(directory, &as_strs(&settings)) else {
-        panic!("the directory was not adopted")
-    };
+    let node = || Node::broker(2, kafka.controller()).set(ALONE);
+    let (directory, error) = node().in_directory(directory).expect_failure();
     assert!(error.contains("Use `klamm adopt`"), "{error}");
     let before = contents(&data);
     assert_done("adopt", &data, &["--dry-run"], "can be taken over: broker 2 of cluster");
     assert!(contents(&data) == before, "a dry run must not change files");
     assert_done("adopt", &data, &[], "3 topics with 3 partitions");
-    let Err((directory, error)) = Broker::try_start_in(directory, &["node.id=2"]) else {
-        panic!("a broker of a cluster must not start without controllers")
-    };
+    let (directory, error) = Node::new(2).in_directory(directory).expect_failure();
     assert!(error.contains("belongs to a broker of a cluster"), "{error}");
 
-    let mut ours = Broker::start_in(directory, &as_strs(&settings));
+    let mut ours = node().in_directory(directory).start();
     wait_until("the broker is in sync again", || are_in_sync(&mut theirs, &both, &[1, 2]));
     producer.retry_and_continue(&mut Client::connect(ours.address()));
     produce(&mut theirs, &copied, "with Klamm");

@@ -10,12 +10,12 @@ use tempfile::TempDir;
 use crate::external::apache_kafka::ApacheKafka;
 use crate::external::python::program_in;
 use crate::external::worker::Worker;
-use crate::support::broker::Broker;
+use crate::support::cluster::Node;
 use crate::support::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, new_name};
 use crate::support::wait_until_within;
-use crate::swap::{FEATURES, are_in_sync, are_led, as_strs, assert_done, joining};
+use crate::swap::{FEATURES, are_in_sync, are_led, assert_done};
 
 const PROGRAM: &str = "confluent_kafka_swap";
 const PARTITIONS: i32 = 3;
@@ -84,7 +84,7 @@ fn clients_keep_working_while_brokers_switch_to_klamm_and_back() {
         let inactive = inactive_segments(&data, &topic);
         assert_done("adopt", &data, &[], &format!("was taken over: broker {id} of cluster"));
         clients.expect_progress(200, TIMEOUT);
-        let ours = Broker::start_in(directory, &as_strs(&joining(id, kafka.controller(), SETTINGS)));
+        let ours = Node::broker(id, kafka.controller()).set(SETTINGS).in_directory(directory).start();
         wait_until_in_sync();
         assert_unchanged(&inactive, &data, &topic);
         clients.expect_progress(200, TIMEOUT);

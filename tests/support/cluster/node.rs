@@ -131,6 +131,13 @@ impl Node {
         Broker::start_by(self.directory, command).0
     }
 
+    /// Like [`Node::start`], with the node's command as the last arguments of another one.
+    pub fn start_under(self, mut wrapper: Command) -> Broker {
+        let command = self.command();
+        wrapper.arg(command.get_program()).args(command.get_args()).envs(self.environment);
+        Broker::start_by(self.directory, wrapper).0
+    }
+
     /// Starts a node that is not expected to become ready.
     pub fn spawn(self) -> Broker {
         let command = self.command();
