@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use super::java::Tools;
-use crate::support::cluster::reserve_port;
+use crate::support::cluster::{Role, reserve_port};
 use crate::support::memory_directory;
 use crate::support::process::run;
 use crate::support::raw::Client;
@@ -29,6 +29,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The data directory, under the same name as in `broker.rs`.
 const DATA: &str = "data";
 const SETTINGS: &str = "server.properties";
+const NAMES: &str = "controller.listener.names=CONTROLLER";
 /// Features that a new cluster enables by default and Klamm lacks, turned off.
 pub const FEATURES: &[&str] = &["metadata.version=30", "streams.version=0"];
 /// Lets a single broker host the internal topics.
@@ -81,12 +82,8 @@ impl ApacheKafka {
         let tools = gather();
         let port = reserve_port();
         let data = directory.path().join(DATA);
-        let text = format!(
-            "node.id={node_id}\nprocess.roles=broker\ncontroller.quorum.bootstrap.servers={controller}\n\
-             listeners=PLAINTEXT://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\nlog.dirs={}\n{}\n",
-            data.display(),
-            settings.join("\n")
-        );
+        let own = Role::Broker.properties(node_id, &format!("PLAINTEXT://127.0.0.1:{port}"), &data);
+        let text = format!("{own}{NAMES}\ncontroller.quorum.bootstrap.servers={controller}\n{}\n", settings.join("\n"));
         std::fs::write(directory.path().join(SETTINGS), text).expect("the settings can be written");
         if !data.exists() {
             format(&tools, &directory, &[], &[]);
@@ -192,11 +189,9 @@ impl NewController {
         let tools = gather();
         let directory = memory_directory::make();
         let port = reserve_port();
-        let text = format!(
-            "node.id=100\nprocess.roles=controller\ncontroller.quorum.bootstrap.servers=127.0.0.1:{port}\n\
-             listeners=CONTROLLER://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\nlog.dirs={}\n",
-            directory.path().join(DATA).display()
-        );
+        let own =
+            Role::Controller.properties(100, &format!("CONTROLLER://127.0.0.1:{port}"), &directory.path().join(DATA));
+        let text = format!("{own}{NAMES}\ncontroller.quorum.bootstrap.servers=127.0.0.1:{port}\n");
         std::fs::write(directory.path().join(SETTINGS), text).expect("the settings can be written");
         format(&tools, &directory, features, &["--standalone"]);
         NewController { tools, directory, port }
@@ -233,13 +228,10 @@ fn configure(directory: &TempDir, settings: &[&str]) -> [u16; 2] {
     let [port, controller_port, inside_port] = [(); 3].map(|()| reserve_port());
     let has_inside = settings.iter().any(|setting| setting.contains("INSIDE"));
     let inside = if has_inside { format!(",INSIDE://127.0.0.1:{inside_port}") } else { String::new() };
-    let text = format!(
-        "node.id=1\nprocess.roles=broker,controller\ncontroller.quorum.voters=1@127.0.0.1:{controller_port}\n\
-         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}{inside}\n\
-         controller.listener.names=CONTROLLER\nlog.dirs={}\n{}\n",
-        directory.path().join(DATA).display(),
-        settings.join("\n")
-    );
+    let controller = format!("127.0.0.1:{controller_port}");
+    let listeners = Role::Both.listeners(&format!("127.0.0.1:{port}"), &controller) + &inside;
+    let own = Role::Both.properties(1, &listeners, &directory.path().join(DATA));
+    let text = format!("{own}{NAMES}\ncontroller.quorum.voters=1@{controller}\n{}\n", settings.join("\n"));
     std::fs::write(directory.path().join(SETTINGS), text).expect("the settings can be written");
     [port, controller_port]
 }

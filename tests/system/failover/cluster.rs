@@ -10,7 +10,8 @@ use tempfile::TempDir;
 
 use crate::external::java::Tools;
 use crate::failover::network::{Network, address};
-use crate::failover::nodes::{Node, Program, Role, klamm};
+use crate::failover::nodes::{Node, Program, klamm};
+use crate::support::cluster::Role;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, metadata_request, new_name};
 use crate::support::{memory_directory, wait_until_within};

@@ -5,7 +5,8 @@ use crate::failover::cluster::{Cluster, Layout, TIMEOUT};
 use crate::failover::ledger::batches;
 use crate::failover::network::address;
 use crate::failover::nodes::Program::Klamm;
-use crate::failover::nodes::{klamm, klamm_command};
+use crate::failover::nodes::klamm;
+use crate::support::broker;
 use crate::support::process::run;
 
 const SETTINGS: &str = "log.cleaner.backoff.ms=100\nlog.cleaner.min.cleanable.ratio=0\n";
@@ -20,7 +21,7 @@ fn a_follower_recovers_from_a_kill_after_copying_a_log_that_is_no_longer_compact
         klamm(1, &[&["config", "set", "topic", &name], settings].concat()).expect_success("klamm config set");
     };
     let produce = |key: &str, acks: &str| {
-        let mut produce = klamm_command();
+        let mut produce = broker::program();
         produce.args(["produce", &name, "-p", "0", "-K", ":", "-X", acks, "-b", &format!("{}:9092", address(1))]);
         run(&mut produce, format!("{key}:x\n").as_bytes(), TIMEOUT).expect_success("klamm produce");
     };

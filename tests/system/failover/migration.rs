@@ -6,13 +6,16 @@ use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{AddRaftVoterRequest, UpdateFeaturesRequest};
 
+use crate::external::apache_kafka::CLUSTER_ID;
 use crate::external::commands::METADATA_QUORUM;
 use crate::external::java::Tools;
 use crate::failover::cluster::{Cluster, RELEASE, SETTINGS, TIMEOUT, WITH_ACLS, ask, controllers, quorum, voters};
 use crate::failover::network::address;
-use crate::failover::nodes::{CLUSTER_ID, Node, Role, klamm, klamm_command};
+use crate::failover::nodes::{Node, klamm};
 use crate::failover::{ONE_AT_A_TIME, ledger};
-use crate::support::certificates::Authority;
+use crate::support::broker;
+use crate::support::certificates::NodeCertificates;
+use crate::support::cluster::Role;
 use crate::support::process::{Finished, run};
 use crate::support::random::Random;
 use crate::support::requests::text;
@@ -36,13 +39,13 @@ fn with_bootstrap(ids: &[&[u8]]) -> String {
 
 /// Runs `klamm adopt` or `klamm release` on the directory of a stopped node.
 fn convert(verb: &str, node: &Node) -> Finished {
-    run(klamm_command().arg(verb).arg(node.data()), b"", TIMEOUT)
+    run(broker::program().arg(verb).arg(node.data()), b"", TIMEOUT)
 }
 
 fn start_klamms(cluster: &mut Cluster, predecessors: &[u8], settings: &str) {
     for id in OF_KLAMM {
         let node = cluster.add_node(id, Role::Controller, None, &(with_voters(&OF_KLAMM) + settings));
-        let mut format = klamm_command();
+        let mut format = broker::program();
         format.args(["format", "--cluster-id", CLUSTER_ID, "--take-over-from", &controllers(predecessors), "--config"]);
         run(format.arg(node.settings_file()), b"", TIMEOUT).expect_success("klamm format");
         node.start();
@@ -182,17 +185,11 @@ fn the_only_controller_changes_sides_in_place_and_its_loss_does_not_end_a_takeov
 }
 
 /// The settings of nodes that connect to controllers with TLS and client certificates.
-fn with_tls(cluster: &Cluster) -> String {
-    let [identity, trusted] = ["node.pem", "authority.pem"].map(|name| cluster.directory.path().join(name));
-    let (authority, hosts) = (Authority::new("the cluster"), [OF_KLAMM, OF_KAFKA].concat());
-    authority.sign_broker_at(&hosts.into_iter().map(address).collect::<Vec<_>>(), &identity, 1);
-    std::fs::write(&trusted, authority.pem()).expect("the file can be written");
+fn with_tls(certificates: &NodeCertificates) -> String {
     format!(
         "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.client.auth=required\n\
-         super.users=User:ANONYMOUS;User:CN=broker\n\
-         ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.truststore.type=PEM\nssl.truststore.location={}\n",
-        identity.display(),
-        trusted.display()
+         super.users=User:ANONYMOUS;User:CN=broker\n{}\n",
+        certificates.settings().join("\n")
     )
 }
 
@@ -207,7 +204,8 @@ fn a_takeover_with_tls_is_undone_halfway_and_then_completed() {
     let _alone = ONE_AT_A_TIME.lock();
     let (program, tools) = (ledger::program(), tools());
     let mut cluster = Cluster::without_nodes(&[BROKERS, OF_KLAMM, OF_KAFKA].concat());
-    let tls = with_tls(&cluster);
+    let certificates = NodeCertificates::for_hosts(&[OF_KLAMM.map(address), OF_KAFKA.map(address)].concat());
+    let tls = with_tls(&certificates);
     for id in BROKERS {
         cluster.add_node(id, Role::Broker, None, &(with_bootstrap(&[&OF_KAFKA, &OF_KLAMM]) + &tls));
     }

@@ -20,11 +20,11 @@ mod pauses;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use crate::support::cluster::Role;
 use crate::support::random::Random;
 use cluster::{Cluster, Layout, SESSION_TIMEOUT, TIMEOUT, WITH_ACLS, quorum};
 use faults::{Fault, OF_MACHINES, OF_PROCESSES, inject};
 use nodes::Program::{Kafka, Klamm};
-use nodes::Role;
 use pauses::pause;
 use rustix::process::Signal;
 

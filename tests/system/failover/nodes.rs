@@ -8,28 +8,21 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::external::apache_kafka::FEATURES;
+use crate::external::apache_kafka::{CLUSTER_ID, FEATURES};
 use crate::external::java::Tools;
 use crate::external::require;
 use crate::failover::disk::Disk;
 use crate::failover::network::{Network, address};
+use crate::support::broker::program;
+use crate::support::cluster::Role;
 use crate::support::directory;
 use crate::support::process::{Finished, run};
 use crate::support::wait_until;
-
-pub const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
     Klamm,
     Kafka,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    Broker,
-    Controller,
-    Both,
 }
 
 pub struct Node {
@@ -44,15 +37,10 @@ pub struct Node {
     disk: Option<Disk>,
 }
 
-/// Klamm's program, or another build of it.
-pub fn klamm_command() -> Command {
-    Command::new(std::env::var("KLAMM_TEST_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_klamm").into()))
-}
-
 /// Runs a command of `klamm` at a broker.
 pub fn klamm(broker: u8, arguments: &[&str]) -> Finished {
     let server = format!("{}:9092", address(broker));
-    run(klamm_command().args(arguments).args(["-b", &server]), b"", Duration::from_secs(180))
+    run(program().args(arguments).args(["-b", &server]), b"", Duration::from_secs(180))
 }
 
 impl Node {
@@ -66,7 +54,7 @@ impl Node {
             role,
             program: Program::Klamm,
             directory,
-            command: klamm_command(),
+            command: program(),
             process: None,
             disk: None,
         };
@@ -76,13 +64,9 @@ impl Node {
 
     /// Writes the settings for the next start. They take precedence over those that follow from the role.
     pub fn configure(&self, settings: &str) {
-        let (id, at, data) = (self.id, address(self.host), self.data());
-        let (roles, listeners) = match self.role {
-            Role::Broker => ("broker", format!("PLAINTEXT://{at}:9092")),
-            Role::Controller => ("controller", format!("CONTROLLER://{at}:9093")),
-            Role::Both => ("broker,controller", format!("PLAINTEXT://{at}:9092,CONTROLLER://{at}:9093")),
-        };
-        let own = format!("node.id={id}\nprocess.roles={roles}\nlisteners={listeners}\nlog.dirs={}\n", data.display());
+        let host = address(self.host);
+        let listeners = self.role.listeners(&format!("{host}:9092"), &format!("{host}:9093"));
+        let own = self.role.properties(self.id.into(), &listeners, &self.data());
         fs::write(self.settings_file(), own + settings).expect("settings can be written");
     }
 
@@ -93,7 +77,7 @@ impl Node {
     /// Selects this release of Apache Kafka for the next start, or else Klamm.
     pub fn set_program(&mut self, network: &Network, kafka: Option<&Tools>) {
         self.program = kafka.map_or(Program::Klamm, |_| Program::Kafka);
-        let mut command = kafka.map_or_else(klamm_command, |tools| tools.command("kafka.Kafka"));
+        let mut command = kafka.map_or_else(program, |tools| tools.command("kafka.Kafka"));
         if kafka.is_none() {
             command.args(["serve", "--config"]);
         }

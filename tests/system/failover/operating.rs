@@ -7,10 +7,12 @@ use serde_json::Value;
 
 use crate::failover::cluster::{Cluster, SETTINGS, TIMEOUT, WITH_ACLS, controllers, partitions, voters};
 use crate::failover::network::address;
-use crate::failover::nodes::{Role, klamm, klamm_command};
+use crate::failover::nodes::klamm;
 use crate::failover::pauses::Writer;
 use crate::failover::{ONE_AT_A_TIME, ledger};
 use crate::support::batch::Batch;
+use crate::support::broker;
+use crate::support::cluster::Role;
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce, topic_name};
@@ -38,7 +40,7 @@ fn a_single_broker_grows_into_three_nodes_whose_roles_can_change() {
     cluster.start_nodes();
     let clients = ledger::start(program, &cluster);
     let set_user = ["user", "set", "alice", "-b", &format!("{}:9092", address(1))];
-    run(klamm_command().args(set_user), b"secret\n", TIMEOUT).expect_success("user set");
+    run(broker::program().args(set_user), b"secret\n", TIMEOUT).expect_success("user set");
 
     let together = format!("{SETTINGS}{WITH_ACLS}controller.quorum.voters={}\n", voters(&FIRST));
     cluster.node(1).stop();

@@ -18,7 +18,8 @@ use super::records::{Placed, Records, intact_batches};
 use super::site::{IDS, Site};
 use super::writer::Writer;
 use crate::failover::network::Network;
-use crate::failover::nodes::{Node, Role};
+use crate::failover::nodes::Node;
+use crate::support::cluster::Role;
 use crate::support::requests::{Topic, commit_request, create_request, text, topic_name};
 
 /// A topic with `flush.messages=1`.

@@ -14,9 +14,9 @@ use super::writer::Writer;
 use crate::failover::cluster::TIMEOUT;
 use crate::failover::ledger::METADATA_LOG;
 use crate::failover::network::address;
-use crate::failover::nodes::{Node, klamm, klamm_command};
+use crate::failover::nodes::{Node, klamm};
 use crate::support::process::run;
-use crate::support::wait_until_within;
+use crate::support::{broker, wait_until_within};
 
 /// The batches and producer epochs that the writers of a copy skip, so that the original cannot take their records for its own.
 const SKIPPED_BATCHES: u64 = 1_000_000;
@@ -161,7 +161,7 @@ fn recover(plan: &Plan, cluster: &mut Deployment) {
     // Two nodes are enough to acknowledge a mark.
     cluster.marks = cluster.marks.start() - 1..=*cluster.marks.end();
     let survivor = cluster.node(plan.victim);
-    let mut command = klamm_command();
+    let mut command = broker::program();
     command.args(["cluster", "recover", "--yes", "--data-dir"]).arg(survivor.data());
     run(&mut command, b"", TIMEOUT).expect_success("klamm cluster recover");
     survivor.start();
@@ -172,7 +172,7 @@ fn recover(plan: &Plan, cluster: &mut Deployment) {
 }
 
 fn back_up(node: &Node, target: &Path) {
-    run(klamm_command().arg("backup").arg(node.data()).arg(target), b"", TIMEOUT).expect_success("klamm backup");
+    run(broker::program().arg("backup").arg(node.data()).arg(target), b"", TIMEOUT).expect_success("klamm backup");
 }
 
 /// Makes backups of the nodes, one after the other. Returns the records that were acknowledged before.
