@@ -239,13 +239,18 @@ async fn an_idle_quorum_sleeps() {
     let quorum = open(folder.path()).await;
     create(&quorum, 1..=3).await;
     let thread = quorum.0.node.raft.with_raft_state(|_| fs::read_link("/proc/thread-self").unwrap()).await.unwrap();
+    let status = || fs::read_to_string(Path::new("/proc").join(&thread).join("status")).unwrap();
     let wakes = || {
-        let status = fs::read_to_string(Path::new("/proc").join(&thread).join("status")).unwrap();
+        let status = status();
         let line = status.lines().find(|line| line.starts_with("voluntary_ctxt_switches")).unwrap();
         line.rsplit('\t').next().unwrap().parse::<u64>().unwrap()
     };
-    // The test measures this time; it does not wait for a condition.
-    std::thread::sleep(Duration::from_millis(100));
+    let last = std::cell::Cell::new(None);
+    network::wait_until("the thread has finished its work", || {
+        let now = status().contains("S (sleeping)").then(wakes);
+        last.replace(now) == now && now.is_some()
+    })
+    .await;
     let before = wakes();
     std::thread::sleep(Duration::from_secs(2));
     assert_eq!(wakes(), before);

@@ -267,8 +267,12 @@ async fn a_duplicate_waits_for_the_same_flush_as_its_original() {
         first.write_all(&request).await.unwrap();
         until_appended(&safe, 1).await;
         again.write_all(&request).await.unwrap();
-        // Nothing signals that the duplicate was handled, so allow enough time for a wrong response.
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        // A connection handles its requests in order. The second record arrives when a wrong response would have been sent.
+        let free = partition(&broker, "free");
+        for end in 1..=2 {
+            again.write_all(&produce(2, "free", 0, 20_000, "later")).await.unwrap();
+            until_appended(&free, end).await;
+        }
         assert!(has_no_answer(&again), "a duplicate was acknowledged before its original was on disk");
     }
     assert_eq!(produced(answer(&mut again).await.1), (NONE, 0));

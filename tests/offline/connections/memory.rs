@@ -13,6 +13,7 @@ use crate::support::broker::Broker;
 use crate::support::raw::{Client, decode_response};
 use crate::support::requests::{Topic, fetch_request, metadata_request, produce_at, produce_request};
 use crate::support::vitals::{descriptors, memory, observe};
+use crate::support::wait_until;
 
 const MIB: i64 = 1 << 20;
 
@@ -138,6 +139,8 @@ fn unread_responses_do_not_accumulate() {
             stream
         })
         .collect();
+    wait_until("the broker has begun to respond", || stuck.iter().all(|stream| stream.peek(&mut [0]).is_ok()));
+    // The memory must not grow in this time.
     for _ in 0..20 {
         call(&mut client);
         std::thread::sleep(Duration::from_millis(20));

@@ -10,13 +10,13 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::wait_until;
 use crate::support::batch::Batch;
 use crate::support::broker::{self, Broker};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
+use crate::support::wait_until_within;
 
 const PARTITIONS: i32 = 1000;
 const PARTITIONS_PER_REQUEST: usize = 50;
@@ -93,11 +93,7 @@ fn ten_gigabytes_in_a_thousand_partitions_are_ready_again_in_seconds() {
     let path = broker.data().join("recovery-point-offset-checkpoint");
     let end = format!(" {}", BATCHES_PER_PARTITION * RECORDS);
     let current = || fs::read_to_string(&path).unwrap_or_default().lines().filter(|line| line.ends_with(&end)).count();
-    let since = Instant::now();
-    while current() < PARTITIONS as usize && since.elapsed().as_secs() < 300 {
-        std::thread::sleep(std::time::Duration::from_millis(100));
-    }
-    wait_until("the recovery points are current", || current() == PARTITIONS as usize);
+    wait_until_within(Duration::from_secs(300), "the recovery points are current", || current() == PARTITIONS as usize);
     broker.kill();
     broker.start_again(&[]);
     let mut client = Client::connect(broker.address());

@@ -64,9 +64,11 @@ fn a_single_broker_grows_into_three_nodes_whose_roles_can_change() {
     let set_default = |setting| klamm(1, &["config", "set", "broker", "", setting]).expect_success(setting);
     set_default("min.insync.replicas=1");
     std::thread::scope(|scope| {
-        scope.spawn(|| klamm(1, &["cluster", "rebalance", "--replicas", "3", "--yes"]));
-        // The command takes a second to measure the load.
-        std::thread::sleep(Duration::from_millis(1200));
+        let rebalance = scope.spawn(|| klamm(1, &["cluster", "rebalance", "--replicas", "3", "--yes"]));
+        cluster.wait_until("a move has begun", |cluster| {
+            let all = partitions(1, &cluster.topic).unwrap_or_default();
+            all.iter().any(|partition| partition.replica_nodes.len() > 1) || rebalance.is_finished()
+        });
         cluster.node(3).kill_and_restart();
     });
     cluster.wait_until_settled();
