@@ -7,6 +7,7 @@
 use super::terminal::printable_json;
 use super::{log_filter, printable};
 use crate::runtime::Loggers;
+use crate::types::IsoTime;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write, stderr};
 use std::sync::OnceLock;
@@ -83,7 +84,7 @@ pub(super) fn report_exit(reason: &dyn Display) {
     match FORMAT.get() {
         None | Some(Format::Text) => eprintln!("klamm: {}", printable(reason)),
         Some(Format::Json) => {
-            let timestamp = humantime::format_rfc3339_micros(SystemTime::now()).to_string();
+            let timestamp = IsoTime::format_utc(SystemTime::now(), 6);
             let message = reason.to_string();
             let line =
                 serde_json::json!({"timestamp": timestamp, "level": "ERROR", "message": message, "target": "klamm"});

@@ -22,7 +22,7 @@ use crate::storage::partition_folder::{self, CLUSTER_METADATA};
 use crate::storage::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::recovery::tail::{self, Tail};
 use crate::storage::{Error, metadata_directory, segment};
-use crate::types::{BrokerId, ClusterId, TopicPartition};
+use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
 use std::os::unix::fs::MetadataExt;
@@ -90,7 +90,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     let Copying { copied, bytes, .. } = copying;
     CheckpointFiles::default().replace(&disk, copied, to)?;
     let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
-    let time = humantime::format_rfc3339_seconds(now).to_string();
+    let time = IsoTime::format_utc(now, 0);
     BootRecord::of_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
     File::open(to).and_then(|folder| Ok(rustix::fs::syncfs(&folder)?)).map_err(Error::io("sync", to))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);

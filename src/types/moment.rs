@@ -1,11 +1,14 @@
 //! Parses and formats dates and times. Times are nanoseconds since 1970, in the years 0 to 9999.
 //!
 //! Invariant: an offset from UTC is applied, or the text is refused.
+//!
+//! Durations are left to `humantime`. jiff refuses spellings that settings use, such as `1.5d` and `1M`, and its months have no fixed length.
 
 use super::{TimestampMs, parse_duration};
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::temporal::Pieces;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const NANOS_PER_MILLISECOND: i128 = 1_000_000;
@@ -26,7 +29,8 @@ impl IsoTime {
     pub fn parse(text: &str) -> Option<IsoTime> {
         // Only digits are an offset or milliseconds, rather than a date.
         text.get(..5).filter(|year| year.ends_with('-'))?;
-        let pieces = Pieces::parse(text).ok()?;
+        let text = normalized(text);
+        let pieces = Pieces::parse(&text).ok()?;
         let offset = pieces.to_numeric_offset();
         if pieces.time_zone_annotation().is_some() && offset.is_none() {
             return None;
@@ -45,6 +49,26 @@ impl IsoTime {
         let time = EPOCH.checked_add(SignedDuration::try_from_nanos_i128(nanos)?).ok()?;
         (time.year() >= 0).then(|| format!("{time:.digits$}"))
     }
+
+    /// Formats a time of the system's clock as `2026-12-24T18:30:00.000Z`, with this many digits after the point.
+    pub fn format_utc(time: SystemTime, digits: usize) -> String {
+        let nanos = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
+        IsoTime::format(nanos as i128, digits).unwrap_or_default() + "Z"
+    }
+}
+
+/// Removes what jiff refuses although it is clear: `Z` after a date, a point without digits, and digits beyond nanoseconds.
+fn normalized(text: &str) -> String {
+    if let Some(date) = text.strip_suffix('Z').filter(|date| date.len() == "2026-12-24".len()) {
+        return date.to_owned();
+    }
+    let Some((second, fraction)) = text.split_once('.').filter(|(time, _)| time.len() == "2026-12-24T18:30:00".len())
+    else {
+        return text.to_owned();
+    };
+    let offset = fraction.trim_start_matches(|c: char| c.is_ascii_digit());
+    let digits = &fraction[..fraction.len() - offset.len()];
+    format!("{second}.{digits:0<9.9}{offset}")
 }
 
 /// Parses a time such as `2026-12-24 18:30`, which is in UTC unless it has an offset, or an age such as `15min`.
@@ -84,6 +108,22 @@ mod tests {
             assert_eq!(at(&format!("2026-12-24T{time}")), None, "{time}");
         }
         assert_eq!(at("1969-12-31T23:59:59.999Z"), Some(0), "-1 would be the end of a partition");
+    }
+
+    #[test]
+    fn lenient_spellings_are_accepted() {
+        let at = |text| moment(text, TimestampMs(1_800_000_000_000)).unwrap().0;
+        assert_eq!(at("2026-12-24Z"), at("2026-12-24"));
+        assert_eq!(at("2026-12-24T18:30:00.Z"), at("2026-12-24T18:30"));
+        assert_eq!(at("2026-12-24T20:30:00.1239999999+02:00"), at("2026-12-24T18:30") + 123);
+        assert_eq!([at("1.5d"), at("1M")], [at("36h"), at("2630016s")]);
+    }
+
+    #[test]
+    fn the_clock_is_formatted_in_utc() {
+        let time = UNIX_EPOCH + std::time::Duration::new(1_798_137_000, 999_999_999);
+        assert_eq!(IsoTime::format_utc(time, 0), "2026-12-24T18:30:00Z");
+        assert_eq!(IsoTime::format_utc(time, 6), "2026-12-24T18:30:00.999999Z");
     }
 
     proptest! {

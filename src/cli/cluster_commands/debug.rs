@@ -12,6 +12,7 @@ use super::{ConnectionOptions, Failure, nodes, run_to_end, usage};
 use crate::cli::{health, printable, units};
 use crate::client::{Cluster, Settings};
 use crate::config::{BrokerConfig, Environment, Property, is_known_name, read_properties, read_text};
+use crate::types::IsoTime;
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -87,7 +88,7 @@ struct Report {
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     run_to_end(async {
         let now = SystemTime::now();
-        let time = humantime::format_rfc3339_seconds(now).to_string();
+        let time = IsoTime::format_utc(now, 0);
         let default = || format!("klamm-debug-{}.tar.gz", time.replace(['-', ':'], "")).into();
         let path: PathBuf = arguments.file.clone().unwrap_or_else(default);
         if path.exists() {
