@@ -7,15 +7,17 @@
 //! Invariant: [`Guard`] checks each record before `prost-reflect` builds a tree of it.
 
 use super::json::{DEPTH_MAX, JsonText, too_deep};
+use super::json_tree::Json;
 use super::proto_limits::Limits;
-use super::{built_in, proto_text};
+use super::{built_in, proto_numbers, proto_text};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost_reflect::prost::Message as _;
 use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use prost_reflect::{
-    Cardinality, DescriptorPool, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, SerializeOptions,
+    Cardinality, DescriptorPool, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, ReflectMessage,
+    SerializeOptions,
 };
 use protox::Compiler;
 use protox::file::{File, FileResolver, GoogleFileResolver};
@@ -171,6 +173,8 @@ impl Message {
         let message = parse(self.descriptor.clone()).or_else(|error| {
             self.opaque.counterpart(&self.descriptor).and_then(|opaque| parse(opaque).ok()).ok_or(error.to_string())
         })?;
+        let tree = Json::parse(json).map_err(|error| error.to_string())?;
+        proto_numbers::check(&Kind::Message(message.descriptor()), &tree).map_err(|error| error.to_string())?;
         let indexes = if self.indexes == [0] { &[] } else { &self.indexes[..] };
         for number in [indexes.len()].iter().chain(indexes) {
             encode_varint(*number as u64 * 2, out);

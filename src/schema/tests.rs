@@ -211,6 +211,45 @@ fn avro_input_has_other_notations_too() {
 }
 
 #[test]
+fn a_union_prefers_a_branch_that_does_not_round() {
+    for (union, json, branch) in [
+        (r#"["float","double"]"#, "0.5", 0),
+        (r#"["float","double"]"#, "1234567.891", 1),
+        (r#"["float","double"]"#, "0.10000000000000001", 1),
+        (r#"["null","float"]"#, "1234567.891", 1),
+        (r#"["double","long"]"#, "9007199254740993", 1),
+    ] {
+        assert_eq!(avro_bytes(union, json).unwrap()[0], branch * 2, "{union} {json}");
+    }
+    let union = r#"["double","long"]"#;
+    for json in ["9007199254740993", r#"{"long":7}"#] {
+        assert_eq!(avro::decode(&avro_schema(union), &avro_bytes(union, json).unwrap()).unwrap(), json);
+    }
+}
+
+#[test]
+fn protobuf_input_is_neither_rounded_nor_clamped() {
+    let text = r#"syntax = "proto3"; import "google/protobuf/any.proto"; import "google/protobuf/wrappers.proto";
+        message M { int64 big_id = 1; repeated uint64 u = 2; map<string, float> f = 3; google.protobuf.Int64Value w = 4;
+        google.protobuf.Any any = 5; string s = 6; }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    let encode = |json: &str| schema.message(None).unwrap().encode(json.as_bytes(), &mut Vec::new());
+    for json in [
+        r#"{"big_id":9007199254740993.0}"#,
+        r#"{"bigId":-9223372036854775809}"#,
+        r#"{"u":[18446744073709551616]}"#,
+        r#"{"f":{"a":"1e300"}}"#,
+        r#"{"f":{"a":1e-60}}"#,
+        r#"{"w":9.007199254740993e15}"#,
+        r#"{"any":{"@type":"x/M","big_id":9007199254740993.0}}"#,
+    ] {
+        assert!(encode(json).unwrap_err().contains("cannot hold"), "{json}");
+    }
+    let exact = r#"{"big_id":1e18,"u":[18446744073709551615,"7",0.0],"f":{"a":"NaN","b":0.1},"w":5,"s":"1e999"}"#;
+    assert_eq!(encode(exact), Ok(()));
+}
+
+#[test]
 fn all_files_below_google_type_can_be_imported() {
     let imports = built_in::GOOGLE_TYPES.map(|(name, _)| format!("import \"google/type/{name}.proto\";")).concat();
     let text = format!("syntax = \"proto3\"; {imports} message M {{ google.type.DayOfWeek day = 1; }}");

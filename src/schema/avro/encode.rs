@@ -3,12 +3,13 @@
 //! Invariants:
 //! * a field that the schema lacks is an error, so a misspelled name never silently becomes a default;
 //! * a number is never changed beyond the precision of a float or double;
-//! * a union takes the first branch that accepts the value.
+//! * a union takes the first branch that accepts the value. Branches that would round it come last.
 
 use super::logical::{Decimal, TimeUnit, sign_byte};
 use super::schema::{Field, Named, Schema, Type};
 use crate::schema::json::{DEPTH_MAX, too_deep};
 use crate::schema::json_tree::Json;
+use crate::schema::number::{in_range, keeps_digits};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::str::FromStr;
@@ -50,7 +51,8 @@ pub(super) fn selects_branch(
     let mut out = Vec::new();
     let mut encoder =
         Encoder { schema, out: &mut out, steps: *steps + text.len() / 16, depth: 0, is_default: false, is_trial: true };
-    let mut rivals = named_branch(schema, branches, &json).into_iter().chain((0..index).map(|at| (at, &json)));
+    let earlier = preferred_branches(branches, &json).take_while(|at| *at != index);
+    let mut rivals = named_branch(schema, branches, &json).into_iter().chain(earlier.map(|at| (at, &json)));
     let has_rival = rivals.any(|(at, value)| encoder.value(&branches[at], value).is_ok());
     *steps = encoder.steps;
     if *steps > STEPS_MAX {
@@ -58,6 +60,16 @@ pub(super) fn selects_branch(
     } else {
         Ok(!has_rival)
     }
+}
+
+/// The indexes of the branches in the order in which they are tried.
+fn preferred_branches(branches: &[Type], json: &Json) -> impl Iterator<Item = usize> {
+    let loss = move |at: usize| match (&branches[at], json) {
+        (Type::Double, Json::Number(text)) if !keeps_digits::<f64>(text) => 1,
+        (Type::Float, Json::Number(text)) if !keeps_digits::<f32>(text) => 2,
+        _ => 0,
+    };
+    (0..=2).flat_map(move |allowed| (0..branches.len()).filter(move |at| loss(*at) == allowed))
 }
 
 /// The branch that an object with a single field names, and the value of that field.
@@ -222,7 +234,7 @@ impl Encoder<'_> {
         let named = named_branch(schema, branches, json);
         let start = self.out.len();
         let mut errors = Vec::new();
-        for (at, value) in named.into_iter().chain((0..branches.len()).map(|at| (at, json))) {
+        for (at, value) in named.into_iter().chain(preferred_branches(branches, json).map(|at| (at, json))) {
             self.long(at as i64);
             match self.value(&branches[at], value) {
                 Ok(()) => return Ok(()),
@@ -280,8 +292,5 @@ fn float<F: FromStr + Copy + Into<f64>>(json: &Json) -> Option<F> {
     let Json::Number(text) = json else {
         return json.as_str().filter(|text| ["NaN", "Infinity", "-Infinity"].contains(text))?.parse().ok();
     };
-    let number: F = text.parse().ok()?;
-    let wide: f64 = number.into();
-    let is_zero = !text.split(['e', 'E']).next()?.contains(|digit: char| matches!(digit, '1'..='9'));
-    (wide.is_finite() && (wide != 0.0 || is_zero)).then_some(number)
+    in_range(text)
 }

@@ -100,6 +100,10 @@ impl Parser {
             if branches.iter().any(|branch| matches!(branch, Type::Union(_))) {
                 return Err("a union contains a union".into());
             }
+            // More are invalid, and the encoder would convert a number for each of them.
+            if branches.iter().filter(|branch| matches!(branch, Type::Float | Type::Double)).count() > 2 {
+                return Err("a union contains float or double twice".into());
+            }
             return Ok(Type::Union(branches));
         }
         let name = match json.get("type").unwrap_or(json) {
