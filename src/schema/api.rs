@@ -59,6 +59,8 @@ struct Reference {
 enum Failure {
     /// The user may not read this schema, but perhaps others.
     Forbidden,
+    /// The server does not know the path.
+    NoRoute(String),
     /// With the pause that the server asks for.
     Busy(String, Option<Duration>),
     Other(String),
@@ -195,7 +197,11 @@ impl Api {
                         busy = Some(asked.unwrap_or_default().min(RETRY_PAUSE_MAX));
                         reason
                     }
-                    Err(Failure::Other(reason)) => reason,
+                    // Not every registry has GUIDs, and its other schemas stay available.
+                    Err(Failure::NoRoute(_)) if matches!(tag, Some(Tag::Guid(_))) && path.starts_with("/schemas/") => {
+                        return Ok(None);
+                    }
+                    Err(Failure::NoRoute(reason) | Failure::Other(reason)) => reason,
                 };
                 last = Err(Error::Unavailable { url: server.url.clone(), reason });
             }
@@ -248,7 +254,7 @@ impl Server {
             {
                 Ok(None)
             }
-            StatusCode::NOT_FOUND => Err(Failure::Other(format!(
+            StatusCode::NOT_FOUND => Err(Failure::NoRoute(format!(
                 "{status}: check the URL; that of Apicurio ends with /apis/ccompat/v6 or v7"
             ))),
             StatusCode::UNAUTHORIZED => Err(Failure::Other(format!("{status}: check the user and password"))),

@@ -45,6 +45,19 @@ impl Json {
         fields.into_iter().rfind(|(found, _)| found == name).map(|(_, text)| text)
     }
 
+    /// The same value with the fields of all objects in the order of their names.
+    pub(super) fn sorted(self) -> Json {
+        match self {
+            Json::Array(items) => Json::Array(items.into_iter().map(Json::sorted).collect()),
+            Json::Object(fields) => {
+                let mut fields: Vec<_> = fields.into_iter().map(|(name, value)| (name, value.sorted())).collect();
+                fields.sort_by(|(left, _), (right, _)| left.cmp(right));
+                Json::Object(fields)
+            }
+            Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => self,
+        }
+    }
+
     pub(super) fn as_str(&self) -> Option<&str> {
         if let Json::String(text) = self { Some(text) } else { None }
     }

@@ -5,12 +5,13 @@
 //!
 //! Invariants:
 //! * no record causes a panic, and `json` limits the size and depth of its JSON;
-//! * the JSON of a decoded record is valid input for the [`Encoder`] of the same schema;
+//! * the JSON of a decoded record and its [`Supplement`] give the same bytes in the [`Encoder`] of the same schema;
 //! * only `api` does I/O, and it blocks.
 
 mod api;
 mod avro;
 mod built_in;
+mod codec;
 mod json;
 mod json_tree;
 mod number;
@@ -19,13 +20,16 @@ mod proto_numbers;
 mod proto_text;
 mod protobuf;
 mod registry;
+mod supplement;
 mod tag;
 #[cfg(test)]
 mod tests;
 
 pub use crate::config::RegistryConfig;
+pub use codec::Encoder;
 pub use json_tree::Json;
-pub use registry::{Encoder, Registry};
+pub use registry::Registry;
+pub use supplement::{InvalidSupplement, Supplement};
 pub use tag::{Part, Tag, Tagged};
 
 use std::fmt;
@@ -122,6 +126,11 @@ pub enum Error {
     /// The bytes or the JSON do not match the schema, or exceed a limit.
     #[error("the data does not match schema {0}: {1}")]
     Data(Tag, String),
+    /// Only the original bytes have all fields, and they are missing or do not match the JSON.
+    #[error(
+        "the record has fields that its schema lacks, and they would be lost: to accept that, remove value_has_unknown_fields or key_has_unknown_fields"
+    )]
+    UnknownFields,
 }
 
 /// The schema id of a key or value in Confluent's format. Ids start at 1, so small numbers in eight bytes have none.

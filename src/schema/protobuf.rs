@@ -22,7 +22,7 @@ use prost_reflect::{
 use protox::Compiler;
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use std::collections::{HashMap, HashSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// The file name of the schema itself, which the registry does not store.
 const ROOT: &str = "schema-of-the-record.proto";
@@ -40,7 +40,18 @@ pub(super) struct Schema {
     file: FileDescriptor,
     /// Whether the entry types of maps are spelled out. Those that the compiler generates have no index in records.
     declares_map_entries: bool,
-    opaque: OpaquePool,
+    /// In the order of the file, each before those within it.
+    messages: Vec<Message>,
+    opaque: Arc<OpaquePool>,
+}
+
+/// The properties of a record that its JSON does not show.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    /// The full name of its message, unless that is the first.
+    pub(super) message: Option<String>,
+    pub(super) has_unknown_fields: bool,
+    pub(super) has_several_map_entries: bool,
 }
 
 /// A decoded record.
@@ -56,7 +67,7 @@ pub(super) struct Message {
     descriptor: MessageDescriptor,
     /// Its index in the file, and those in the messages around it.
     indexes: Vec<usize>,
-    opaque: OpaquePool,
+    opaque: Arc<OpaquePool>,
 }
 
 /// The types of a schema with [`OPAQUE_ANY`] in place of [`ANY`]. They are built when the first record needs them.
@@ -103,8 +114,12 @@ impl Schema {
         let mut compiler = Compiler::with_file_resolver(Imports { texts: files, limits: Limits::default() });
         compiler.open_file(ROOT).map_err(|error| error.to_string())?;
         let file = compiler.descriptor_pool().get_file_by_name(ROOT).ok_or("it is empty")?;
-        let declares_map_entries = text.contains("map_entry") || serialized(text).is_some();
-        Ok(Schema { file, declares_map_entries, opaque: OpaquePool::default() })
+        let has_option = text.match_indices("map_entry").any(|(at, _)| text[..at].trim_end().ends_with("option"));
+        let declares_map_entries = has_option || serialized(text).is_some();
+        let schema = Schema { file, declares_map_entries, messages: Vec::new(), opaque: Arc::default() };
+        let mut messages = Vec::new();
+        schema.list_messages(schema.file.messages().collect(), &[], &mut messages);
+        Ok(Schema { messages, ..schema })
     }
 
     /// Decodes the indexes of a message type, and a message of that type.
@@ -126,16 +141,32 @@ impl Schema {
         Ok(Content { json: out.finish()?, has_opaque_parts: guard.has_unknown_any })
     }
 
+    /// `None` if the data cannot be decoded.
+    pub(super) fn layout(&self, mut data: &[u8]) -> Option<Layout> {
+        let descriptor = self.read_type(&mut data)?;
+        let mut guard = Guard::default();
+        guard.check(&descriptor, data, 0).ok()?;
+        Some(Layout {
+            message: (self.messages.first()?.descriptor != descriptor).then(|| descriptor.full_name().to_owned()),
+            has_unknown_fields: guard.has_unknown_fields,
+            has_several_map_entries: guard.has_several_map_entries,
+        })
+    }
+
+    /// Whether the data starts with the indexes of this message.
+    pub(super) fn is_message(&self, mut data: &[u8], name: Option<&str>) -> bool {
+        let found = self.read_type(&mut data);
+        self.message(name).is_ok_and(|message| found.as_ref() == Some(&message.descriptor))
+    }
+
     /// The message with this full or short name, or the first one.
-    pub(super) fn message(&self, name: Option<&str>) -> Result<Message, String> {
-        let mut all = Vec::new();
-        self.list_messages(self.file.messages().collect(), &[], &mut all);
-        let names: Vec<String> = all.iter().map(|message| message.descriptor.full_name().to_owned()).collect();
-        let is_wanted = |Message { descriptor, .. }: &Message| {
-            name.is_none_or(|name| descriptor.full_name() == name || descriptor.name() == name)
-        };
-        let missing = || format!("it has no message '{}', only: {}", name.unwrap_or_default(), names.join(", "));
-        all.into_iter().find(is_wanted).ok_or_else(missing)
+    pub(super) fn message(&self, name: Option<&str>) -> Result<&Message, String> {
+        let all = || self.messages.iter();
+        let found = all().find(|message| name.is_none_or(|name| message.descriptor.full_name() == name));
+        found.or_else(|| all().find(|message| name == Some(message.descriptor.name()))).ok_or_else(|| {
+            let names: Vec<&str> = all().map(|message| message.descriptor.full_name()).collect();
+            format!("it has no message '{}', only: {}", name.unwrap_or_default(), names.join(", "))
+        })
     }
 
     /// Reads a count and that many indexes, all in zigzag encoding. A count of 0 means the first message.
@@ -157,7 +188,7 @@ impl Schema {
     fn list_messages(&self, messages: Vec<MessageDescriptor>, parents: &[usize], all: &mut Vec<Message>) {
         for (index, descriptor) in self.declared(messages.into_iter()).enumerate() {
             let (children, indexes) = (descriptor.child_messages().collect(), [parents, &[index]].concat());
-            all.push(Message { descriptor, indexes: indexes.clone(), opaque: OpaquePool::default() });
+            all.push(Message { descriptor, indexes: indexes.clone(), opaque: self.opaque.clone() });
             self.list_messages(children, &indexes, all);
         }
     }
@@ -217,6 +248,8 @@ struct Guard {
     messages: usize,
     values: usize,
     has_unknown_any: bool,
+    has_unknown_fields: bool,
+    has_several_map_entries: bool,
 }
 
 impl Guard {
@@ -233,6 +266,7 @@ impl Guard {
         let is_any = descriptor.full_name() == ANY;
         let (mut type_url, mut packed): (&[u8], &[u8]) = (&[], &[]);
         let mut single_messages = HashSet::new();
+        let mut maps = HashSet::new();
         while !data.is_empty() {
             let (number, wire_type) = decode_key(data).map_err(|error| error.to_string())?;
             let field = descriptor.get_field(number).map(|field| (field.kind(), field.cardinality()));
@@ -246,6 +280,9 @@ impl Guard {
                 return Err(format!("field {number} of {} appears twice", descriptor.name()));
             }
             let kind = field.map(|(kind, _)| kind);
+            self.has_unknown_fields |= kind.is_none() && wire_type != WireType::EndGroup;
+            let is_map = matches!(&kind, Some(Kind::Message(entry)) if entry.is_map_entry());
+            self.has_several_map_entries |= is_map && !maps.insert(number);
             let bytes = read_value(wire_type, data).ok_or("it ends too early")?;
             self.values += 1;
             match (wire_type, kind) {

@@ -5,8 +5,9 @@
 //! * a failure is repeated from the cache for [`PAUSE`]: a registry that is down costs one timeout, not one for each record;
 //! * records with arbitrary ids cause at most [`FAILURES_MAX`] failed requests in each [`PAUSE`].
 
-use super::api::{Api, Source};
-use super::{Decoded, Error, Format, MAGIC, SchemaId, Selector, Tag, Tagged, avro, json, protobuf};
+use super::api::Api;
+use super::codec::{Encoder, Schema};
+use super::{Decoded, Error, Selector, Supplement, Tag, Tagged};
 use crate::config::RegistryConfig;
 use indexmap::IndexMap;
 use parking_lot::Mutex;
@@ -24,27 +25,6 @@ const FAILURES_MAX: usize = 100;
 pub struct Registry {
     api: Api,
     cache: Mutex<Cache>,
-}
-
-/// Converts JSON to keys or values with one schema.
-#[derive(Debug)]
-pub struct Encoder {
-    id: SchemaId,
-    target: Target,
-}
-
-#[derive(Debug)]
-enum Target {
-    Avro(avro::Schema),
-    Protobuf(protobuf::Message),
-    Json,
-}
-
-#[derive(Debug)]
-enum Schema {
-    Avro(avro::Schema),
-    Protobuf(protobuf::Schema),
-    Json,
 }
 
 /// A schema, and the subject that selects its context.
@@ -79,18 +59,15 @@ impl Registry {
     /// # Errors
     /// The schema is not available, or the data does not match it.
     pub fn decode_tagged(&self, tagged: &Tagged<'_>, subject: Option<String>) -> Result<Decoded, Error> {
-        let tag = tagged.tag;
-        let whole = |format, json| Decoded { tag, format, json, has_opaque_parts: false };
-        let schema = self.schema((tag, subject))?;
-        let decoded = match &*schema {
-            Schema::Avro(schema) => avro::decode(schema, &tagged.data).map(|json| whole(Format::Avro, json)),
-            Schema::Protobuf(schema) => schema.decode(&tagged.data).map(|content| Decoded {
-                has_opaque_parts: content.has_opaque_parts,
-                ..whole(Format::Protobuf, content.json)
-            }),
-            Schema::Json => json::on_one_line(&tagged.data).map(|json| whole(Format::Json, json)),
-        };
-        decoded.map_err(|reason| Error::Data(tag, reason))
+        self.schema((tagged.tag, subject))?.decode(tagged)
+    }
+
+    /// What [`Encoder::encode_again`] needs beside `json`, which [`decode_tagged`](Registry::decode_tagged) has returned.
+    pub fn supplement(&self, tagged: &Tagged<'_>, subject: Option<String>, json: &[u8]) -> Supplement {
+        match self.schema((tagged.tag, subject)) {
+            Ok(schema) => schema.supplement(tagged, json),
+            Err(_) => Supplement { original: tagged.with_prefix(), ..Supplement::default() },
+        }
     }
 
     /// The encoder for a schema. `message` selects a message of a Protobuf schema other than the first.
@@ -100,16 +77,7 @@ impl Registry {
     pub fn encoder(&self, selector: &Selector, message: Option<&str>) -> Result<Encoder, Error> {
         let source = self.api.source(selector)?;
         let Tag::Id(id) = source.tag else { return Err(Error::NotFound(selector.to_string())) };
-        let unusable = |reason| Error::Schema(source.tag, reason);
-        let target = match (compile(&source)?, message) {
-            (Schema::Protobuf(schema), _) => Target::Protobuf(schema.message(message).map_err(unusable)?),
-            (Schema::Avro(schema), None) => Target::Avro(schema),
-            (Schema::Json, None) => Target::Json,
-            (Schema::Avro(_) | Schema::Json, Some(_)) => {
-                return Err(unusable(format!("it is {}, and only Protobuf schemas have messages", source.format)));
-            }
-        };
-        Ok(Encoder { id, target })
+        Encoder::new(id, &source, message)
     }
 
     fn schema(&self, key: Key) -> Result<Arc<Schema>, Error> {
@@ -118,7 +86,7 @@ impl Registry {
         }
         let loaded = self.api.tagged(key.0, key.1.as_deref()).and_then(|source| {
             let text_bytes = source.text.len() + source.references.iter().map(|(_, text)| text.len()).sum::<usize>();
-            Ok((Arc::new(compile(&source)?), text_bytes))
+            Ok((Arc::new(Schema::compile(&source)?), text_bytes))
         });
         let mut cache = self.cache.lock();
         match &loaded {
@@ -126,27 +94,6 @@ impl Registry {
             Err(error) => drop(cache.failures.insert(key, (Instant::now(), error.clone()))),
         }
         loaded.map(|(schema, _)| schema)
-    }
-}
-
-impl Encoder {
-    /// Whether the JSON is a single string, as for the Avro schema `"string"` of most keys.
-    pub fn takes_a_string(&self) -> bool {
-        matches!(&self.target, Target::Avro(schema) if schema.is_string())
-    }
-
-    /// Encodes a JSON document in Confluent's format. A JSON Schema is not validated, which is the default of Confluent's Java serializer.
-    ///
-    /// # Errors
-    /// The text is not JSON, or does not match the schema.
-    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, Error> {
-        let mut bytes = [&[MAGIC][..], &self.id.0.to_be_bytes()].concat();
-        let encoded = match &self.target {
-            Target::Avro(schema) => avro::encode(schema, json, &mut bytes),
-            Target::Protobuf(message) => message.encode(json, &mut bytes),
-            Target::Json => json::on_one_line(json).map(|text| bytes.extend_from_slice(text.as_bytes())),
-        };
-        encoded.map(|()| bytes).map_err(|reason| Error::Data(Tag::Id(self.id), reason))
     }
 }
 
@@ -175,18 +122,10 @@ impl Cache {
     }
 }
 
-fn compile(source: &Source) -> Result<Schema, Error> {
-    let schema = match source.format {
-        Format::Avro => avro::Schema::parse(&source.text, &source.references).map(Schema::Avro),
-        Format::Protobuf => protobuf::Schema::parse(&source.text, &source.references).map(Schema::Protobuf),
-        Format::Json => Ok(Schema::Json),
-    };
-    schema.map_err(|reason| Error::Schema(source.tag, reason))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::SchemaId;
 
     fn key(id: u32) -> Key {
         (Tag::Id(SchemaId(id)), None)

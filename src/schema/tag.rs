@@ -93,6 +93,12 @@ impl<'a> Tagged<'a> {
         Some(Tagged { tag, data })
     }
 
+    /// The data with its id in front. `None` for a GUID.
+    pub(super) fn with_prefix(&self) -> Option<Vec<u8>> {
+        let Tag::Id(id) = self.tag else { return None };
+        Some([&[MAGIC][..], &id.0.to_be_bytes()[..], &self.data[..]].concat())
+    }
+
     pub(super) fn from_prefix(bytes: &'a [u8]) -> Option<Tagged<'a>> {
         Some(Tagged { tag: Tag::Id(schema_id(bytes)?), data: Cow::Borrowed(&bytes[PREFIX_BYTES..]) })
     }

@@ -1,5 +1,7 @@
 //! The codecs, without a registry. `tests/schemas.rs` has the registries and a real client.
 
+mod round_trips;
+
 use super::*;
 use proptest::prelude::*;
 

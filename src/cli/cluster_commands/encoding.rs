@@ -1,12 +1,14 @@
 //! The schema registry of `klamm produce` and `klamm consume`, and the schemas with which `produce` encodes keys and values.
 //!
-//! Invariant: a record that `consume` has decoded is never written without a schema by accident.
+//! Invariant: a record that `consume` has decoded is never written without a schema by accident, nor with another one silently.
 
+use super::json_input::Decoding;
 use super::{Failure, usage};
 use crate::client::Settings;
 use crate::schema::{Encoder, Part, Registry, RegistryConfig, SchemaId, Selector};
 use clap::Args;
 use std::borrow::Cow;
+use std::sync::OnceLock;
 
 const SCHEMAS: &str = "Schemas";
 /// The options for the schemas of the key and the value.
@@ -52,7 +54,10 @@ pub(super) struct EncodingOptions {
 
 /// The encoders of keys and of values.
 #[derive(Default)]
-pub(super) struct Encoders([Option<Encoder>; 2]);
+pub(super) struct Encoders {
+    by_part: [Option<Encoder>; 2],
+    conversion_warnings: [OnceLock<()>; 2],
+}
 
 impl EncodingOptions {
     /// Reads the schemas from the registry.
@@ -71,28 +76,43 @@ impl EncodingOptions {
             Some(registry.encoder(&selector, message.as_deref()))
         };
         let key = encoder(&self.key_schema, &self.key_message, "key").transpose()?;
-        Ok(Encoders([key, encoder(&self.schema, &self.message, "value").transpose()?]))
+        let value = encoder(&self.schema, &self.message, "value").transpose()?;
+        Ok(Encoders { by_part: [key, value], ..Encoders::default() })
     }
 }
 
 impl Encoders {
     /// Whether values must be JSON.
     pub(super) fn expects_json(&self) -> bool {
-        self.0[1].as_ref().is_some_and(|encoder| !encoder.takes_a_string())
+        self.by_part[1].as_ref().is_some_and(|encoder| !encoder.takes_a_string())
     }
 
-    /// Checks that a decoded key or value has a schema.
-    pub(super) fn check_covers(&self, was_decoded: [bool; 2]) -> Result<(), Failure> {
-        let Some(at) = (0..2).find(|at| was_decoded[*at] && self.0[*at].is_none()) else { return Ok(()) };
-        Err(usage(format!(
-            "the input was decoded with a schema: add {} to encode it again, or copy the bytes with `klamm consume --raw`",
-            OPTIONS[at]
-        )))
+    /// Checks that a decoded key or value has a schema, and warns once if it is another one.
+    pub(super) fn check_covers(&self, decodings: &[Option<Decoding>; 2]) -> Result<(), Failure> {
+        for (at, decoding) in decodings.iter().enumerate() {
+            let Some(decoding) = decoding else { continue };
+            let Some(encoder) = &self.by_part[at] else {
+                return Err(usage(format!(
+                    "the input was decoded with a schema: add {} to encode it again, or copy the bytes with `klamm consume --raw`",
+                    OPTIONS[at]
+                )));
+            };
+            if let Some(id) = decoding.id.filter(|id| *id != encoder.id())
+                && self.conversion_warnings[at].set(()).is_ok()
+            {
+                eprintln!(
+                    "klamm: {} converts records of schema {id} to schema {}; to keep their schemas, copy them with `klamm consume --raw`",
+                    OPTIONS[at],
+                    encoder.id()
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Checks that no header names a schema for a field that gets an id in front. Readers would take that id for data.
     pub(super) fn check_headers(&self, headers: &[(&str, Option<&[u8]>)]) -> Result<(), Failure> {
-        for (encoder, part) in self.0.iter().zip([Part::Key, Part::Value]) {
+        for (encoder, part) in self.by_part.iter().zip([Part::Key, Part::Value]) {
             if encoder.is_some() && headers.iter().any(|(name, _)| *name == part.header()) {
                 let header = part.header();
                 return Err(usage(format!(
@@ -106,19 +126,24 @@ impl Encoders {
     /// Encodes a key and a value. Null stays null.
     pub(super) fn encode<'a>(
         &self,
-        [key, value]: [Option<&'a [u8]>; 2],
+        fields: [Option<&'a [u8]>; 2],
+        decodings: &[Option<Decoding>; 2],
     ) -> Result<[Option<Cow<'a, [u8]>>; 2], Failure> {
-        let one = |encoder: &Option<Encoder>, field: Option<&'a [u8]>| match (encoder, field) {
-            (Some(encoder), Some(json)) => encode(encoder, json).map(|bytes| Some(bytes.into())),
-            _ => Ok(field.map(Cow::Borrowed)),
+        let one = |at: usize| match (&self.by_part[at], fields[at]) {
+            (Some(encoder), Some(json)) => {
+                encode(encoder, json, decodings[at].as_ref()).map(|bytes| Some(bytes.into()))
+            }
+            (_, field) => Ok(field.map(Cow::Borrowed)),
         };
-        Ok([one(&self.0[0], key)?, one(&self.0[1], value)?])
+        Ok([one(0)?, one(1)?])
     }
 }
 
 /// For a schema of a single string, the quotes are optional.
-fn encode(encoder: &Encoder, json: &[u8]) -> Result<Vec<u8>, Failure> {
-    let encoded = encoder.encode(json).or_else(|error| match std::str::from_utf8(json) {
+fn encode(encoder: &Encoder, json: &[u8], decoding: Option<&Decoding>) -> Result<Vec<u8>, Failure> {
+    let encoded =
+        decoding.map_or_else(|| encoder.encode(json), |decoding| encoder.encode_again(json, &decoding.supplement));
+    let encoded = encoded.or_else(|error| match std::str::from_utf8(json) {
         Ok(text) if encoder.takes_a_string() => encoder.encode(serde_json::Value::from(text).to_string().as_bytes()),
         _ => Err(error),
     });

@@ -2,7 +2,7 @@
 
 use crate::cli::terminal;
 use crate::record::{Headers, RecordView};
-use crate::schema::Decoded;
+use crate::schema::{Decoded, Supplement};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value, json};
@@ -24,6 +24,8 @@ pub(in crate::cli) struct PrintedRecord<'a> {
 pub(in crate::cli) struct DecodedFields {
     pub(super) key: Option<Decoded>,
     pub(super) value: Option<Decoded>,
+    /// Those of the key and the value. Only JSON has them.
+    pub(super) supplements: [Supplement; 2],
 }
 
 /// An output format for records.
@@ -134,6 +136,9 @@ impl Format {
             let (field, schema) = tag.to_json_field(prefix);
             fields.insert(field, schema.to_string());
             fields.insert(format!("{prefix}_schema_type"), format!("\"{format}\""));
+        }
+        for (prefix, supplement) in ["key", "value"].into_iter().zip(&decoded.supplements) {
+            fields.extend(supplement.to_json_fields(prefix).into_iter().map(|(name, value)| (name, value.to_string())));
         }
         let fields: Vec<String> = fields.iter().map(|(name, json)| format!("\"{name}\":{json}")).collect();
         writeln!(out, "{{{}}}", fields.join(","))

@@ -5,7 +5,7 @@
 //! * numbers keep their digits, and fields their order;
 //! * an unknown field is an error, because its name may be misspelt.
 
-use crate::schema::Json;
+use crate::schema::{Json, SchemaId, Supplement};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value};
@@ -25,8 +25,15 @@ pub(super) struct JsonRecord {
     pub(super) headers: Vec<Header>,
     /// Milliseconds since 1970.
     pub(super) timestamp: Option<i64>,
-    /// Whether the key and the value were decoded with a schema. Such a field is JSON text.
-    pub(super) was_decoded: [bool; 2],
+    /// How the key and the value were decoded with a schema, if they were. Such a field is JSON text.
+    pub(super) decodings: [Option<Decoding>; 2],
+}
+
+/// The schema with which a key or value was decoded, and what its JSON lacks.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Decoding {
+    pub(super) id: Option<SchemaId>,
+    pub(super) supplement: Supplement,
 }
 
 impl JsonRecord {
@@ -40,16 +47,8 @@ impl JsonRecord {
             Ok(_) => return Err(r#"expected an object, such as {"key": "a", "value": "b"}"#.into()),
             Err(error) => return Err(format!("invalid JSON: {error}").replace(" at line 1 column", " at column")),
         };
-        let was_decoded = [("key", "key"), ("value", "payload")].map(|(part, name)| {
-            // `klamm consume` adds the type, and writes the JSON itself. A download of the console has it in a string.
-            let is_embedded = object.remove(&format!("{part}_schema_type")).is_some();
-            let schemas = ["id", "guid"].map(|kind| object.remove(&format!("{part}_schema_{kind}")));
-            if is_embedded && let Some(text) = Json::field_text(line, name) {
-                object.insert(name.into(), String::from_utf8_lossy(text).into());
-            }
-            let has_schema = is_embedded || schemas.iter().flatten().any(|schema| !schema.is_null());
-            has_schema && object.get(name).is_some_and(|field| !field.is_null())
-        });
+        let decodings =
+            [take_decoding(&mut object, line, "key", "key")?, take_decoding(&mut object, line, "value", "payload")?];
         for name in ["key", "value", "payload"] {
             restore_text(&mut object, line, name);
         }
@@ -71,8 +70,27 @@ impl JsonRecord {
             });
         }
         let value = value.ok_or(r#"the value is missing: for a tombstone, use "value": null"#)?;
-        Ok(JsonRecord { key, value, headers, timestamp, was_decoded })
+        Ok(JsonRecord { key, value, headers, timestamp, decodings })
     }
+}
+
+/// Removes the fields that describe the schema of `part`, whose content is in the field `name`.
+fn take_decoding(
+    object: &mut Map<String, Value>,
+    line: &[u8],
+    part: &str,
+    name: &str,
+) -> Result<Option<Decoding>, String> {
+    // `klamm consume` adds the type, and writes the JSON itself. A download of the console has it in a string.
+    let is_embedded = object.remove(&format!("{part}_schema_type")).is_some();
+    let [id, guid] = ["id", "guid"].map(|kind| object.remove(&format!("{part}_schema_{kind}")).unwrap_or_default());
+    let supplement = Supplement::take(object, part).map_err(|error| error.to_string())?;
+    if is_embedded && let Some(text) = Json::field_text(line, name) {
+        object.insert(name.into(), String::from_utf8_lossy(text).into());
+    }
+    let has_schema = is_embedded || !id.is_null() || !guid.is_null() || supplement != Supplement::default();
+    let id = id.as_u64().and_then(|id| u32::try_from(id).ok()).map(SchemaId);
+    Ok((has_schema && object.get(name).is_some_and(|field| !field.is_null())).then_some(Decoding { id, supplement }))
 }
 
 /// Replaces a key or value that is not a string with its text, which a `Value` would round and reorder.
@@ -231,6 +249,7 @@ mod tests {
             (r#"{"value":"x","ts":"yesterday"}"#, "milliseconds"),
             (r#"{"value_base64":"?"}"#, "base64"),
             (r#"{"value_base64":1234}"#, "must be a string"),
+            (r#"{"payload":"x","value_original_base64":"?"}"#, "value_original_base64 is invalid"),
             (r#"{"value":"x""#, "JSON"),
         ] {
             let error = parsed(line).unwrap_err();
@@ -272,7 +291,8 @@ mod tests {
     #[test]
     fn a_download_of_decoded_records_needs_a_schema() {
         let record = parsed(r#"{"key":"k","payload":"{\"a\":1}","value_schema_id":7}"#).unwrap();
-        assert_eq!((record.was_decoded, record.value), ([false, true], Some(br#"{"a":1}"#.to_vec())));
+        let decoding = Decoding { id: Some(SchemaId(7)), supplement: Supplement::default() };
+        assert_eq!((record.decodings, record.value), ([None, Some(decoding)], Some(br#"{"a":1}"#.to_vec())));
     }
 
     proptest::proptest! {
@@ -289,7 +309,7 @@ mod tests {
             let shown = PrintedRecord { topic: "t", partition: 0, offset: 0, timestamp: 5, record: &record };
             let mut line = Vec::new();
             Format::Json.write(&mut line, &shown, "").unwrap();
-            let expected = JsonRecord { key, value, headers, timestamp: Some(5), was_decoded: [false; 2] };
+            let expected = JsonRecord { key, value, headers, timestamp: Some(5), decodings: [None, None] };
             assert_eq!(JsonRecord::parse(&line), Ok(expected));
         }
     }

@@ -7,7 +7,7 @@
 
 use super::delivery_time::DeliveryOptions;
 use super::encoding::{Encoders, EncodingOptions};
-use super::json_input::JsonRecord;
+use super::json_input::{Decoding, JsonRecord};
 use super::{ConnectionOptions, Failure, position, report_retries, usage, with_cluster};
 use crate::cli::units::plural;
 use crate::client::{Cluster, Error, Message, Producer, compression};
@@ -242,12 +242,19 @@ impl Input<'_> {
         };
         let value = Some(value).filter(|value| !(self.arguments.null && value.is_empty()));
         let (headers, partition) = (&self.headers[..], self.arguments.partition);
-        self.write(cluster, producer, Message { key, value, headers, timestamp: position::now(), partition }).await
+        let message = Message { key, value, headers, timestamp: position::now(), partition };
+        self.write(cluster, producer, message, &[None, None]).await
     }
 
-    async fn write(&self, cluster: &mut Cluster, producer: &mut Producer, message: Message<'_>) -> Result<(), Failure> {
+    async fn write(
+        &self,
+        cluster: &mut Cluster,
+        producer: &mut Producer,
+        message: Message<'_>,
+        decodings: &[Option<Decoding>; 2],
+    ) -> Result<(), Failure> {
         self.encoders.check_headers(message.headers)?;
-        let [key, value] = self.encoders.encode([message.key, message.value])?;
+        let [key, value] = self.encoders.encode([message.key, message.value], decodings)?;
         let message = Message { key: key.as_deref(), value: value.as_deref(), ..message };
         let Some((name, time)) = self.arguments.delivery.header() else {
             return Ok(producer.write(cluster, &message).await?);
@@ -265,7 +272,7 @@ impl Input<'_> {
             let text: String = String::from_utf8_lossy(line).chars().take(SHOWN_CHARACTERS).collect();
             usage(format!("could not send '{text}': {reason}"))
         })?;
-        self.encoders.check_covers(record.was_decoded)?;
+        self.encoders.check_covers(&record.decodings)?;
         let own = record.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
         let headers: Vec<_> = own.chain(self.headers.iter().copied()).collect();
         let message = Message {
@@ -275,7 +282,7 @@ impl Input<'_> {
             timestamp: record.timestamp.unwrap_or_else(position::now),
             partition: self.arguments.partition,
         };
-        self.write(cluster, producer, message).await
+        self.write(cluster, producer, message, &record.decodings).await
     }
 }
 

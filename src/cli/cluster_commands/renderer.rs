@@ -9,7 +9,7 @@ use super::format::{DecodedFields, Format, PrintedRecord};
 use super::{Failure, printable, usage};
 use crate::filter::Filter;
 use crate::record::RecordView;
-use crate::schema::{self, Decoded, Part, Registry, Tag, Tagged, schema_id};
+use crate::schema::{self, Decoded, Part, Registry, Supplement, Tag, Tagged, schema_id};
 use std::collections::HashSet;
 use std::io::Write;
 
@@ -41,9 +41,10 @@ impl Renderer {
     /// Writes a record if it matches all conditions. Returns whether it does.
     pub(super) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
         let original = shown.record;
-        let decoded = DecodedFields {
+        let mut decoded = DecodedFields {
             key: self.decode(shown, Part::Key, original.key)?,
             value: self.decode(shown, Part::Value, original.value)?,
+            supplements: Default::default(),
         };
         let (key, value) =
             (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
@@ -62,6 +63,12 @@ impl Renderer {
                 );
             }
             return Ok(false);
+        }
+        if self.format == Format::Json {
+            decoded.supplements = [
+                self.supplement(shown, Part::Key, original.key, decoded.key.as_ref()).unwrap_or_default(),
+                self.supplement(shown, Part::Value, original.value, decoded.value.as_ref()).unwrap_or_default(),
+            ];
         }
         let [key_label, value_label] = [key, value].map(|field| self.label(field));
         let record = RecordView {
@@ -98,6 +105,19 @@ impl Renderer {
                 Ok(None)
             }
         }
+    }
+
+    fn supplement(
+        &self,
+        shown: &PrintedRecord<'_>,
+        part: Part,
+        field: Option<&[u8]>,
+        decoded: Option<&Decoded>,
+    ) -> Option<Supplement> {
+        let Schemas::Decode(registry) = &self.schemas else { return None };
+        let json = decoded?.json.as_bytes();
+        let tagged = Tagged::find(part, field?, shown.record.headers)?;
+        Some(registry.supplement(&tagged, Some(part.subject(shown.topic)), json))
     }
 
     fn label(&mut self, field: Option<&[u8]>) -> Option<String> {

@@ -145,6 +145,18 @@ fn a_forbidden_schema_does_not_block_others_and_a_busy_registry_is_asked_again()
 }
 
 #[test]
+fn a_registry_without_guids_stays_available() {
+    let fake = FakeRegistry::start();
+    fake.add(1, "s", "AVRO", r#""string""#);
+    fake.respond("/schemas/guids/01010101-0101-0101-0101-010101010101", 404, &json!({"error_code": 404}));
+    let registry = Registry::new(&config(fake.url())).unwrap();
+    let header = (&b"__value_schema_id"[..], Some(&[1_u8; 17][..]));
+    let tagged = Tagged::find(Part::Value, b"\x02a", [header].into_iter()).unwrap();
+    assert!(matches!(registry.decode_tagged(&tagged, None), Err(Error::NotFound(_))));
+    assert!(registry.decode(TEXT_OF_SCHEMA_1).is_ok());
+}
+
+#[test]
 fn schemas_are_found_by_headers_in_contexts_and_with_deleted_references() {
     let fake = FakeRegistry::start();
     fake.add(1, "other", "AVRO", r#""string""#);

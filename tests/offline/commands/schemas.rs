@@ -61,6 +61,23 @@ fn json_is_encoded_decoded_and_filtered() {
 }
 
 #[test]
+fn decoded_records_are_written_as_the_same_bytes_or_refused() {
+    let (broker, registry) = (Broker::start_ours(&[]), FakeRegistry::start());
+    let events = r#"syntax = "proto3"; message Approved { int64 id = 1; } message Rejected { int64 id = 1; }"#;
+    registry.add(42, "events-value", "PROTOBUF", events);
+    registry.add(43, "other-value", "PROTOBUF", events);
+    let (shell, with) = (Shell::new(broker.address()), format!("--registry {}", registry.url()));
+    shell.write("records", b"\0\0\0\0*\0\x08\x07\n\0\0\0\0*\x02\x02\x08\x07\n\0\0\0\0*\0\x08\x07\x10\x01\n");
+    shell.output(&format!("klamm produce events < records; klamm consume events -e -J {with} > lines"));
+    let first = shell.output("head -n 1 lines");
+    assert!(first.ends_with("\"value_schema_id\":42,\"value_schema_type\":\"Protobuf\"}\n"), "{first}");
+    shell.output(&format!("klamm produce copy lines -J -s 42 {with} && klamm consume copy -e --raw | cmp - records"));
+    shell.fails(&format!("sed 's/:7}}/:8}}/' lines | klamm produce edited -J -s 42 {with}"), 2, "would be lost");
+    let converted = shell.run(&format!("klamm produce other lines -J --schema {with}"));
+    assert_eq!((converted.code, converted.errors.matches("schema 42 to schema 43").count()), (Some(0), 1));
+}
+
+#[test]
 fn damaged_records_are_printed_and_a_failing_registry_stops_the_group() {
     let (broker, registry) = (Broker::start_ours(&[QUICK_GROUPS]), FakeRegistry::start());
     registry.add(42, "orders-value", "AVRO", ORDER);

@@ -150,6 +150,21 @@ fn no_page_search_or_download_reveals_a_masked_field() {
 }
 
 #[test]
+fn a_download_has_the_bytes_that_its_json_lacks_unless_they_are_masked() {
+    let registry = fake_registry();
+    let (broker, console) = start(&format!("schema_registry = {:?}\nmask = \"masked: $.other\"", registry.url()));
+    let with_unknown_field = in_confluent_format(2, &[SCHEMAS[1].2, &b"\x18\x01"[..]].concat());
+    for topic in ["t", "masked"] {
+        topic_with(&broker, topic, vec![record("k", with_unknown_field.clone(), &[])]);
+    }
+    let line = console.get("/topics/t/download?format=jsonl").1;
+    klamm(&broker, &["produce", "t", "-J", "--schema", "2", "--registry", registry.url()], &line);
+    assert_eq!(console.get("/topics/t/0/1/value").1.as_bytes(), with_unknown_field);
+    let masked = console.get("/topics/masked/download?format=jsonl").1;
+    assert!(masked.contains("value_has_unknown_fields") && !masked.contains("base64"), "{masked}");
+}
+
+#[test]
 fn hidden_records_are_in_no_json_column_or_download() {
     let (broker, console) = start("records = false");
     topic_with(&broker, "t", vec![record("secret", r#"{"secret": "secret"}"#, &[("secret", "secret")])]);

@@ -6,7 +6,7 @@ use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::config::MaskedField;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
-use crate::schema::{self, Part, Registry, Tag, Tagged};
+use crate::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
 use serde_json::Value;
 use serde_json_path::JsonPath;
@@ -127,6 +127,23 @@ impl Presenter {
         let headers = masked.map_or(stored.headers, |masked| masked.headers);
         let record = RecordView { key: key.as_deref(), value: value.as_deref(), headers, ..*stored };
         work(&Shown { record, key_encoding, value_encoding, stored, is_hidden: self.hides_records })
+    }
+
+    /// What `klamm produce` needs beside the JSON of a decoded key or value. The stored bytes of a masked value are left out.
+    pub(super) fn supplement(&self, shown: &Shown<'_>, part: Part) -> Option<Supplement> {
+        let (encoding, stored, json) = match part {
+            Part::Key => (&shown.key_encoding, shown.stored.key?, shown.record.key?),
+            Part::Value if self.masks.contains(&MaskedField::Value) => return None,
+            Part::Value => (&shown.value_encoding, shown.stored.value?, shown.record.value?),
+        };
+        encoding.as_ref().filter(|encoding| encoding.is_decoded())?;
+        let registry = self.registry.as_deref()?.as_ref().ok()?;
+        let tagged = Tagged::find(part, stored, shown.stored.headers)?;
+        let mut supplement = registry.supplement(&tagged, Some(part.subject(&self.topic)), json);
+        if part == Part::Value && self.masks.iter().any(|mask| matches!(mask, MaskedField::Path(_))) {
+            supplement.original = None;
+        }
+        Some(supplement)
     }
 
     fn decode<'a>(

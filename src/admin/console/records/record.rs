@@ -2,11 +2,12 @@
 
 use super::columns::{self, Cell};
 use super::outcomes::Outcome;
-use super::presenter::{Encoding, Shown};
+use super::presenter::{Encoding, Presenter, Shown};
 use crate::admin::console::layout::{Tone, badge};
 use crate::admin::console::text::{FormattedBytes, bytes, count, line};
 use crate::filter::{JsonPath, TooExpensive};
 use crate::record::{BatchInfo, RecordView};
+use crate::schema::Part;
 use crate::types::TimestampMs;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -88,6 +89,8 @@ pub(super) struct Record {
     header_count: usize,
     key_encoding: Option<Encoding>,
     value_encoding: Option<Encoding>,
+    /// The fields with which a download becomes the stored bytes again.
+    supplements: Vec<(String, Value)>,
 }
 
 impl Record {
@@ -113,7 +116,15 @@ impl Record {
             header_count: record.headers.len(),
             key_encoding: shown.key_encoding.clone(),
             value_encoding: shown.value_encoding.clone(),
+            supplements: Vec::new(),
         }
+    }
+
+    pub(super) fn with_supplements(mut self, shown: &Shown<'_>, presenter: &Presenter) -> Record {
+        for (part, name) in [(Part::Key, "key"), (Part::Value, "value")] {
+            self.supplements.extend(presenter.supplement(shown, part).unwrap_or_default().to_json_fields(name));
+        }
+        self
     }
 
     pub(super) fn with_columns(
@@ -163,6 +174,7 @@ impl Record {
                     .map(|encoding| encoding.tag.to_json_field(name)),
             );
         }
+        object.extend(self.supplements.iter().cloned());
         object
     }
 

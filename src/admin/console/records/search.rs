@@ -104,8 +104,13 @@ impl Search {
     /// The record as it is kept, if it meets the conditions.
     fn keep(&self, partition: i32, batch: &BatchInfo, stored: &RecordView<'_>) -> Result<Option<Record>, TooExpensive> {
         self.presenter.present(stored, |shown| {
-            let kept =
-                || Record::new(partition, batch, shown, self.detail).with_columns(shown, &self.columns, self.detail);
+            let kept = || {
+                let mut record = Record::new(partition, batch, shown, self.detail);
+                if self.detail == Detail::Whole {
+                    record = record.with_supplements(shown, &self.presenter);
+                }
+                record.with_columns(shown, &self.columns, self.detail)
+            };
             self.conditions.matches(&shown.record)?.then(kept).transpose()
         })
     }

@@ -1,0 +1,124 @@
+//! Decodes records, and encodes their JSON with its supplement.
+
+use crate::schema::api::Source;
+use crate::schema::codec::Schema;
+use crate::schema::*;
+use proptest::prelude::*;
+use std::sync::LazyLock;
+
+const AVRO: &str = r#"{"type":"array","items":["null","int",{"type":"map","values":"boolean"},
+    {"type":"bytes","logicalType":"decimal","precision":2}]}"#;
+const PROTO: &str = r#"syntax = "proto3"; package p;
+    // Has no map_entry in its text.
+    message Approved { int64 id = 1; map<int32, int32> counts = 2; double weight = 3; repeated int32 list = 4;
+      message Note { int64 id = 1; } }
+    message Rejected { int64 id = 1; }"#;
+
+struct Codec {
+    schema: Schema,
+    encoder: Encoder,
+}
+
+impl Codec {
+    fn new(format: Format, text: &str) -> Codec {
+        let source = Source { tag: Tag::Id(SchemaId(1)), format, text: text.into(), references: Vec::new() };
+        Codec { schema: Schema::compile(&source).unwrap(), encoder: Encoder::new(SchemaId(1), &source, None).unwrap() }
+    }
+
+    fn decode(&self, data: &[u8]) -> Result<(String, Supplement), Error> {
+        let stored = [&b"\0\0\0\0\x01"[..], data].concat();
+        let tagged = Tagged::from_prefix(&stored).unwrap();
+        let json = self.schema.decode(&tagged)?.json;
+        let supplement = self.schema.supplement(&tagged, json.as_bytes());
+        Ok((json, supplement))
+    }
+
+    fn encode(&self, json: &str, supplement: &Supplement) -> Result<Vec<u8>, Error> {
+        self.encoder.encode_again(json.as_bytes(), supplement).map(|bytes| bytes[PREFIX_BYTES..].to_vec())
+    }
+}
+
+static AVRO_CODEC: LazyLock<Codec> = LazyLock::new(|| Codec::new(Format::Avro, AVRO));
+static PROTO_CODEC: LazyLock<Codec> = LazyLock::new(|| Codec::new(Format::Protobuf, PROTO));
+
+#[test]
+fn the_original_is_carried_only_if_the_json_gives_other_bytes() {
+    let (avro, proto) = (&*AVRO_CODEC, &*PROTO_CODEC);
+    let json_schema = Codec::new(Format::Json, "{}");
+    for (what, codec, data, is_carried) in [
+        ("one block", avro, &b"\x04\0\0\0"[..], false),
+        ("two blocks", avro, b"\x02\0\x02\0\0", true),
+        ("a padded decimal", avro, b"\x02\x06\x04\0\x01\0", true),
+        ("a decimal beyond its precision", avro, b"\x02\x06\x02\x7f\0", true),
+        ("one entry", proto, b"\0\x08\x07\x12\x04\x08\x01\x10\x01", false),
+        ("two entries", proto, b"\0\x12\x04\x08\x01\x10\x01\x12\x04\x08\x02\x10\x01", true),
+        ("an unknown field", proto, b"\0\x48\x01", true),
+        ("minus zero", proto, b"\0\x19\0\0\0\0\0\0\0\x80", true),
+        ("one line", &json_schema, b"{\"a\": 1}", false),
+        ("several lines", &json_schema, b"{\n}", true),
+    ] {
+        let (json, supplement) = codec.decode(data).unwrap();
+        assert_eq!(supplement != Supplement::default(), is_carried, "{what}");
+        assert_eq!(codec.encode(&json, &supplement).as_deref(), Ok(data), "{what}");
+    }
+}
+
+#[test]
+fn a_protobuf_record_keeps_its_message() {
+    for (data, name) in [(&b"\x02\x02\x08\x07"[..], "p.Rejected"), (b"\x04\0\0\x08\x07", "p.Approved.Note")] {
+        let (json, supplement) = PROTO_CODEC.decode(data).unwrap();
+        assert_eq!(supplement, Supplement { message: Some(name.into()), ..Supplement::default() });
+        assert_eq!(PROTO_CODEC.encode(&json, &supplement).as_deref(), Ok(data));
+    }
+    let (json, supplement) = PROTO_CODEC.decode(b"\x02\x02\x08\x01\x08\x07").unwrap();
+    let text = r#"syntax = "proto3"; package p; message Rejected { int64 id = 1; } message Other { int64 id = 1; }"#;
+    assert_eq!(Codec::new(Format::Protobuf, text).encode(&json, &supplement).unwrap(), b"\0\x08\x07");
+}
+
+#[test]
+fn edited_json_is_encoded_unless_fields_would_be_lost() {
+    let (_, blocks) = AVRO_CODEC.decode(b"\x02\0\x02\0\0").unwrap();
+    assert_eq!(AVRO_CODEC.encode("[null]", &blocks).unwrap(), b"\x02\0\0");
+    let data = b"\0\x08\x07\x48\x01";
+    let (json, unknown) = PROTO_CODEC.decode(data).unwrap();
+    assert_eq!(PROTO_CODEC.encode(&json.replace('7', "8"), &unknown), Err(Error::UnknownFields));
+    let reordered = r#"{"counts": {}, "id": 7, "list": [], "weight": 0.0}"#;
+    assert_eq!(PROTO_CODEC.encode(reordered, &unknown).unwrap(), data);
+}
+
+/// Fields of `Approved` in any order, with repetitions, defaults, long varints and one that the schema lacks.
+fn protobuf_data() -> impl Strategy<Value = Vec<u8>> {
+    let field = prop_oneof![
+        (prop::sample::select(vec![0x08_u8, 0x20, 0x48]), 0..3_u8).prop_map(|(key, value)| vec![key, value]),
+        (0..3_u8, 0..3_u8).prop_map(|(key, value)| vec![0x12, 4, 0x08, key, 0x10, value]),
+        prop::num::f64::ANY.prop_map(|weight| [&[0x19][..], &weight.to_le_bytes()[..]].concat()),
+        Just(vec![0x08, 0x81, 0]),
+    ];
+    let indexes = prop::sample::select(vec![vec![0_u8], vec![2, 0], vec![2, 2], vec![4, 0, 0]]);
+    (indexes, prop::collection::vec(field, 0..5)).prop_map(|(indexes, fields)| [indexes, fields.concat()].concat())
+}
+
+/// Blocks with one item each, some with their size.
+fn avro_data() -> impl Strategy<Value = Vec<u8>> {
+    let item = prop_oneof![
+        Just(vec![0_u8]),
+        (0..128_u8).prop_map(|number| vec![2, number]),
+        Just(vec![4, 2, 0, 1, 2, 0, 0, 0]),
+        any::<[u8; 2]>().prop_map(|[high, low]| vec![6, 4, high, low]),
+    ];
+    let block = (item, any::<bool>())
+        .prop_map(|(item, has_size)| [if has_size { vec![1, item.len() as u8 * 2] } else { vec![2] }, item].concat());
+    prop::collection::vec(block, 0..3).prop_map(|blocks| [blocks.concat(), vec![0]].concat())
+}
+
+proptest! {
+    #[test]
+    fn records_become_the_same_bytes_again(avro in avro_data(), protobuf in protobuf_data()) {
+        for (codec, data) in [(&*AVRO_CODEC, avro), (&*PROTO_CODEC, protobuf)] {
+            let (json, supplement) = codec.decode(&data).unwrap();
+            let mut line = supplement.to_json_fields("value").into_iter().collect();
+            let read = Supplement::take(&mut line, "value").unwrap();
+            prop_assert_eq!(codec.encode(&json, &read), Ok(data), "{}", json);
+        }
+    }
+}
