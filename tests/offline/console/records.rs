@@ -165,6 +165,22 @@ fn a_download_has_the_bytes_that_its_json_lacks_unless_they_are_masked() {
 }
 
 #[test]
+fn the_form_offers_nothing_that_it_would_change() {
+    let registry = FakeRegistry::start();
+    registry.add(1, "s", "PROTOBUF", r#"syntax = "proto3"; message M { float f = 1; }"#);
+    let (broker, console) = start(&format!("schema_registry = {:?}", registry.url()));
+    let mut records = vec![record("k", "v", &[("a:b", "c")]), record("k", "v", &[(" a", "c")])];
+    let mut with_null_header = record("k", "v", &[("a", "")]);
+    with_null_header.headers[0].1 = None;
+    let nan_with_payload = in_confluent_format(1, b"\0\x0d\x01\0\xc0\x7f");
+    records.extend([with_null_header, record("k", "v", &[("a", "c\u{a0}")]), record("k", nan_with_payload, &[])]);
+    topic_with(&broker, "t", records);
+    let form = |offset| format!("/topics/t/send?partition=0&offset={offset}");
+    assert_eq!([0, 1, 2].map(|offset| console.get(&form(offset)).0), [400; 3]);
+    assert_eq!([3, 4].map(|offset| console.json(&form(offset))["coding"].clone()), ["base64"; 2]);
+}
+
+#[test]
 fn hidden_records_are_in_no_json_column_or_download() {
     let (broker, console) = start("records = false");
     topic_with(&broker, "t", vec![record("secret", r#"{"secret": "secret"}"#, &[("secret", "secret")])]);

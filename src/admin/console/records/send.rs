@@ -74,8 +74,9 @@ impl Coding {
     /// Text, if a browser returns all fields unchanged. Base64 otherwise.
     fn of(record: &RecordContent) -> Coding {
         let is_text = |bytes: &[u8]| std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(['\r', '\0']));
-        let is_line =
-            |bytes: &[u8]| is_text(bytes) && !bytes.contains(&b'\n') && bytes.trim_ascii().len() == bytes.len();
+        let is_line = |bytes: &[u8]| {
+            is_text(bytes) && std::str::from_utf8(bytes).is_ok_and(|text| !text.contains('\n') && text.trim() == text)
+        };
         let headers = record.headers.iter().all(|(_, value)| value.as_deref().is_some_and(is_line));
         let texts = [&record.key, &record.value].into_iter().flatten().all(|bytes| is_text(bytes));
         if headers && texts { Coding::Text } else { Coding::Base64 }
@@ -124,8 +125,8 @@ pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
             "This record is too large to edit here. To copy it unchanged, search for it and use “Copy to a topic”.";
         return Err(Problem::bad("offset", sentence));
     }
-    if record.headers.iter().any(|(name, _)| std::str::from_utf8(name).is_err()) {
-        let sentence = "The name of a header is not text, so this record cannot be edited. Use “Copy to a topic”.";
+    if !record.headers.iter().all(|(name, value)| value.is_some() && is_editable_name(name)) {
+        let sentence = "The form would change a header of this record, so it cannot be edited. Use “Copy to a topic”.";
         return Err(Problem::bad("offset", sentence));
     }
     let decoded = decode(visit, topic, &record);
@@ -146,6 +147,11 @@ pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
     })
 }
 
+/// Whether the name of a header survives as the start of a line `NAME: VALUE`.
+fn is_editable_name(name: &[u8]) -> bool {
+    std::str::from_utf8(name).is_ok_and(|name| name.trim() == name && !name.contains([':', '\r', '\n', '\0']))
+}
+
 /// The schema of the value and the value as JSON, if the form can encode it again without a change.
 fn decode(visit: &Visit, topic: &str, record: &RecordContent) -> Option<(SchemaId, String)> {
     let registry = visit.running.registry.as_deref()?.as_ref().ok()?;
@@ -155,9 +161,15 @@ fn decode(visit: &Visit, topic: &str, record: &RecordContent) -> Option<(SchemaI
     let tagged = Tagged::find(Part::Value, value, headers)?;
     let decoded = registry.decode_tagged(&tagged, Some(Part::Value.subject(topic))).ok()?;
     let again = registry.encoder(&Selector::Id(id), None).ok()?.encode(decoded.json.as_bytes()).ok()?;
-    // The entries of Protobuf's maps have no order. Fields that the schema lacks would make the message shorter.
-    let is_reordered =
-        decoded.format == schema::Format::Protobuf && again.len() == value.len() && again.get(..6) == value.get(..6);
+    // The entries of Protobuf's maps have no order. Any other change adds, removes or replaces bytes.
+    let sorted = |bytes: &[u8]| {
+        let mut bytes = bytes.to_vec();
+        bytes.sort_unstable();
+        bytes
+    };
+    let is_reordered = decoded.format == schema::Format::Protobuf
+        && again.get(..6) == value.get(..6)
+        && sorted(&again) == sorted(value);
     (again == value || is_reordered).then_some((id, decoded.json))
 }
 
