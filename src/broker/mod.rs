@@ -53,6 +53,7 @@ use crate::replication::{Replication, await_confirmation};
 use crate::security::{ListenerSecurity, Sasl};
 use crate::server::Server;
 use crate::storage::{self, DataDirectory};
+use crate::types::METADATA_FOLDER;
 use crate::wire::api::NodeRole;
 use error::add_hint;
 use listeners::{bind, listener_security, serve_admin};
@@ -75,9 +76,6 @@ pub use crate::wire::{ApiKey, ErrorCode};
 pub use builder::{BuildError, Builder};
 pub use error::Error;
 pub use listeners::BoundListener;
-
-/// The name of the folder of the metadata log. [`BrokerConfig::metadata_folder`] is its path.
-const METADATA_FOLDER: &str = "__cluster_metadata-0";
 
 /// The maximum interval for retrying partitions that could not be opened on a full disk.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(10);

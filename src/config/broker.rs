@@ -15,7 +15,7 @@ use super::listener::Listener;
 use super::log::LogConfig;
 use super::roles::ControllerConfig;
 use super::settings::Settings;
-use crate::types::{BrokerId, ClusterId};
+use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -81,7 +81,7 @@ pub struct BrokerConfig {
 impl BrokerConfig {
     /// The folder of the metadata log.
     pub fn metadata_folder(&self) -> PathBuf {
-        self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join("__cluster_metadata-0")
+        self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)
     }
 }
 

@@ -169,7 +169,7 @@ impl PartitionManager {
             }
             // The files use disk space until all of their readers have closed them.
             self.background.deletions.notify_one();
-            self.note_changed_folders();
+            self.request_checkpoint_of_folders();
         }
         let unchanged = |topic: &Arc<metadata::Topic>| {
             before.topic_by_id(topic.id).filter(|hosted| Arc::ptr_eq(&hosted.metadata, topic)).cloned()

@@ -96,7 +96,7 @@ impl PartitionManager {
             Ok(partition) => {
                 // Records that recovery found may not be on disk yet.
                 partition.mark_synced(&partition.log().lock());
-                self.note_changed_folders();
+                self.request_checkpoint_of_folders();
                 HostedPartition::Online(partition)
             }
             Err(source) => {
@@ -135,7 +135,7 @@ impl PartitionManager {
             );
             remove(directory, &topic_partition, topic.id, hosted);
             self.background.deletions.notify_one();
-            self.note_changed_folders();
+            self.request_checkpoint_of_folders();
         }
         HostedPartition::NotHosted
     }

@@ -43,7 +43,7 @@ impl PartitionManager {
 
     /// Asks for a checkpoint after a log was opened or removed. By its lines, the next process of a cluster's broker tells whether a folder
     /// is [missing](crate::storage::DataDirectory::lacks_folders).
-    pub(super) fn note_changed_folders(&self) {
+    pub(super) fn request_checkpoint_of_folders(&self) {
         if self.registration.lock().is_some() {
             self.background.recovery_points.notify_one();
         }

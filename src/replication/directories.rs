@@ -11,7 +11,8 @@
 use super::Replication;
 use crate::client::Error;
 use crate::kraft::RepeatedErrors;
-use crate::metadata::{ClusterImage, PartitionRegistration, directory_id};
+use crate::metadata::directory_id::{LOST, MIGRATING, UNASSIGNED};
+use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::partition::{HostedTopic, LogHealth};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::sync::Arc;
@@ -20,8 +21,6 @@ use tokio::time::sleep;
 use tracing::warn;
 use uuid::Uuid;
 
-/// `DirectoryId.LOST`: a replica in this directory cannot lead.
-const LOST: Uuid = Uuid::from_u128(2);
 /// The number of partitions in one request.
 const ASSIGNED_AT_ONCE_MAX: usize = 2000;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -81,7 +80,7 @@ impl Replication {
                 if let (Some(known), Some(health)) = (known, here.log_health(index))
                     && directory_of(must_be_replaced(health, partition, local)) == wanted
                     && *known != wanted
-                    && (wanted == LOST || !is_held_back(&image, here, index, local))
+                    && (wanted == LOST || !(is_empty(here, index) && is_held_back(&image, partition, local)))
                 {
                     misplaced.push((topic.id, index));
                 }
@@ -108,12 +107,14 @@ impl Replication {
     }
 }
 
-/// Whether the local replica, which the metadata has in another directory, is empty and must wait for a leader.
-fn is_held_back(image: &ClusterImage, topic: &HostedTopic, index: PartitionIndex, local: BrokerId) -> bool {
-    let Some(partition) = image.topic_by_id(topic.id).and_then(|topic| topic.partition(index)) else { return false };
-    let is_first = matches!(partition.directory(local), Some(directory_id::UNASSIGNED | directory_id::MIGRATING));
-    let is_empty = topic.partition(index).is_ok_and(|replica| replica.size_bytes() == 0);
-    !is_first && is_empty && partition.must_hold_back(local, &image.brokers)
+fn is_empty(topic: &HostedTopic, index: PartitionIndex) -> bool {
+    topic.partition(index).is_ok_and(|replica| replica.size_bytes() == 0)
+}
+
+/// Whether an empty local replica, which the metadata has in another directory, must wait for a leader.
+fn is_held_back(image: &ClusterImage, partition: &PartitionRegistration, local: BrokerId) -> bool {
+    let is_first = matches!(partition.directory(local), Some(UNASSIGNED | MIGRATING));
+    !is_first && partition.must_hold_back(local, &image.brokers)
 }
 
 /// Whether another replica must replace this one. The only replica stays, because no other broker has its records.

@@ -6,7 +6,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::{Error, checkpoint};
-use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{METADATA_FOLDER, PartitionIndex, TopicId, TopicName, TopicPartition};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,8 +14,8 @@ use tracing::warn;
 
 /// The file with the topic id.
 pub(super) const METADATA: &str = "partition.metadata";
-/// The folder of the cluster's metadata log, which is not a partition of a topic.
-pub(super) const CLUSTER_METADATA: &str = "__cluster_metadata-0";
+/// The folder of the cluster's metadata log.
+pub(super) const CLUSTER_METADATA: &str = METADATA_FOLDER;
 /// Ends the names of folders that will be deleted.
 pub(super) const DELETE: &str = "-delete";
 /// Ends the names of folders whose topic is not in the metadata.

@@ -14,6 +14,7 @@ mod number;
 pub use duration::parse_duration;
 pub use group::{GroupId, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment};
+pub(crate) use name::METADATA_FOLDER;
 pub use name::{ClusterId, InvalidTopicName, TopicId, TopicName, TopicPartition, is_internal};
 pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,

@@ -12,6 +12,9 @@ use std::fmt;
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// The folder of the cluster's metadata log, which is not a partition of a topic.
+pub(crate) const METADATA_FOLDER: &str = "__cluster_metadata-0";
+
 /// The name of a topic: 1 to 249 characters of `[a-zA-Z0-9._-]`, neither `.` nor `..`. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
