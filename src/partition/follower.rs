@@ -4,7 +4,8 @@
 //! * a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` demands;
 //! * a fetch names the leader epoch of the last record. Later epochs without records are no divergence; the next append drops them;
 //! * outside the ISR, a log whose records were all deleted names its last epoch too. So the leader finds a divergence before it counts the
-//!   fetch, and the follower does not start again at a lower offset while it joins the ISR.
+//!   fetch, and the follower does not start again at a lower offset while it joins the ISR. If it knows no epoch, it first asks for the
+//!   leader's log start (`matching`).
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
@@ -108,25 +109,14 @@ impl Partition {
     }
 
     /// The epoch at the end of an empty log, if the leader of `current` can compare it with its own.
-    fn last_deleted_epoch(&self, current: LeaderEpoch) -> Option<LeaderEpoch> {
+    pub(super) fn last_deleted_epoch(&self, current: LeaderEpoch) -> Option<LeaderEpoch> {
         self.last_record_epoch().filter(|last| *last <= current)
     }
 
-    /// How a response of the leader of `epoch` continues the log on the broker `local`.
-    pub fn continuation(
-        &self,
-        local: BrokerId,
-        epoch: LeaderEpoch,
-        fetched: &FetchedRecords<'_>,
-        now: TimestampMs,
-    ) -> Continuation {
+    /// How a response of the leader of `epoch` continues the log.
+    pub fn continuation(&self, epoch: LeaderEpoch, fetched: &FetchedRecords<'_>, now: TimestampMs) -> Continuation {
         let positions = self.positions();
         let (end, leader_start) = (positions.log_end.offset, fetched.log_start.max(Offset::ZERO));
-        // After an unclean election, the leader may have written other records below the end of an empty log. Only an epoch rules that out.
-        let may_lack_start = positions.log_start == end && (Offset::ZERO..end).contains(&fetched.log_start);
-        if may_lack_start && !self.leadership().isr.contains(&local) && self.last_deleted_epoch(epoch).is_none() {
-            return Continuation::Refetch(Truncation::FullyAndStartAt(leader_start));
-        }
         let Ok(first) = BatchView::parse(fetched.records).map(|batch| *batch.info()) else {
             return Continuation::Direct;
         };
@@ -184,6 +174,9 @@ impl Partition {
                 self.mark_unsynced(now);
             }
             appended?;
+            if self.matched_in.get() != epoch {
+                self.matched_in.set(epoch);
+            }
             // A high watermark that cannot be found in the log matters only once this broker leads. It then logs an error of its own.
             let _ = log.set_high_watermark(fetched.high_watermark);
             (before, log.positions())

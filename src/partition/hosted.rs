@@ -83,6 +83,8 @@ pub struct Partition {
     pub(super) newer_epoch: AtomicEpoch,
     /// The leader epoch in which an append found the disk full.
     pub(super) refused_in: AtomicEpoch,
+    /// The last epoch whose leader is known to have all committed records of this replica.
+    pub(super) matched_in: AtomicEpoch,
     pub(super) background: Background,
 }
 
@@ -132,6 +134,7 @@ impl Partition {
             full_copy: Mutex::default(),
             newer_epoch: AtomicEpoch::default(),
             refused_in: AtomicEpoch::default(),
+            matched_in: AtomicEpoch::default(),
             background,
         };
         // Sync before the first read: after a crash, records may exist only in the page cache.
@@ -171,6 +174,7 @@ impl Partition {
             if leadership.is_local {
                 log.assign_epoch(leadership.epoch)?;
             }
+            self.update_match(metadata, local);
             self.leadership.store(Arc::new(leadership));
             self.move_durable_end(&log);
             self.advance_high_watermark(&mut log);

@@ -28,6 +28,7 @@ mod leader;
 mod leadership;
 mod maintenance;
 mod manager;
+mod matching;
 mod opening;
 mod registration;
 mod sync;

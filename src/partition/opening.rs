@@ -10,9 +10,10 @@ use crate::metadata;
 use crate::runtime::{Parallel, in_parallel};
 use crate::storage::{self, DataDirectory};
 use crate::types::{Offset, PartitionIndex, TopicId, TopicPartition};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 /// Opening fewer empty logs than this is faster than starting a thread for them.
 const LOGS_PER_THREAD_MIN: usize = 16;
@@ -119,7 +120,8 @@ impl PartitionManager {
         }
     }
 
-    /// Removes the local replica of a partition that was reassigned to other brokers.
+    /// Removes the local replica of a partition that was reassigned to other brokers. Its records are deleted only if the leader is known
+    /// to have them.
     fn remove_reassigned(
         &self,
         directory: &DataDirectory,
@@ -127,16 +129,29 @@ impl PartitionManager {
         index: usize,
         hosted: &HostedPartition,
     ) -> HostedPartition {
-        if !matches!(hosted, HostedPartition::NotHosted) {
-            let topic_partition = topic_partition(topic, index);
-            info!(
-                topic = %topic.name, partition = %topic_partition.partition,
-                "partition was reassigned to other brokers; deleting the local replica"
-            );
-            remove(directory, &topic_partition, topic.id, hosted);
-            self.background.deletions.notify_one();
-            self.request_checkpoint_of_folders();
+        let topic_partition = topic_partition(topic, index);
+        match hosted {
+            HostedPartition::NotHosted => return HostedPartition::NotHosted,
+            HostedPartition::Online(partition)
+                if record_count(partition) == 0 || partition.matches_after(&topic.partitions[index]) =>
+            {
+                info!(
+                    topic = %topic.name, partition = %topic_partition.partition,
+                    "partition was reassigned to other brokers; deleting the local replica"
+                );
+                remove(directory, &topic_partition, topic.id, hosted);
+            }
+            HostedPartition::Online(partition) => {
+                partition.deactivate();
+                report_kept(&topic_partition, directory.keep_as_stray(partition.log()).map(Some));
+                self.set_aside.add(record_count(partition));
+            }
+            HostedPartition::Offline | HostedPartition::DiskFull => {
+                report_kept(&topic_partition, directory.keep_failed_as_stray(&topic_partition, topic.id));
+            }
         }
+        self.background.deletions.notify_one();
+        self.request_checkpoint_of_folders();
         HostedPartition::NotHosted
     }
 
@@ -163,6 +178,24 @@ fn remove(directory: &DataDirectory, topic_partition: &TopicPartition, topic_id:
     if let Err(error) = removed {
         let TopicPartition { topic, partition } = topic_partition;
         error!(%topic, %partition, %error, "could not remove the files of a deleted partition");
+    }
+}
+
+fn record_count(partition: &Partition) -> u64 {
+    let positions = partition.positions();
+    positions.log_end.offset.0.abs_diff(positions.log_start.0)
+}
+
+fn report_kept(topic_partition: &TopicPartition, kept: Result<Option<PathBuf>, storage::Error>) {
+    let TopicPartition { topic, partition } = topic_partition;
+    match kept {
+        Ok(None) => {}
+        Ok(Some(path)) => warn!(
+            %topic, %partition, path = %path.display(),
+            "partition was reassigned to other brokers; set the local replica aside, because they may lack its records after an unclean \
+             election. Compare it with the topic by `klamm log cat`, then remove the folder"
+        ),
+        Err(error) => error!(%topic, %partition, %error, "could not set aside the replica of a reassigned partition"),
     }
 }
 

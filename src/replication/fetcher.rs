@@ -8,6 +8,7 @@
 //!
 //! Source: `AbstractFetcherThread`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`.
 
+mod empty_logs;
 mod response;
 
 use super::session::{FetchSession, Key};
@@ -135,6 +136,12 @@ impl Fetcher {
         }
         self.throttle();
         self.check_log_starts();
+        self.end_due_delays();
+        let uncompared = self.uncompared_logs();
+        if !uncompared.is_empty() {
+            let connection = self.connect(kept).await?;
+            self.compare_starts(connection, uncompared).await?;
+        }
         self.update_session();
         if self.session.is_empty() {
             let next = self.delayed.values().min().copied().unwrap_or_else(|| Instant::now() + RETRY_PAUSE);
@@ -144,15 +151,7 @@ impl Fetcher {
             }
             return Ok(());
         }
-        let connection = match kept {
-            Some(connection) => connection,
-            None => {
-                let timeout = self.replication.cluster.replicas.fetch_wait + RESPONSE_TIMEOUT;
-                let opened = self.replication.member.connect(self.id.0, timeout).await?;
-                debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
-                kept.insert(opened)
-            }
-        };
+        let connection = self.connect(kept).await?;
         let request = self.request();
         let request = self.session.build_request(request);
         let follower = messages::BrokerId(self.replication.member.membership().node_id.0);
@@ -193,6 +192,18 @@ impl Fetcher {
         Ok(())
     }
 
+    async fn connect<'a>(&mut self, kept: &'a mut Option<Connection>) -> Result<&'a mut Connection, Error> {
+        match kept {
+            Some(connection) => Ok(connection),
+            None => {
+                let timeout = self.replication.cluster.replicas.fetch_wait + RESPONSE_TIMEOUT;
+                let opened = self.replication.member.connect(self.id.0, timeout).await?;
+                debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
+                Ok(kept.insert(opened))
+            }
+        }
+    }
+
     /// Delays throttled replicas while they exceed `follower.replication.throttled.rate`. Replicas in the ISR are exempt
     /// (`RemoteLeaderEndPoint.shouldFollowerThrottle`).
     fn throttle(&mut self) {
@@ -219,8 +230,7 @@ impl Fetcher {
         }
     }
 
-    /// Updates the session with the current positions of the partitions that have changed.
-    fn update_session(&mut self) {
+    fn end_due_delays(&mut self) {
         let (now, changed) = (Instant::now(), &mut self.changed);
         self.delayed.retain(|key, until| {
             let is_due = *until <= now;
@@ -229,11 +239,22 @@ impl Fetcher {
             }
             !is_due
         });
+    }
+
+    /// Updates the session with the current positions of the partitions that have changed.
+    fn update_session(&mut self) {
         let local = self.replication.member.membership().node_id;
         for key in std::mem::take(&mut self.changed) {
             let partition = self.partitions.get(&key).filter(|_| !self.delayed.contains_key(&key));
             let from = partition.and_then(|partition| partition.fetch_state(local));
-            let requested = from.filter(|from| from.leader == self.id.0).map(|from| self.fetch_partition(key.1, &from));
+            let from = from.filter(|from| from.leader == self.id.0);
+            let is_uncompared = from.is_some_and(|from| from.last_epoch.is_none())
+                && partition.is_some_and(|partition| partition.needs_leader_start());
+            if is_uncompared {
+                // The log has just started again, or the leader epoch has changed.
+                self.delayed.insert(key, Instant::now());
+            }
+            let requested = from.filter(|_| !is_uncompared).map(|from| self.fetch_partition(key.1, &from));
             self.session.set(key, requested);
         }
     }

@@ -9,7 +9,7 @@ use std::path::Path;
 /// What Klamm has set aside and never removes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
-    /// Folders of partitions that are not in the metadata.
+    /// Folders of partitions that were deleted or moved, and of records that were never committed.
     pub strays: u64,
     /// Files with the end of a damaged log.
     pub lost_files: u64,

@@ -18,7 +18,7 @@ pub(super) const METADATA: &str = "partition.metadata";
 pub(super) const CLUSTER_METADATA: &str = METADATA_FOLDER;
 /// Ends the names of folders that will be deleted.
 pub(super) const DELETE: &str = "-delete";
-/// Ends the names of folders whose topic is not in the metadata.
+/// Ends the names of folders whose partition the metadata does not assign to this broker.
 pub(super) const STRAY: &str = "-stray";
 /// Ends the names of folders with records that a follower has set aside. Kafka starts only if it knows the ending of each folder.
 pub(super) const TRUNCATED: &str = "-truncated-stray";

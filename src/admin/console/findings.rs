@@ -110,9 +110,12 @@ fn check_disk(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
         findings.push(Harm::Notice.finding("lost_files", problem, "Inspect them, then delete them."));
     }
     if strays > 0 {
-        let problem =
-            format!("Directories ending in -stray, with partitions that are not in the metadata: {}.", count(strays));
-        findings.push(Harm::Notice.finding("stray_directories", problem, "Delete them if their topics were deleted."));
+        let problem = format!(
+            "Directories ending in -stray, with partitions that are not assigned to this broker, or with uncommitted records: {}.",
+            count(strays)
+        );
+        let next_step = "After an unclean election or a restore, read them with klamm log cat. Then delete them.";
+        findings.push(Harm::Notice.finding("stray_directories", problem, next_step));
     }
     findings
 }

@@ -140,7 +140,11 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
         held_up,
     )?;
     let leftovers = running.history.lock().leftovers();
-    page.gauge("klamm_stray_folders", "Directories of partitions that are not in the metadata", leftovers.strays)?;
+    page.gauge(
+        "klamm_stray_folders",
+        "Directories of partitions that are not assigned here, or of uncommitted records",
+        leftovers.strays,
+    )?;
     page.gauge("klamm_lost_files", "Files with data cut from damaged logs", leftovers.lost_files)
 }
 

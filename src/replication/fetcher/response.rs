@@ -112,8 +112,8 @@ impl Fetcher {
                 }
             }
             None => {
-                let (local, now) = (self.replication.member.membership().node_id, self.replication.partitions.now());
-                match partition.continuation(local, fetched.from.epoch, &fetched.records(), now) {
+                let now = self.replication.partitions.now();
+                match partition.continuation(fetched.from.epoch, &fetched.records(), now) {
                     Continuation::Direct => work.appends.push(fetched),
                     Continuation::WithGaps => work.with_gaps.push(fetched),
                     Continuation::NewStart(start) => {
@@ -171,7 +171,7 @@ impl Fetcher {
         Ok(truncations)
     }
 
-    async fn truncate(&mut self, truncations: Vec<FollowerTruncation>) {
+    pub(super) async fn truncate(&mut self, truncations: Vec<FollowerTruncation>) {
         if truncations.is_empty() {
             return;
         }
@@ -208,7 +208,7 @@ impl Fetcher {
     }
 
     /// Skips a partition for a while. New metadata ends the delay.
-    fn stall(&mut self, partition: &Partition, cause: Cause) {
+    pub(super) fn stall(&mut self, partition: &Partition, cause: Cause) {
         let pause = if !cause.is_transient() {
             self.replication.cluster.replicas.backoff
         } else if self.found_at.elapsed() < RETRY_PAUSE {

@@ -41,14 +41,51 @@ impl DataDirectory {
     /// # Errors
     /// The folder cannot be read or renamed.
     pub fn remove_failed_partition(&self, topic_partition: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
+        if let Some(folder) = self.take_failed_folder(topic_partition, topic_id)? {
+            self.removals.push(TimestampMs(i64::MIN), self.rename(&folder, topic_partition, DELETE)?);
+        }
+        Ok(())
+    }
+
+    /// Takes a log offline, and keeps its files in a folder that ends in `-stray`. Returns the path of that folder.
+    ///
+    /// # Errors
+    /// The folder cannot be renamed.
+    pub fn keep_as_stray(&self, log: &Log) -> Result<PathBuf, Error> {
+        // The files of a log that has failed stay as they are.
+        let _ = log.check_online().and_then(|()| complete_files(log));
+        self.rename_log(log, STRAY)
+    }
+
+    /// As [`keep_as_stray`](DataDirectory::keep_as_stray), for a partition whose log could not be opened; `None` if it has no records.
+    ///
+    /// # Errors
+    /// The folder cannot be read or renamed.
+    pub fn keep_failed_as_stray(
+        &self,
+        topic_partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<Option<PathBuf>, Error> {
+        let Some(folder) = self.take_failed_folder(topic_partition, topic_id)? else { return Ok(None) };
+        let names = partition_folder::names(&folder)?.unwrap_or_default();
+        let is_empty = |name: &String| folder.join(name).metadata().is_ok_and(|file| file.len() == 0);
+        if names.iter().filter(|name| name.contains(".log")).all(is_empty) {
+            return self.remove_failed_partition(topic_partition, topic_id).map(|()| None);
+        }
+        self.rename(&folder, topic_partition, STRAY).map(Some)
+    }
+
+    /// Ends the failure of a partition. Returns its folder, unless there is none or it belongs to another topic.
+    fn take_failed_folder(
+        &self,
+        topic_partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<Option<PathBuf>, Error> {
         self.failed.lock().remove(topic_partition);
         let folder = self.path.join(topic_partition.to_string());
-        if !folder.exists() || partition_folder::known_topic_id(&folder)?.is_some_and(|found| found != topic_id) {
-            return Ok(());
-        }
-        let renamed = self.rename(&folder, topic_partition, DELETE)?;
-        self.removals.push(TimestampMs(i64::MIN), renamed);
-        Ok(())
+        let is_own =
+            folder.exists() && partition_folder::known_topic_id(&folder)?.is_none_or(|found| found == topic_id);
+        Ok(is_own.then_some(folder))
     }
 
     /// Makes the removal of logs durable. Until then, a power cut may bring their folders back as strays.
@@ -59,7 +96,7 @@ impl DataDirectory {
         checkpoint::sync_folder(&self.shared.disk, &self.path)
     }
 
-    /// Renames the folder of an unknown topic so that it ends in `-stray`. As in Kafka, it is kept, because a removal could not be undone.
+    /// Renames the folder of a partition that does not belong here so that it ends in `-stray`. As in Kafka, it is kept, because a removal could not be undone.
     ///
     /// # Errors
     /// The folder cannot be renamed.
@@ -68,7 +105,9 @@ impl DataDirectory {
         let TopicPartition { topic, partition } = &found.topic_partition;
         warn!(
             %topic, %partition, path = %renamed.display(),
-            "renamed the folder of a partition that is not in the metadata. If its topic was deleted, remove the folder"
+            "renamed the folder of a partition that the metadata does not assign to this broker. If its topic was deleted, remove the \
+             folder. If it was moved after an unclean election, or the metadata was restored, this may be the only copy of records: \
+             read them with `klamm log cat` first"
         );
         Ok(())
     }
@@ -119,4 +158,10 @@ impl DataDirectory {
         let topic = &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len())];
         self.path.join(format!("{topic}{tail}"))
     }
+}
+
+/// Syncs the segments, without the preallocated zeros that Kafka's tools report as damage.
+pub(super) fn complete_files(log: &Log) -> Result<(), Error> {
+    log.lock().close_active()?;
+    log.flush().map(drop)
 }

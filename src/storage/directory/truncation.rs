@@ -8,6 +8,7 @@
 //!
 //! Source: `UnifiedLog.truncateTo`, `UnifiedLog.truncateFullyAndStartAt`. Kafka deletes what it truncates.
 
+use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
 use crate::runtime::{Clock, Parallel, in_parallel};
 use crate::storage::cut::Cut;
@@ -181,12 +182,6 @@ impl DataDirectory {
         let config = Arc::clone(&old.config());
         self.recover_log(old.topic_partition(), old.topic_id(), config, clock, LastStop::Killed, start)
     }
-}
-
-/// Syncs the segments, without the preallocated zeros that Kafka's tools report as damage.
-fn complete_files(log: &Log) -> Result<(), Error> {
-    log.lock().close_active()?;
-    log.flush().map(drop)
 }
 
 /// Logs that the records from `offset` on are in the folder `aside` now, and returns their number.
