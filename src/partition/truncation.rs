@@ -15,6 +15,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tracing::{info, warn};
 
+const UNCLEAN: &str = "unclean.leader.election.enable";
+
 /// A truncation that the response of a leader calls for.
 #[derive(Clone, Debug)]
 pub struct FollowerTruncation {
@@ -42,7 +44,7 @@ impl PartitionManager {
             }
         }
         let logs: Vec<(&Log, Truncation)> =
-            current.iter().map(|one| (&**one.partition.log(), one.truncation)).collect();
+            current.iter().map(|one| (&**one.partition.log(), self.classify(one, &before))).collect();
         let mut changed: HashMap<TopicId, Vec<HostedPartition>> = HashMap::new();
         let (mut unchanged, mut has_failed) = (Vec::new(), false);
         for (one, result) in current.iter().zip(directory.truncate_logs(&logs, &self.clock)) {
@@ -88,6 +90,19 @@ impl PartitionManager {
         self.set_aside.get()
     }
 
+    /// Detects an ordinary failover. Before an unclean election, a partition has an epoch without a leader, unless the settings allow such
+    /// elections at any time.
+    fn classify(&self, one: &FollowerTruncation, hosted: &HostedTopics) -> Truncation {
+        let Truncation::To { end, leader_start } = one.truncation else { return one.truncation };
+        let config = self.config();
+        let of_topic =
+            hosted.topic_by_id(one.partition.topic_id()).and_then(|topic| topic.metadata.configs.get(UNCLEAN));
+        let setting = of_topic.or_else(|| config.dynamic().defaults.get(UNCLEAN));
+        let may_be_unclean = setting.is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        let is_next_leader = one.partition.log().epoch_at(end).is_some_and(|written| written.0 == one.epoch.0 - 1);
+        if is_next_leader && !may_be_unclean { Truncation::AfterFailover { end, leader_start } } else { one.truncation }
+    }
+
     /// Creates the partition for a truncated log.
     fn replace(
         &self,
@@ -114,7 +129,7 @@ impl FollowerTruncation {
         let TopicPartition { topic, partition } = self.partition.topic_partition();
         let (log_start, log_end) = (self.partition.log_start(), self.partition.positions().log_end.offset);
         match self.truncation {
-            Truncation::To { end, .. } => {
+            Truncation::To { end, .. } | Truncation::AfterFailover { end, .. } => {
                 info!(%topic, %partition, offset = %end, %log_end, "truncating records that the leader does not have");
             }
             Truncation::FullyAndStartAt(start) | Truncation::SetAsideAndStartAt(start) if log_start == log_end => {

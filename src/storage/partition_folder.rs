@@ -22,6 +22,8 @@ pub(super) const DELETE: &str = "-delete";
 pub(super) const STRAY: &str = "-stray";
 /// Ends the names of folders with records that a follower has set aside. Kafka starts only if it knows the ending of each folder.
 pub(super) const TRUNCATED: &str = "-truncated-stray";
+/// Ends the names of such folders after a clean election, which shows that the records were never committed.
+pub(super) const UNCOMMITTED: &str = "-uncommitted-stray";
 
 /// A folder of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 //! Invariants:
 //! * truncated records that are committed, or may be, move to a folder that ends in `-truncated-stray`. Klamm never removes it. If there
 //!   is no space for them, the log stays as it is;
+//! * if only the metadata shows that they are not committed, the folder ends in `-uncommitted-stray`, which fires no alert;
 //! * a truncated log is opened again. As after a kill, recovery rebuilds its indexes, producers and epochs;
 //! * the checkpoint files are written a fixed number of times, however many logs are truncated.
 //!
@@ -14,7 +15,7 @@ use crate::runtime::{Clock, Parallel, in_parallel};
 use crate::storage::cut::Cut;
 use crate::storage::last_stop::LastStop;
 use crate::storage::log::Log;
-use crate::storage::partition_folder::{self, TRUNCATED};
+use crate::storage::partition_folder::{self, TRUNCATED, UNCOMMITTED};
 use crate::storage::segment::LOST;
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
@@ -36,6 +37,13 @@ pub enum Truncation {
         /// The leader's log start offset. The log starts again there if it cannot keep any record.
         leader_start: Offset,
     },
+    /// The same, for a leader that was elected from the ISR directly after the epoch of these records.
+    AfterFailover {
+        /// The batch that holds this offset is the first one to remove.
+        end: Offset,
+        /// The leader's log start offset.
+        leader_start: Offset,
+    },
     /// Delete all records and start at this offset.
     FullyAndStartAt(Offset),
     /// Set all records aside and start at this offset.
@@ -47,18 +55,16 @@ pub enum Truncation {
 pub struct Truncated {
     /// The log that replaces the old one.
     pub log: Log,
-    /// The number of offsets that were set aside.
+    /// The number of offsets that were set aside and may be committed.
     pub set_aside: u64,
 }
 
 /// What is left to do for a log after its lines in the checkpoint files were changed.
 enum Step {
-    Cut(Offset),
+    /// Records that are set aside go to a folder with this suffix.
+    Cut(Offset, &'static str),
     /// The folder of the log was renamed.
-    Create {
-        start: Offset,
-        set_aside: u64,
-    },
+    Create { start: Offset, set_aside: u64 },
 }
 
 impl DataDirectory {
@@ -68,13 +74,13 @@ impl DataDirectory {
     pub fn truncate_logs(&self, logs: &[(&Log, Truncation)], clock: &Clock) -> Vec<Result<Truncated, Error>> {
         let steps: Vec<_> = logs.iter().map(|(log, truncation)| self.begin_truncation(log, *truncation)).collect();
         let ends = logs.iter().zip(&steps).filter_map(|((log, _), step)| match step {
-            Ok(Step::Cut(end)) => Some((log.topic_partition(), *end)),
+            Ok(Step::Cut(end, _)) => Some((log.topic_partition(), *end)),
             Ok(Step::Create { .. }) | Err(_) => None,
         });
         // If this fails, each log tries again and returns the error.
         let _ = self.checkpoints.lock().lower(self.disk(), &ends.collect::<Vec<_>>(), &self.path);
         let finish = |at: usize| match steps[at] {
-            Ok(Step::Cut(end)) => Some(self.cut_log(logs[at].0, end, clock)),
+            Ok(Step::Cut(end, suffix)) => Some(self.cut_log(logs[at].0, end, suffix, clock)),
             Ok(Step::Create { start, set_aside }) => {
                 Some(self.create_again(logs[at].0, start, clock).map(|log| Truncated { log, set_aside }))
             }
@@ -93,9 +99,11 @@ impl DataDirectory {
     fn begin_truncation(&self, log: &Log, truncation: Truncation) -> Result<Step, Error> {
         log.check_online()?;
         let (end, leader_start) = match truncation {
-            Truncation::To { end, leader_start } => (end, leader_start),
+            Truncation::To { end, leader_start } | Truncation::AfterFailover { end, leader_start } => {
+                (end, leader_start)
+            }
             Truncation::FullyAndStartAt(start) => return self.delete_whole_log(log, start),
-            Truncation::SetAsideAndStartAt(start) => return self.set_whole_log_aside(log, start),
+            Truncation::SetAsideAndStartAt(start) => return self.set_whole_log_aside(log, start, TRUNCATED),
         };
         let end = {
             let _removals = log.segments.lock_removals();
@@ -104,10 +112,13 @@ impl DataDirectory {
         // Compaction may have removed older records in favour of those that are truncated now. The leader still has them.
         let lacks_records = log.cleaned().is_some_and(|cleaned| end < cleaned.max(log.high_watermark()));
         let log_start = log.log_start();
+        let is_uncommitted =
+            matches!(truncation, Truncation::AfterFailover { .. }) && end >= log.high_watermark() && !lacks_records;
+        let suffix = if is_uncommitted { UNCOMMITTED } else { TRUNCATED };
         if end > log_start && !lacks_records {
-            Ok(Step::Cut(end))
+            Ok(Step::Cut(end, suffix))
         } else if lacks_records || log_start < log.possibly_committed_end() {
-            self.set_whole_log_aside(log, leader_start)
+            self.set_whole_log_aside(log, leader_start, suffix)
         } else {
             self.delete_whole_log(log, leader_start)
         }
@@ -117,10 +128,10 @@ impl DataDirectory {
         self.remove_log(log).map(|()| Step::Create { start, set_aside: 0 })
     }
 
-    fn set_whole_log_aside(&self, log: &Log, start: Offset) -> Result<Step, Error> {
+    fn set_whole_log_aside(&self, log: &Log, start: Offset, suffix: &str) -> Result<Step, Error> {
         complete_files(log)?;
-        let aside = self.rename_log(log, TRUNCATED)?;
-        Ok(Step::Create { start, set_aside: report_set_aside(log, log.log_start(), &aside) })
+        let aside = self.rename_log(log, suffix)?;
+        Ok(Step::Create { start, set_aside: report_set_aside(log, log.log_start(), &aside, suffix) })
     }
 
     /// Creates the log that replaces `old`, whose folder was renamed.
@@ -139,7 +150,7 @@ impl DataDirectory {
         Ok(log)
     }
 
-    fn cut_log(&self, log: &Log, end: Offset, clock: &Clock) -> Result<Truncated, Error> {
+    fn cut_log(&self, log: &Log, end: Offset, suffix: &str, clock: &Clock) -> Result<Truncated, Error> {
         let (high_watermark, committed_end) = (log.high_watermark(), log.possibly_committed_end());
         if end < committed_end {
             complete_files(log)?;
@@ -148,12 +159,12 @@ impl DataDirectory {
         let cut = Cut::find(log, end)?;
         // Before any record is removed: recovery expects all records that a checkpoint covers.
         self.checkpoints.lock().lower(self.disk(), &[(log.topic_partition(), cut.end)], &self.path)?;
-        let aside = (end < committed_end).then(|| self.copy_aside(log, &cut)).transpose()?;
+        let aside = (end < committed_end).then(|| self.copy_aside(log, &cut, suffix)).transpose()?;
         {
             let _appender = log.lock();
             log.retire();
         }
-        let set_aside = aside.as_ref().map_or(0, |aside| report_set_aside(log, cut.end, aside));
+        let set_aside = aside.as_ref().map_or(0, |aside| report_set_aside(log, cut.end, aside, suffix));
         cut.apply(self.disk(), log, aside.as_deref())?;
         let truncated = self.reopen(log, None, clock)?;
         // Committed records stay committed, and deleted ones deleted. If this fails, the leader sends both offsets again.
@@ -165,8 +176,8 @@ impl DataDirectory {
     }
 
     /// Creates the folder for the records after a cut, with those of the segment that stays in the log.
-    fn copy_aside(&self, log: &Log, cut: &Cut) -> Result<PathBuf, Error> {
-        let (disk, aside) = (self.disk(), self.unique_path(log.topic_partition(), TRUNCATED));
+    fn copy_aside(&self, log: &Log, cut: &Cut, suffix: &str) -> Result<PathBuf, Error> {
+        let (disk, aside) = (self.disk(), self.unique_path(log.topic_partition(), suffix));
         disk.create_folder(&aside).map_err(Error::io("create", &aside))?;
         let copied = partition_folder::write_topic_id(disk, &aside, log.topic_id())
             .and_then(|()| cut.copy_to(disk, log, &aside))
@@ -184,11 +195,19 @@ impl DataDirectory {
     }
 }
 
-/// Logs that the records from `offset` on are in the folder `aside` now, and returns their number.
-fn report_set_aside(log: &Log, offset: Offset, aside: &Path) -> u64 {
+/// Logs that the records from `offset` on are in the folder `aside` now. Returns their number if they may be committed.
+fn report_set_aside(log: &Log, offset: Offset, aside: &Path, suffix: &str) -> u64 {
     let TopicPartition { topic, partition } = log.topic_partition();
     let (high_watermark, log_end) = (log.high_watermark(), log.positions().log_end.offset);
     let path = aside.display();
+    if suffix == UNCOMMITTED {
+        warn!(
+            %topic, %partition, %offset, %log_end, %path,
+            "set aside records that were not replicated before a failover. Only producers with acks=1 can have seen them acknowledged; \
+             remove the folder unless you need those"
+        );
+        return 0;
+    }
     if offset < high_watermark {
         warn!(
             %topic, %partition, %offset, %high_watermark, %log_end, %path,

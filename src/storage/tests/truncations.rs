@@ -65,6 +65,35 @@ fn records_are_set_aside_if_the_high_watermark_is_from_before_a_crash() {
 }
 
 #[test]
+fn after_a_failover_only_records_below_the_high_watermark_count_as_set_aside() {
+    for (committed, end, counted) in [(0, 0, 0), (5, 5, 0), (5, 8, 0), (5, 4, 6)] {
+        let disk = Disk::new(400);
+        let (directory, log) = disk.open();
+        fill(&log, committed);
+        directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+        drop((directory, log));
+        let (directory, log) = disk.open();
+        let truncation = Truncation::AfterFailover { end: Offset(end), leader_start: Offset(0) };
+        assert_eq!(disk.truncate(&directory, &log, truncation).set_aside, counted);
+        let Leftovers { strays, truncated, .. } = Leftovers::of(disk.root.path()).unwrap();
+        assert_eq!((strays, truncated), if counted == 0 { (1, 0) } else { (0, 1) }, "after a cut at {end}");
+    }
+}
+
+#[test]
+fn a_log_that_could_not_be_opened_is_kept_as_a_stray_if_it_has_records() {
+    for has_records in [false, true] {
+        let disk = Disk::new(400);
+        let (directory, log) = disk.open();
+        if has_records {
+            fill(&log, 10);
+        }
+        let kept = directory.keep_failed_as_stray(log.topic_partition(), log.topic_id()).unwrap();
+        assert_eq!((kept.is_some_and(|path| path.exists()), disk.folder().exists()), (has_records, false));
+    }
+}
+
+#[test]
 fn uncommitted_records_are_not_set_aside_after_a_clean_stop() {
     let disk = Disk::new(400);
     let (directory, log) = disk.open();
