@@ -138,16 +138,17 @@ pub(super) fn identity(
             "meta.properties in {path} has no directory.id; it was written by Apache Kafka 3.6 or older"
         ))
     })?;
-    let has_all_folders = !directory.lacks_folders();
+    let is_overwritten = directory.may_be_overwritten();
+    let is_intact = !is_overwritten && !directory.lacks_folders();
     Ok(MembershipConfig {
         node_id: config.node_id,
         cluster_id: cluster_id.clone(),
         directory_id: directory_id.0,
         incarnation: registration.incarnation,
         applied: directory.metadata_position()?,
-        may_lack_records: directory.may_lack_records(),
-        previous_epoch: directory.previous_broker_epoch().filter(|_| has_all_folders),
-        retained: retained_records(directory).filter(|_| has_all_folders),
+        may_lack_records: directory.may_lack_records() || is_overwritten,
+        previous_epoch: directory.previous_broker_epoch().filter(|_| is_intact),
+        retained: retained_records(directory).filter(|_| is_intact),
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),
         rack: registration.rack,

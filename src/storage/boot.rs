@@ -16,11 +16,10 @@
 
 use crate::runtime::Disk;
 use crate::storage::last_stop::LastStop;
-use crate::storage::{Error, checkpoint};
+use crate::storage::{Error, checkpoint, original};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use tracing::{info, warn};
 
@@ -74,8 +73,8 @@ impl BootRecord {
             None => (first, Origin::Unknown),
             Some((BACKUP, time)) => (BACKUP.into(), Origin::Backup(time.into())),
             Some((boot_id, number)) => {
-                let found = path.metadata().map_err(Error::io("inspect", path))?.ino();
-                let is_here = number.parse() == Ok(found);
+                let found = path.metadata().map_err(Error::io("inspect", path))?;
+                let is_here = original::has_identity(&found, number);
                 (boot_id.into(), if is_here { Origin::Here } else { Origin::Copied })
             }
         };
@@ -108,7 +107,7 @@ impl BootRecord {
         checkpoint::replace_by(disk, path, |file| {
             let origin = match &self.origin {
                 Origin::Backup(time) => time.clone(),
-                Origin::Unknown | Origin::Here | Origin::Copied => file.metadata()?.ino().to_string(),
+                Origin::Unknown | Origin::Here | Origin::Copied => original::identity(&file.metadata()?),
             };
             let mut lines = vec![format!("{} {origin}", self.boot_id)];
             for (TopicPartition { topic, partition }, stop) in &self.failed {
@@ -151,7 +150,7 @@ mod tests {
         written.write(&Disk::system(), &path).unwrap();
         assert_eq!(BootRecord::read(&path).unwrap(), Some(written.clone()));
         let text = fs::read_to_string(&path).unwrap();
-        let number = path.metadata().unwrap().ino();
+        let number = std::os::unix::fs::MetadataExt::ino(&path.metadata().unwrap());
         assert_eq!(text, format!("0\n3\n{} {number}\norders 3 killed\norders 4 lost\n", written.boot_id));
         for other in ["", "1\n1\nid\n", "0\n0\n", "0\n2\nid\norders 3 else\n", "0\n2\nid\norders x lost\n"] {
             fs::write(&path, other).unwrap();

@@ -32,7 +32,7 @@ use crate::storage::log::Log;
 use crate::storage::metadata_directory::{self, MetadataDirectory};
 use crate::storage::partition_folder::{self, FoundPartition};
 use crate::storage::properties::{self, FormattedBy, MetaProperties};
-use crate::storage::registration::Registration;
+use crate::storage::registration::{self, Registration};
 use crate::storage::shared::Shared;
 use crate::storage::startup_reserve::StartupReserve;
 use crate::storage::{Error, Tuning, checkpoint, clean_shutdown, lock, metadata_position};
@@ -302,7 +302,21 @@ impl DataDirectory {
 
     /// The previous process, if it was a broker of a cluster and has used this very directory.
     pub fn previous_registration(&self) -> Option<Registration> {
-        Registration::read(&self.path)
+        let checkpoints = self.checkpoints.lock();
+        Registration::read(&self.path, |partition| checkpoints.high_watermarks.contains_key(partition))
+    }
+
+    /// Whether files may have been copied over those of the previous process. If so, this is logged. To be called before
+    /// [`begin`](DataDirectory::begin).
+    pub fn may_be_overwritten(&self) -> bool {
+        let is_changed = self.path.join(registration::FILE_NAME).exists() && self.previous_registration().is_none();
+        if is_changed && !self.is_copy {
+            warn!(
+                path = %self.path.display(),
+                "another program has changed files in the data directory, or their owner or mode; its replicas do not count as complete"
+            );
+        }
+        is_changed
     }
 
     /// Whether a partition of the last checkpoint has no folder, for example because somebody has deleted it. One that was empty then
@@ -471,7 +485,16 @@ impl DataDirectory {
                 warn!(partitions = failed, "some partitions are offline; the next start recovers all logs");
                 Ok(())
             }
-            None => clean_shutdown::write(&self.shared.disk, &self.path, self.broker_epoch),
+            None => self.mark_cleanly_stopped(),
         }
+    }
+
+    fn mark_cleanly_stopped(&self) -> Result<(), Error> {
+        clean_shutdown::write(self.disk(), &self.path, self.broker_epoch)?;
+        if self.broker_epoch < 0 {
+            return Ok(());
+        }
+        // The broker epoch replaces this proof. Unlike the proof, it survives a move of the directory and a change of its owner.
+        checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))
     }
 }

@@ -57,6 +57,7 @@ mod metadata_log;
 mod metadata_position;
 mod metadata_snapshots;
 mod new_controller;
+mod original;
 mod page_cache;
 mod partition_folder;
 mod positions;

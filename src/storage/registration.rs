@@ -3,20 +3,22 @@
 //!
 //! Invariants:
 //! * a topic is listed only while all of its acknowledged records are on disk;
-//! * a file that is missing, damaged or a copy proves nothing. It contains its own inode number, by which a copy is detected.
+//! * a file that is missing, damaged or a copy proves nothing, nor does one beside files that were [copied over](original) the originals;
+//! * a clean stop removes the file, so that a copy of the running broker's directory is detected after such a stop too.
 //!
 //! | line | contents |
 //! |---|---|
 //! | 1 | version, 0 |
 //! | 2 | number of lines that follow |
-//! | 3 | the incarnation id of the process, and the inode number |
+//! | 3 | the incarnation id of the process, the inode number, and the ctime of `meta.properties` |
 //! | 4– | a topic id |
 
 use crate::runtime::Disk;
-use crate::storage::{Error, checkpoint};
-use crate::types::TopicId;
+use crate::storage::checkpoint_files::HIGH_WATERMARKS;
+use crate::storage::{Error, checkpoint, original, partition_folder, properties};
+use crate::types::{TopicId, TopicPartition};
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt;
+use std::io;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -34,12 +36,14 @@ pub struct Registration {
 
 impl Registration {
     /// Reads the file of a data directory; `None` if it proves nothing.
-    pub(super) fn read(directory: &Path) -> Option<Registration> {
+    pub(super) fn read(directory: &Path, is_in_checkpoint: impl Fn(&TopicPartition) -> bool) -> Option<Registration> {
         let path = directory.join(FILE_NAME);
         let lines = checkpoint::read_lines(&path).ok()?;
         let (first, topics) = lines.split_first()?;
-        let (incarnation, inode) = first.split_once(' ')?;
-        if inode.parse() != Ok(path.metadata().ok()?.ino()) {
+        let [incarnation, identity, stamp] = first.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let file = path.metadata().ok()?;
+        let is_original = original::has_identity(&file, identity) && stamp == directory_stamp(directory).ok()?;
+        if !is_original || has_copied_folder(directory, original::modified_at(&file), is_in_checkpoint)? {
             return None;
         }
         let synced_topics = topics.iter().map(|id| id.parse().ok().map(TopicId)).collect::<Option<_>>()?;
@@ -77,7 +81,8 @@ impl RegistrationFile {
             return Ok(());
         }
         checkpoint::replace_by(&self.disk, &self.directory.join(FILE_NAME), |file| {
-            let mut lines = vec![format!("{} {}", self.incarnation, file.metadata()?.ino())];
+            let identity = original::identity(&file.metadata()?);
+            let mut lines = vec![format!("{} {identity} {}", self.incarnation, directory_stamp(&self.directory)?)];
             lines.extend(synced_topics.iter().map(|topic| topic.0.to_string()));
             Ok(checkpoint::format_lines(lines.into_iter()).into_bytes())
         })?;
@@ -96,21 +101,102 @@ impl RegistrationFile {
     }
 }
 
+/// Changes if the whole directory is overwritten. A file cannot contain its own ctime, and a running broker never writes this one.
+fn directory_stamp(directory: &Path) -> io::Result<String> {
+    Ok(original::changed_at(&directory.join(properties::FILE_NAME).metadata()?).to_string())
+}
+
+/// Whether another program has written the folder of a partition after `since`; `None` if the folders cannot be listed.
+fn has_copied_folder(
+    directory: &Path,
+    since: i128,
+    is_in_checkpoint: impl Fn(&TopicPartition) -> bool,
+) -> Option<bool> {
+    // A partition enters the checkpoint after its folder was created.
+    let listed_at = directory.join(HIGH_WATERMARKS).metadata().map_or(since, |file| original::changed_at(&file));
+    let is_copied = |name: &String| {
+        let Some(partition) = partition_folder::parse_folder_name(name) else { return false };
+        let folder = directory.join(name);
+        original::was_restored(&folder, since)
+            || (is_in_checkpoint(&partition) && original::was_created(&folder, listed_at.max(since)))
+    };
+    let names = partition_folder::folders(directory).ok()?;
+    Some(names.iter().filter(|name| *name != partition_folder::CLUSTER_METADATA).any(is_copied))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs::{self, File};
+    use std::time::{Instant, SystemTime};
+
+    const SEGMENT: &str = "a-0/00000000000000000000.log";
+    const TOPIC_ID: &str = "a-0/partition.metadata";
+
+    /// A directory with one partition.
+    fn directory() -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join("a-0")).unwrap();
+        for name in [properties::FILE_NAME, SEGMENT, TOPIC_ID, HIGH_WATERMARKS] {
+            fs::write(root.path().join(name), "x").unwrap();
+        }
+        root
+    }
+
+    fn register(directory: &Path) -> (RegistrationFile, Registration) {
+        let written = Registration { incarnation: Uuid::new_v4(), synced_topics: [TopicId::random()].into() };
+        let mut file = RegistrationFile::new(Disk::system(), directory.into(), written.incarnation);
+        file.save(written.synced_topics.clone()).unwrap();
+        (file, written)
+    }
+
+    fn read(directory: &Path) -> Option<Registration> {
+        Registration::read(directory, |_| true)
+    }
+
+    /// Waits until the coarse clock of the file system has passed all earlier changes.
+    fn next_tick(directory: &Path) {
+        let tick = || {
+            fs::write(directory.join("clock"), "x").unwrap();
+            original::changed_at(&directory.join("clock").metadata().unwrap())
+        };
+        let (first, since) = (tick(), Instant::now());
+        while tick() == first {
+            assert!(since.elapsed().as_secs() < 20, "the clock does not advance");
+        }
+    }
+
+    fn backdate(path: &Path) {
+        File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    }
 
     #[test]
     fn only_the_original_file_proves_anything() {
-        let [original, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let written = Registration { incarnation: Uuid::new_v4(), synced_topics: [TopicId::random()].into() };
-        let mut file = RegistrationFile::new(Disk::system(), original.path().into(), written.incarnation);
-        assert_eq!(Registration::read(original.path()), None);
-        file.save(written.synced_topics.clone()).unwrap();
-        assert_eq!(Registration::read(original.path()), Some(written));
-        std::fs::copy(original.path().join(FILE_NAME), copy.path().join(FILE_NAME)).unwrap();
-        assert_eq!(Registration::read(copy.path()), None);
+        let [original, copy] = [(); 2].map(|()| directory());
+        assert_eq!(read(original.path()), None);
+        let (mut file, written) = register(original.path());
+        assert_eq!(read(original.path()), Some(written));
+        fs::copy(original.path().join(FILE_NAME), copy.path().join(FILE_NAME)).unwrap();
+        assert_eq!(read(copy.path()), None);
         file.remove().unwrap();
-        assert_eq!(Registration::read(original.path()), None);
+        assert_eq!(read(original.path()), None);
+    }
+
+    #[test]
+    fn files_that_were_overwritten_in_place_prove_nothing() {
+        let overwrite: fn(&Path) = |path| fs::write(path, "x").unwrap();
+        for (name, restore) in
+            [(properties::FILE_NAME, overwrite), (TOPIC_ID, overwrite), (SEGMENT, backdate), ("a-0", backdate)]
+        {
+            let root = directory();
+            register(root.path());
+            next_tick(root.path());
+            restore(&root.path().join(name));
+            assert_eq!(read(root.path()), None, "{name}");
+            let (_, next) = register(root.path());
+            next_tick(root.path());
+            fs::write(root.path().join(SEGMENT), "more records").unwrap();
+            assert_eq!(read(root.path()), Some(next), "the next process is not affected by {name}");
+        }
     }
 }
