@@ -1,6 +1,7 @@
 //! All brokers fail, and not all of them return as they were.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -131,6 +132,27 @@ fn a_killed_replica_whose_new_folder_was_deleted_is_not_complete() {
     cluster.start_again(2);
     cluster.start_again(1);
     cluster.expect_records(&topic, &["first"]);
+}
+
+#[test]
+fn a_replica_that_was_overwritten_with_an_older_copy_is_not_complete() {
+    let mut cluster = Cluster::start();
+    let topic = cluster.create(&[]);
+    let (data, copy) = (cluster.broker(3).data(), cluster.broker(3).directory().join("copy"));
+    let copy_all = |from: &Path, to: &Path| Command::new("cp").arg("-a").arg(from.join(".")).arg(to).status().unwrap();
+    // The broker may rename a file meanwhile.
+    wait_until("the directory is copied", || copy_all(&data, &copy).success());
+    write(&cluster.brokers.each_ref(), &topic, "second");
+    cluster.kill(1, &topic, 2);
+    cluster.kill(2, &topic, 1);
+    cluster.brokers[2].stop();
+    assert!(!data.join("klamm.registration").exists());
+    assert!(copy_all(&copy, &data).success());
+    cluster.start_again(3);
+    cluster.wait_for_warning();
+    cluster.start_again(2);
+    cluster.start_again(1);
+    cluster.expect_records(&topic, &["first", "second"]);
 }
 
 #[test]

@@ -5,8 +5,10 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::DeleteRecordsRequest;
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, DeleteRecordsRequest};
+use rustix::process::Signal;
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
@@ -15,7 +17,7 @@ use crate::support::directory::{EARLIEST, offset, records};
 use crate::support::nodes::{partitions, quick_cluster};
 use crate::support::process::run;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request_on, new_name, produce, wait_until_led};
+use crate::support::requests::{Topic, create_request_on, new_name, produce, produce_request, wait_until_led};
 use crate::support::wait_until;
 
 /// A controller, and brokers 1 and 2.
@@ -196,4 +198,68 @@ fn after_an_unclean_election_the_former_leader_sets_its_records_aside_and_follow
     assert!(metrics(&pair.one).contains("\nklamm_set_aside_records_total 2\n"));
     all.iter().for_each(|topic| assert_eq!(cat(&pair.one, topic, "-0"), cat(&pair.two, topic, "-0")));
     assert_eq!(cat(&pair.one, &overtaken, "-0"), "0:0=shared 0:1=x 0:2=y 0:3=z ");
+}
+
+#[test]
+fn a_broker_that_has_missed_an_unclean_election_keeps_a_replica_that_was_moved_away() {
+    let mut pair = Pair::start();
+    let [ordinary, missed] = [(); 2].map(|()| pair.create(&[("unclean.leader.election.enable", "true")]));
+    [&ordinary, &missed].iter().for_each(|topic| write(&pair.one, topic, Batch::of(&["shared"])));
+    let move_to_second = |broker: &Broker, topic: &Topic| {
+        let partitions = vec![ReassignablePartition::default().with_replicas(Some(vec![BrokerId(2)]))];
+        let topics = vec![ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(partitions)];
+        let moved = connect(broker).call(&AlterPartitionReassignmentsRequest::default().with_topics(topics), 0);
+        assert_eq!(moved.responses[0].partitions[0].error_code, 0);
+    };
+    move_to_second(&pair.two, &ordinary);
+    wait_until("the first broker deletes its replica", || pair.one.log().contains("deleting the local replica"));
+
+    pair.two.stop();
+    write(&pair.one, &missed, Batch::of(&["only here"]));
+    pair.one.signal(Signal::STOP);
+    pair.two.restart();
+    wait_for(&pair.two, &missed, 2, 1);
+    move_to_second(&pair.two, &missed);
+    pair.one.signal(Signal::CONT);
+    wait_until("the first broker keeps its replica", || pair.one.log().contains("set the local replica aside"));
+    assert_eq!(cat(&pair.one, &missed, "-stray"), "0:0=shared 0:1=only here ");
+}
+
+#[test]
+fn the_unreplicated_end_of_a_killed_leader_is_kept_without_an_alert() {
+    let mut pair = Pair::start();
+    let topic = pair.create(&[]);
+    write(&pair.one, &topic, Batch::of(&["shared"]));
+    pair.two.signal(Signal::STOP);
+    // The fetch that is waiting can take only one of the large records.
+    let large = "x".repeat(600_000);
+    for value in [large.as_str(), large.as_str(), "end"] {
+        let request = produce_request(9, &topic, &[(0, Batch::of(&[value]).build())]).with_acks(1);
+        assert_eq!(connect(&pair.one).call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+    }
+    pair.one.kill();
+    pair.two.signal(Signal::CONT);
+    pair.one.restart();
+    wait_for(&pair.two, &topic, 2, 2);
+    assert!(cat(&pair.one, &topic, "-uncommitted-stray").ends_with("0:3=end "), "{}", pair.one.log());
+    assert_eq!(cat(&pair.one, &topic, "-truncated-stray"), "");
+}
+
+#[test]
+fn an_empty_follower_without_an_epoch_has_the_leaders_records_when_it_joins_the_isr() {
+    let mut pair = Pair::start();
+    let topic = pair.create(&[]);
+    write(&pair.one, &topic, Batch::of(&["a", "b"]));
+    pair.two.stop();
+    // As if it had started again at the log start of an earlier leader.
+    let folder = pair.two.data().join(format!("{}-0", topic.name.as_str()));
+    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::write(folder.join("00000000000000000002.log"), "").unwrap();
+    wait_for(&pair.one, &topic, 1, 1);
+    pair.two.restart();
+    wait_for(&pair.one, &topic, 1, 2);
+    pair.one.kill();
+    wait_for(&pair.two, &topic, 2, 1);
+    assert_eq!(read(&pair.two, &topic), ["a", "b"]);
 }
