@@ -138,8 +138,16 @@ impl<'a> Changes<'a> {
             // An epoch of the partition is exhausted. It stays as it is.
             return false;
         }
+        let placement = &changed.placement;
+        let is_moving = !placement.adding.is_empty() || !placement.removing.is_empty();
+        let may_end_move =
+            is_moving && placement.is_recovering && changed.leader.is_some_and(|new| Some(new) != partition.leader);
         self.changed.insert((topic.id, index), changed);
         self.push(record);
+        if may_end_move {
+            // An unclean election has put its leader into the ISR, which may be all that a reassignment waits for.
+            self.change_after(event, topic, index, &PartitionChange::default());
+        }
         true
     }
 

@@ -138,3 +138,14 @@ fn invalid_targets_are_rejected_with_kafkas_errors() {
     assert_eq!(alter(&mut cluster, Some(&[1, 3]), false), 0);
     assert_eq!(alter(&mut cluster, Some(&[3, 2]), false), 0, "the factor is that of the target");
 }
+
+#[test]
+fn a_reassignment_ends_when_its_only_new_replica_is_elected_uncleanly() {
+    let mut cluster = Cluster::new(2);
+    cluster.create("a", &[&[1]]);
+    cluster.allow_unclean_elections("a");
+    assert_eq!(alter(&mut cluster, Some(&[2]), true), 0);
+    cluster.fence(1);
+    assert_eq!((cluster.state("a").0, replicas(&cluster)), (2, (vec![2], vec![], vec![])));
+    assert!(cluster.partition("a").placement.is_recovering, "the old broker must not delete its records");
+}
