@@ -35,14 +35,18 @@ pub enum QuorumAnswer {
 pub enum BrokerFault {
     /// It does not respond, for this reason.
     Down(String),
+    /// It accepts connections but does not respond, while no controller is active.
+    Waiting,
     /// Its address belongs to a broker of the cluster with this id.
     OtherCluster(String),
     /// It responds, but the controllers have fenced it.
     Fenced,
     /// It is fenced, and its disk fails or does not respond.
     FencedWithFailedDisk,
-    /// It cannot use a data directory or a log, or its disk does not respond.
+    /// It cannot use its data directory, or its disk does not respond.
     DiskFailed,
+    /// It cannot use some of its logs.
+    LogFailed,
     /// It has no space for records.
     DiskFull,
     /// It does not reach the active controller, although other brokers do.
@@ -156,10 +160,11 @@ impl Survey {
     }
 
     fn is_serving(&self, broker: i32) -> bool {
-        use BrokerFault::{Behind, CutOff, DiskFailed, DiskFull, Down, Fenced, FencedWithFailedDisk, OtherCluster};
+        use BrokerFault as Fault;
         self.brokers.get(&broker).is_some_and(|fault| match fault {
-            None | Some(DiskFailed | DiskFull | CutOff | Behind) => true,
-            Some(Down(_) | OtherCluster(_) | Fenced | FencedWithFailedDisk) => false,
+            None | Some(Fault::LogFailed | Fault::DiskFull | Fault::CutOff | Fault::Behind) => true,
+            Some(Fault::Down(_) | Fault::Waiting | Fault::OtherCluster(_)) => false,
+            Some(Fault::Fenced | Fault::FencedWithFailedDisk | Fault::DiskFailed) => false,
         })
     }
 
@@ -218,6 +223,15 @@ mod tests {
         let mut survey = Survey { quorum: QuorumAnswer::Missing, ..survey(&[(1, &[1, 2, 3]), (1, &[1, 2])]) };
         survey.brokers.insert(3, Some(down()));
         assert_eq!(impacts(&survey), [Impact::NoWrites, Impact::UnderReplicated]);
+    }
+
+    #[test]
+    fn a_hanging_disk_stops_all_partitions_of_its_broker_and_a_failed_log_does_not() {
+        let mut survey = Survey { quorum: QuorumAnswer::Missing, ..survey(&[(1, &[1, 2, 3]), (3, &[1, 2, 3])]) };
+        survey.brokers.extend([1, 2].map(|id| (id, Some(BrokerFault::DiskFailed))));
+        assert_eq!(impacts(&survey), [Impact::LeaderDown, Impact::NoWrites]);
+        survey.brokers.extend([1, 2].map(|id| (id, Some(BrokerFault::LogFailed))));
+        assert_eq!(impacts(&survey), []);
     }
 
     #[test]

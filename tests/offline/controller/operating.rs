@@ -84,6 +84,27 @@ fn health_does_not_blame_a_new_disk_whose_replica_waits_for_a_leader() {
 }
 
 #[test]
+fn health_names_a_damaged_replica_and_a_broker_that_may_wait_for_a_controller() {
+    let mut controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
+    let [one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    create(&one, "a", &[&[1, 2]], &[]);
+    let folder = two.data().join("a-0");
+    crate::support::wait_until("the replica exists", || folder.exists());
+    two.stop();
+    // A segment that cannot be read.
+    std::fs::create_dir(folder.join("00000000000000000007.log")).unwrap();
+    let settings = crate::controller::membership(2, controller.address());
+    two.start_again(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    let output = expect_ill(one.address(), &["broker 2 has logs that are damaged", "1 partition working"]);
+    assert!(!output.contains("Wait for"), "{output}");
+
+    controller.kill();
+    two.signal(Signal::STOP);
+    let output = expect_ill(one.address(), &["no controller is active", "broker 2 accepts connections"]);
+    assert!(!output.contains("empty data directory"), "{output}");
+}
+
+#[test]
 fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered() {
     let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
     create(&one, "a", &[&[1], &[1], &[1]], &[("leader.replication.throttled.replicas", "*")]);

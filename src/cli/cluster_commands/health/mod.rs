@@ -9,7 +9,7 @@ use super::{ConnectionOptions, Failure};
 use crate::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumAnswer};
 use crate::cli::units::plural;
 use crate::cli::{FAILED, printable};
-use crate::client::Settings;
+use crate::client::{Error, Settings};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -26,7 +26,15 @@ pub(super) async fn run(connection: &ConnectionOptions, output: Output) -> Resul
     if settings.timeout == Settings::default().timeout {
         settings.timeout = RESPONSE_TIMEOUT;
     }
-    let survey = survey::survey(&settings).await?;
+    let survey = survey::survey(&settings).await;
+    if let Err(Error::Unreachable { address, .. }) = &survey
+        && survey::is_listening(address).await
+    {
+        eprintln!(
+            "klamm: {address} accepts connections. If that node has just started, it may wait for a majority of the controllers"
+        );
+    }
+    let survey = survey?;
     if survey.quorum == QuorumAnswer::Hidden {
         eprintln!("klamm: the voters of the quorum were not checked, which needs KRaft and Describe on the cluster");
     }
@@ -124,6 +132,9 @@ fn names(partitions: &[&IllPartition]) -> String {
 fn describe(cause: &Cause) -> String {
     match cause {
         Cause::Broker(id, BrokerFault::Down(reason)) => format!("broker {id} is down ({reason})"),
+        Cause::Broker(id, BrokerFault::Waiting) => {
+            format!("broker {id} accepts connections but does not respond: it waits for a controller, or is frozen")
+        }
         Cause::Broker(id, BrokerFault::OtherCluster(other)) => {
             format!("the address of broker {id} belongs to another cluster ({other})")
         }
@@ -131,9 +142,8 @@ fn describe(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::FencedWithFailedDisk) => {
             format!("broker {id} is fenced, and its disk fails or hangs")
         }
-        Cause::Broker(id, BrokerFault::DiskFailed) => {
-            format!("broker {id} has a disk that fails or hangs, or has lost a log")
-        }
+        Cause::Broker(id, BrokerFault::DiskFailed) => format!("broker {id} has a disk that fails or hangs"),
+        Cause::Broker(id, BrokerFault::LogFailed) => format!("broker {id} has logs that are damaged or cannot be used"),
         Cause::Broker(id, BrokerFault::DiskFull) => format!("broker {id} has a full disk"),
         Cause::Broker(id, BrokerFault::CutOff) => format!("broker {id} does not reach the active controller"),
         Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
@@ -147,6 +157,13 @@ fn advice(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::Down(_)) => format!(
             "Start broker {id}, or check its address. If its disk is lost, start it with an empty data directory. If it is gone \
              for good, run `klamm cluster rebalance --drain {id}` and `klamm cluster unregister {id}`."
+        ),
+        Cause::Broker(id, BrokerFault::Waiting) => {
+            format!("Leave broker {id} running. If it does not respond when a controller is active, check its log.")
+        }
+        Cause::Broker(id, BrokerFault::LogFailed) => format!(
+            "Check the log of broker {id}, and its disk. A damaged replica does not catch up: if another replica leads, stop the \
+             broker, move the partition's folder out of its data directory, and start it."
         ),
         Cause::Broker(id, BrokerFault::OtherCluster(_)) => format!("Correct advertised.listeners of broker {id}."),
         Cause::Broker(id, BrokerFault::Fenced | BrokerFault::CutOff) => {

@@ -17,6 +17,8 @@ use kafka_protocol::messages::{
     MetadataResponse,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The first version of DescribeCluster that lists fenced brokers.
@@ -25,6 +27,8 @@ const VERSION_FENCED_BROKERS: i16 = 2;
 const RESERVE_BYTES: i64 = 64 << 20;
 /// The space beyond the reserve that a broker needs to accept records again.
 const FREE_BYTES_MIN: i64 = 1 << 20;
+/// How long to wait for a connection to a broker that has not responded.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The cluster according to one broker.
 struct View {
@@ -66,6 +70,9 @@ pub(super) async fn survey(settings: &Settings) -> Result<Survey, Error> {
         view = newer;
         survey = ask_nodes(&view, settings).await.0;
     }
+    if survey.quorum == QuorumAnswer::Missing {
+        find_waiting(&mut survey, &view).await;
+    }
     let ill = survey.diagnose().partitions;
     if !ill.is_empty() {
         let topics = ill.iter().map(|ill| ill.partition.0.as_str()).collect();
@@ -76,6 +83,22 @@ pub(super) async fn survey(settings: &Settings) -> Result<Survey, Error> {
         }
     }
     Ok(survey)
+}
+
+/// Whether a process listens at this address.
+pub(super) async fn is_listening(address: &str) -> bool {
+    matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
+}
+
+/// A broker that starts binds its listeners first, but may need a controller before it responds.
+async fn find_waiting(survey: &mut Survey, view: &View) {
+    let down = survey.brokers.iter_mut().filter(|(_, fault)| matches!(fault, Some(BrokerFault::Down(_))));
+    let checks = down.map(|(id, fault)| async move {
+        if is_listening(&view.brokers[id].address).await {
+            *fault = Some(BrokerFault::Waiting);
+        }
+    });
+    join_all(checks).await;
 }
 
 /// Asks the brokers of a view. If its source is out of contact with the controllers, also returns the address of a broker that is not.
@@ -133,9 +156,10 @@ async fn read_view(at: &str, settings: &Settings) -> Result<View, Error> {
 
 async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
     let listed = &view.brokers[&id];
-    // If the log of the last replica in sync fails, it stays the leader, and only its own metadata shows the failure.
+    // A failed replica leaves the ISR. The last one stays the leader, and only its own metadata shows the failure.
     let may_have_failed = |partition: &PartitionState| {
-        if partition.leader < 0 { partition.replicas.contains(&id) } else { partition.isr == [id] }
+        let is_out = partition.leader < 0 || !partition.isr.contains(&id);
+        partition.isr == [id] || (is_out && partition.replicas.contains(&id))
     };
     let suspect = view.partitions.iter().filter(|(_, partition)| may_have_failed(partition));
     let topics: BTreeSet<&str> = suspect.map(|((topic, _), _)| topic.as_str()).collect();
@@ -168,10 +192,10 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
             if disk_fault.is_none() && !offline.is_empty() {
                 // An empty replica in a new directory counts as offline while it waits for a leader.
                 let working = working_logs(&listed.address, settings, &offline).await.unwrap_or_default();
-                let has_leader = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader >= 0);
-                offline.retain(|name| has_leader(name) || !working.contains(name));
+                let leads = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader == id);
+                offline.retain(|name| leads(name) || !working.contains(name));
             }
-            Report { fault: disk_fault.or((!offline.is_empty()).then_some(BrokerFault::DiskFailed)), offline }
+            Report { fault: disk_fault.or((!offline.is_empty()).then_some(BrokerFault::LogFailed)), offline }
         }
     }
 }
@@ -213,8 +237,10 @@ async fn ask_disk(address: &str, settings: &Settings) -> Option<BrokerFault> {
         Err(Error::Unsupported { .. }) => return None,
         Err(_) => return Some(BrokerFault::DiskFailed),
     };
-    if directories.iter().any(|directory| directory.error_code != 0) {
-        return Some(BrokerFault::DiskFailed);
+    let failed = directories.iter().filter(|directory| directory.error_code != 0).count();
+    if failed > 0 {
+        // Apache Kafka continues with its other directories.
+        return Some(if failed == directories.len() { BrokerFault::DiskFailed } else { BrokerFault::LogFailed });
     }
     directories.iter().any(is_full).then_some(BrokerFault::DiskFull)
 }
