@@ -166,10 +166,6 @@ mod tests {
         }
     }
 
-    fn backdate(path: &Path) {
-        File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
-    }
-
     #[test]
     fn only_the_original_file_proves_anything() {
         let [original, copy] = [(); 2].map(|()| directory());
@@ -185,6 +181,7 @@ mod tests {
     #[test]
     fn files_that_were_overwritten_in_place_prove_nothing() {
         let overwrite: fn(&Path) = |path| fs::write(path, "x").unwrap();
+        let backdate: fn(&Path) = |path| File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
         for (name, restore) in
             [(properties::FILE_NAME, overwrite), (TOPIC_ID, overwrite), (SEGMENT, backdate), ("a-0", backdate)]
         {

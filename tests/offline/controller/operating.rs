@@ -89,7 +89,7 @@ fn health_names_a_damaged_replica_and_a_broker_that_may_wait_for_a_controller() 
     let [one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
     create(&one, "a", &[&[1, 2]], &[]);
     let folder = two.data().join("a-0");
-    crate::support::wait_until("the replica exists", || folder.exists());
+    wait_until("the replica exists", || folder.exists());
     two.stop();
     // A segment that cannot be read.
     std::fs::create_dir(folder.join("00000000000000000007.log")).unwrap();
