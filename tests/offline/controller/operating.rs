@@ -85,16 +85,14 @@ fn health_does_not_blame_a_new_disk_whose_replica_waits_for_a_leader() {
 
 #[test]
 fn health_names_a_damaged_replica_and_a_broker_that_may_wait_for_a_controller() {
-    let mut controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[]);
-    let [one, mut two] = [1, 2].map(|id| start_broker(id, controller.address()));
+    let [mut controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
     create(&one, "a", &[&[1, 2]], &[]);
     let folder = two.data().join("a-0");
     wait_until("the replica exists", || folder.exists());
     two.stop();
     // A segment that cannot be read.
     std::fs::create_dir(folder.join("00000000000000000007.log")).unwrap();
-    let settings = crate::controller::membership(2, controller.address());
-    two.start_again(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+    two.restart();
     let output = expect_ill(one.address(), &["broker 2 has logs that are damaged", "1 partition working"]);
     assert!(!output.contains("Wait for"), "{output}");
 
