@@ -1,10 +1,9 @@
-//! Certificates in all their files, and the names in them; what may be done. openssl makes the files, as an operator would.
+//! Certificates in all their files, and the names in them; what may be done.
 
 use super::*;
 use crate::config::{ClientAuth, Password, Store, TlsConfig, TlsVersion};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 fn certificate(name: &[(DnType, &str)]) -> (rcgen::Certificate, KeyPair) {
@@ -46,23 +45,10 @@ fn key_stores_of_every_kind_are_read() {
     let left = loaded.expires_at().duration_since(SystemTime::now()).unwrap();
     assert!((900..=1000).contains(&left.as_secs()), "{left:?}");
 
-    let openssl = |arguments: &[&str]| {
-        Command::new("openssl")
-            .current_dir(folder.path())
-            .args(arguments)
-            .output()
-            .is_ok_and(|done| done.status.success())
-    };
-    if !openssl(&["version"]) {
-        return eprintln!("skipped: encrypted key stores: openssl is not installed");
-    }
-    assert!(openssl(&["pkcs8", "-topk8", "-in", "key", "-out", "encrypted.key", "-passout", "pass:sesame"]));
-    let encrypted = std::fs::read_to_string(file("encrypted.key")).unwrap();
-    std::fs::write(file("encrypted.pem"), encrypted + &certificate.pem()).unwrap();
-    let export = ["pkcs12", "-export", "-in", "certificate", "-inkey", "key", "-passout", "pass:sesame", "-out"];
-    assert!(openssl(&[&export[..], &["new.p12"]].concat()));
-    let old = ["old.jks", "-keypbe", "PBE-SHA1-3DES", "-certpbe", "PBE-SHA1-3DES", "-macalg", "sha1"];
-    assert!(openssl(&[&export[..], &old].concat()));
+    let of_openssl = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/key-stores");
+    let read = |name: &str| std::fs::read(of_openssl.join(name)).unwrap();
+    std::fs::write(file("encrypted.pem"), [read("default.key"), read("certificate.pem")].concat()).unwrap();
+    ["new.p12", "old.jks"].into_iter().for_each(|name| std::fs::write(file(name), read(name)).unwrap());
     load("encrypted.pem", None, Some("sesame")).unwrap();
     load("new.p12", Some("sesame"), None).unwrap();
     load("old.jks", Some("sesame"), Some("sesame")).unwrap();

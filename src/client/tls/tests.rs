@@ -7,7 +7,6 @@ use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     GeneralSubtree, IsCa, Issuer, KeyPair, NameConstraints,
 };
-use std::process::Command;
 use std::time::{Duration, SystemTime};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
@@ -200,24 +199,11 @@ async fn a_certificate_that_may_sign_others_is_accepted_for_its_purpose() {
 /// `openssl x509 -req` makes them by default, and so does the recipe in Apache Kafka's documentation.
 #[tokio::test]
 async fn certificates_of_version_1_are_accepted_from_an_authority_in_the_trust_store() {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: String| std::fs::write(folder.path().join(name), text).unwrap();
-    let (root, other) = (self_signed(authority("root")), self_signed(authority("root")));
-    write("root.pem", root.certificate.pem());
-    write("root.key", root.key.serialize_pem());
-    let key = KeyPair::generate().unwrap();
-    write("key", key.serialize_pem());
-    let openssl = |arguments: &str| {
-        let done = Command::new("openssl").current_dir(folder.path()).args(arguments.split(' ')).output();
-        done.is_ok_and(|done| done.status.success())
-    };
-    if !openssl("req -new -key key -subj /CN=localhost -out request")
-        || !openssl("x509 -req -in request -CA root.pem -CAkey root.key -set_serial 7 -days 9 -out signed")
-    {
-        return eprintln!("skipped: certificates of version 1: openssl is not installed");
-    }
-    let own = std::fs::read_to_string(folder.path().join("signed")).unwrap() + &key.serialize_pem();
-    let (root, other) = (root.certificate.pem(), other.certificate.pem());
+    let of_openssl = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/key-stores");
+    let read = |name: &str| std::fs::read_to_string(of_openssl.join(name)).unwrap();
+    let own = read("version-1.pem") + &read("plain.key");
+    // The other authority has the same name.
+    let (root, other) = (read("authority.pem"), self_signed(authority("root")).certificate.pem());
     for version in [TlsVersion::Tls12, TlsVersion::Tls13] {
         let done = shake_hands("localhost", (&own, Some(&root)), (&root, Some(&own)), version).await;
         assert_eq!((done.client, done.server), (Ok(()), Ok(())));

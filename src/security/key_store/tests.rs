@@ -2,7 +2,6 @@
 
 use super::*;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use std::process::Command;
 
 /// An authority, and a certificate that it signed.
 struct Made {
@@ -32,10 +31,9 @@ fn in_file(path: &Path, password: Option<&str>) -> Store {
     Store::File { path: path.into(), key_path: None, password: password.clone(), key_password: password }
 }
 
-/// Runs openssl; `false` when it is not installed, or lacks what is asked for.
-fn openssl(folder: &Path, arguments: &str) -> bool {
-    let done = Command::new("openssl").current_dir(folder).args(arguments.split(' ')).output();
-    done.is_ok_and(|done| done.status.success())
+/// A file that openssl wrote; the script `make` beside it has the commands.
+fn made_by_openssl(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/key-stores").join(name)
 }
 
 #[test]
@@ -105,73 +103,55 @@ fn a_key_may_be_in_a_second_file() {
     read_identity(&named).unwrap();
 }
 
-/// `PBE-…` with OpenSSL 3 needs its provider of old ciphers, which is not installed everywhere.
 #[test]
 fn keys_are_opened_in_every_encryption_that_kafka_opens_and_the_cause_is_named_for_others() {
     let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name);
-    let Made { certificate, key, .. } = make("broker");
-    std::fs::write(file("plain"), key.serialize_pem()).unwrap();
-    let read = |password: &str| {
-        std::fs::write(file("both"), certificate.pem() + &std::fs::read_to_string(file("key")).unwrap()).unwrap();
-        read_identity(&in_file(&file("both"), Some(password))).map_err(|error| error.to_string())
+    let text = |name: &str| std::fs::read_to_string(made_by_openssl(name)).unwrap();
+    let read = |kind: &str, password: &str| {
+        let both = folder.path().join("both");
+        std::fs::write(&both, text("certificate.pem") + &text(&format!("{kind}.key"))).unwrap();
+        read_identity(&in_file(&both, Some(password))).map_err(|error| error.to_string())
     };
-    let convert = "pkcs8 -topk8 -in plain -out key -passout pass:sesame";
     for kind in [
-        "-v2 aes-256-cbc",
-        "-v2 des3",
-        "-scrypt",
-        "-v1 PBE-SHA1-3DES",
-        "-v1 PBE-SHA1-RC2-40",
-        "-v1 PBE-SHA1-RC2-128",
-        "-v1 PBE-SHA1-RC4-40",
-        "-v1 PBE-SHA1-RC4-128",
-        "-v1 PBE-MD5-DES",
+        "aes-256-cbc",
+        "des3",
+        "scrypt",
+        "PBE-SHA1-3DES",
+        "PBE-SHA1-RC2-40",
+        "PBE-SHA1-RC2-128",
+        "PBE-SHA1-RC4-40",
+        "PBE-SHA1-RC4-128",
+        "PBE-MD5-DES",
     ] {
-        let plain = openssl(folder.path(), &format!("{convert} {kind}"));
-        if !plain && !openssl(folder.path(), &format!("{convert} {kind} -provider legacy -provider default")) {
-            eprintln!("skipped: openssl does not encrypt keys with {kind}");
-            continue;
-        }
-        read("sesame").unwrap_or_else(|error| panic!("{kind}: {error}"));
-        let message = read("wrong").unwrap_err();
+        read(kind, "sesame").unwrap_or_else(|error| panic!("{kind}: {error}"));
+        let message = read(kind, "wrong").unwrap_err();
         assert!(message.contains("the password is wrong (ssl.key.password)"), "{kind}: {message}");
     }
-    for kind in ["ec -in plain -out key -aes256 -passout pass:sesame", &format!("{convert} -v1 PBE-SHA1-2DES")] {
-        if openssl(folder.path(), kind) {
-            let message = read("sesame").unwrap_err();
-            assert!(message.contains("openssl pkcs8 -topk8 -in"), "{kind}: {message}");
-        }
+    for kind in ["traditional", "PBE-SHA1-2DES"] {
+        let message = read(kind, "sesame").unwrap_err();
+        assert!(message.contains("openssl pkcs8 -topk8 -in"), "{kind}: {message}");
     }
 }
 
 #[test]
 fn stores_that_openssl_makes_are_read_and_authorities_beside_a_key_are_trusted() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name);
-    let Made { authority, certificate, key } = make("broker");
-    let other = make("other");
-    std::fs::write(file("own"), certificate.pem() + &key.serialize_pem()).unwrap();
-    std::fs::write(file("authorities"), authority.pem() + &other.authority.pem()).unwrap();
-    let export = "pkcs12 -export -in own -certfile authorities -passout pass:sesame -out store";
+    use rustls::pki_types::pem::PemObject;
+    let [certificate, authority, other] = ["certificate.pem", "authority.pem", "other-authority.pem"]
+        .map(|name| CertificateDer::from_pem_slice(&std::fs::read(made_by_openssl(name)).unwrap()).unwrap());
     for kind in
-        ["", " -legacy", " -nomac", " -certpbe NONE", " -keypbe NONE", " -descert", " -macalg sha512", " -name kafka"]
+        ["default", "legacy", "no-mac", "plain-certificates", "plain-key", "des-certificates", "sha512", "named"]
     {
-        if !openssl(folder.path(), &format!("{export}{kind}")) {
-            eprintln!("skipped: openssl does not export stores with{kind}");
-            continue;
-        }
-        let store = in_file(&file("store"), Some("sesame"));
+        let file = made_by_openssl(&format!("{kind}.p12"));
+        let store = in_file(&file, Some("sesame"));
         let identity = read_identity(&store).unwrap_or_else(|error| panic!("{kind}: {error}"));
-        assert_eq!(identity.cert, [certificate.der().clone(), authority.der().clone()], "{kind}");
+        assert_eq!(identity.cert, [certificate.clone(), authority.clone()], "{kind}");
         let trusted = read_trusted(&store).unwrap().certificates;
-        assert!(trusted.contains(authority.der()) && trusted.contains(other.authority.der()), "{kind}");
-        let message = read_trusted(&in_file(&file("store"), Some("wrong"))).unwrap_err().to_string();
+        assert!(trusted.contains(&authority) && trusted.contains(&other), "{kind}");
+        let message = read_trusted(&in_file(&file, Some("wrong"))).unwrap_err().to_string();
         assert!(message.contains("the password is wrong"), "{kind}: {message}");
     }
-    if openssl(folder.path(), "pkcs12 -export -nokeys -in authorities -passout pass: -out store") {
-        assert_eq!(read_trusted(&in_file(&file("store"), None)).unwrap().certificates.len(), 2);
-        let message = read_identity(&in_file(&file("store"), None)).unwrap_err().to_string();
-        assert!(message.contains("no private key"), "{message}");
-    }
+    let without_key = in_file(&made_by_openssl("authorities.p12"), None);
+    assert_eq!(read_trusted(&without_key).unwrap().certificates.len(), 2);
+    let message = read_identity(&without_key).unwrap_err().to_string();
+    assert!(message.contains("no private key"), "{message}");
 }
