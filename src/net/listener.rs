@@ -39,10 +39,7 @@ impl Listener {
     /// # Errors
     /// Errors of the socket, most often that the address is in use.
     pub fn bind(address: SocketAddr, backlog: u32) -> io::Result<Listener> {
-        Listener::on(Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?, address, backlog)
-    }
-
-    fn on(socket: Socket, address: SocketAddr, backlog: u32) -> io::Result<Listener> {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         socket.set_reuse_address(true)?;
         if address.is_ipv6() {
             // Like Java, accept IPv4 connections on the IPv6 wildcard address, whatever the system's default (net.ipv6.bindv6only).
@@ -118,23 +115,5 @@ fn prepare(stream: &TcpStream, peer: SocketAddr) {
         // `reno` exists on every Linux and needs no privileges.
         #[cfg(target_os = "linux")]
         let _ = SockRef::from(stream).set_tcp_congestion(b"reno");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::net::{Ipv4Addr, Ipv6Addr};
-
-    #[tokio::test]
-    async fn the_ipv6_wildcard_address_accepts_ipv4_connections() {
-        let Ok(socket) = Socket::new(Domain::IPV6, Type::STREAM, Some(Protocol::TCP)) else {
-            return eprintln!("skipped: this machine has no IPv6");
-        };
-        // The effect of net.ipv6.bindv6only=1.
-        socket.set_only_v6(true).unwrap();
-        let listener = Listener::on(socket, (Ipv6Addr::UNSPECIFIED, 0).into(), 1).unwrap();
-        let client = TcpStream::connect((Ipv4Addr::LOCALHOST, listener.address().port())).await.unwrap();
-        assert_eq!(listener.accept().await.1.port(), client.local_addr().unwrap().port());
     }
 }

@@ -143,54 +143,11 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// A file of 5 MiB that is not in memory, except perhaps for its last page. `None` if the file system keeps it there.
-    fn evicted_file() -> Option<File> {
-        let mut file = tempfile::tempfile().unwrap();
-        file.write_all(&(0..5 * MIB).map(|i| (i / 4096) as u8).collect::<Vec<_>>()).unwrap();
-        file.sync_all().unwrap();
-        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
-        // Disable read-ahead.
-        fadvise(&file, 0, None, Advice::Random).unwrap();
-        (!Disk::system().is_in_memory(&file, 4 * MIB, 1)).then_some(file)
-    }
-
     #[test]
-    fn data_on_disk_is_reported_and_can_be_read_into_memory() {
-        let Some(file) = evicted_file() else {
-            eprintln!("skipped: the file system does not evict the file from memory");
-            return;
-        };
-        let (disk, mut bytes) = (Disk::system(), vec![0; 8192]);
-        let memory = FileReader::new(&disk, Reach::Memory);
-        // The failed read already makes the kernel fetch the page, and a fast disk may deliver it before the call returns.
-        if let Err(error) = memory.read_exact_at(&file, &mut bytes, MIB + 4000) {
-            assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
-        }
-        disk.bring_in(&file, MIB, MIB).unwrap();
-        assert!(disk.is_in_memory(&file, MIB, MIB));
-        memory.read_exact_at(&file, &mut bytes, MIB + 4000).unwrap();
-        assert_eq!((bytes[0], bytes[200]), (0, 1));
-    }
-
-    #[test]
-    fn a_range_is_in_memory_if_each_of_its_pages_is() {
-        let Some(file) = evicted_file() else {
-            eprintln!("skipped: the file system does not evict the file from memory");
-            return;
-        };
-        let (disk, page) = (Disk::system(), rustix::param::page_size() as u64);
-        let hole = |at: u64| [(0, at), (at + page, MIB - at - page)];
-        let cases =
-            [("all", [(0, MIB / 2), (MIB / 2, MIB / 2)]), ("no begin", [(page, page), (2 * page, MIB - 2 * page)])];
-        let cases = cases.into_iter().chain([("a hole", hole(31 * page)), ("no end", [(0, MIB - page), (0, page)])]);
-        for (mib, (what, present)) in (0..).zip(cases) {
-            present.iter().for_each(|(from, length)| disk.bring_in(&file, mib * MIB + from, *length).unwrap());
-            assert_eq!(disk.is_in_memory(&file, mib * MIB, MIB), what == "all", "{what}");
-            // A fast disk may have delivered a missing last page by now.
-            assert!(ends_in_memory(&file, (mib + 1) * MIB) || what == "no end", "{what}");
-            // For bytes within a page, the whole page counts.
-            assert!(disk.is_in_memory(&file, mib * MIB + page + 1, page - 2), "{what}");
-        }
+    fn the_end_of_a_range_is_in_memory_whatever_precedes_it() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(b"gorge", MIB - 5).unwrap();
+        assert!(ends_in_memory(&file, MIB));
     }
 
     #[test]

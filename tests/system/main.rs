@@ -7,6 +7,8 @@ mod support;
 
 mod failover;
 mod full_disk;
+mod ipv6;
+mod page_cache;
 
 /// Fails unless the test runs as root.
 fn require_root() {

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::runtime::{Disk as Seam, DiskWatcher, Reach, not_in_memory};
-use crate::storage::evict_folder_from_page_cache;
 use std::fs::File;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -101,25 +100,6 @@ fn a_read_from_the_disk_returns_bytes_in_memory_or_a_range_that_may_not_be() {
     assert!(matches!(small, Slice::Memory(_)));
     let Slice::File(large) = read(1) else { panic!("large slices are ranges of the file") };
     assert_eq!((large.present_bytes(), large.bring_in().unwrap()), (0, large.length));
-}
-
-#[test]
-fn a_large_file_is_evicted_from_the_page_cache_before_it_is_deleted_and_stays_readable() {
-    use std::os::unix::fs::FileExt;
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("large");
-    let bytes: Vec<u8> = (0..17 << 20).map(|i| (i >> 12) as u8).collect();
-    std::fs::write(&path, &bytes).unwrap();
-    let file = File::open(&path).unwrap();
-    file.sync_all().unwrap();
-    evict_folder_from_page_cache(directory.path());
-    match Seam::system().is_in_memory(&file, 16 << 20, 1) {
-        true => eprintln!("skipped: the file system does not evict the file"),
-        false => assert!(!Seam::system().is_in_memory(&file, 0, 1)),
-    }
-    let mut found = vec![0; bytes.len()];
-    file.read_exact_at(&mut found, 0).unwrap();
-    assert!(found == bytes);
 }
 
 #[test]

@@ -12,7 +12,7 @@ mod disk;
 mod faults;
 mod ledger;
 mod migration;
-mod network;
+pub mod network;
 mod nodes;
 mod operating;
 mod pauses;
