@@ -3,7 +3,7 @@
 A program registers its cases with `@case("group")` and ends with `main(bootstrap_consumer)`. Invariants:
 * every case has its own random topic names, so cases never see each other and a broker may be used again;
 * every case is bounded: SIGALRM interrupts it after CASE_SECONDS;
-* a case that this client version cannot do raises `Skip`, which is printed and counted, never silent.
+* every registered case runs: `@case_unless` does not register one for the client versions that lack its feature.
 Called by tests/interop/clients/python.rs, or by hand: `python kafka_python_producer.py 127.0.0.1:9092 [name-part]`.
 """
 
@@ -22,10 +22,6 @@ BOOTSTRAP = sys.argv[1] if len(sys.argv) > 1 else os.environ.get("KLAMM_TEST_BOO
 _cases = []
 
 
-class Skip(Exception):
-    """This client version has no such feature."""
-
-
 class TooSlow(BaseException):
     """The case did not end within CASE_SECONDS. No Exception, so that no client code swallows it."""
 
@@ -34,6 +30,11 @@ def case(function):
     """Registers a function as a case; its name is the sentence that is printed."""
     _cases.append(function)
     return function
+
+
+def case_unless(is_lacking, _reason):
+    """Like `case`, for a feature that some versions of the client lack. The reason is for the reader."""
+    return (lambda function: function) if is_lacking else case
 
 
 def cases_for(name, values):
@@ -109,7 +110,7 @@ def main(clean_up=lambda: None):
     logging.basicConfig(level=os.environ.get("KLAMM_TEST_CLIENT_LOG", "CRITICAL"), format="%(asctime)s %(name)s %(levelname)s %(message)s")
     wanted = sys.argv[2] if len(sys.argv) > 2 else ""
     signal.signal(signal.SIGALRM, _alarm)
-    passed, failed, skipped = [], [], []
+    passed, failed = [], []
     for function in _cases:
         name = function.__name__.replace("_", " ")
         if wanted not in name:
@@ -118,9 +119,6 @@ def main(clean_up=lambda: None):
         signal.alarm(CASE_SECONDS)
         try:
             function()
-        except Skip as reason:
-            skipped.append(name)
-            print("skipped  %s: %s" % (name, reason))
         except (Exception, TooSlow):
             failed.append(name)
             print("FAILED   %s (%.2f s)" % (name, time.monotonic() - began))
@@ -131,7 +129,7 @@ def main(clean_up=lambda: None):
         finally:
             signal.alarm(0)
             sys.stdout.flush()
-    print("%d passed, %d failed, %d skipped" % (len(passed), len(failed), len(skipped)))
+    print("%d passed, %d failed" % (len(passed), len(failed)))
     sys.stdout.flush()
     clean_up()
     # Not sys.exit: a client thread that does not end must not keep a finished program alive.

@@ -33,7 +33,7 @@ from kafka.errors import (
     UnknownTopicOrPartitionError,
 )
 
-from harness import Skip, case, eventually, expect_error, main, new_topic
+from harness import case, case_unless, eventually, expect_error, main, new_topic
 
 
 def described_configs(client, kind, name, filter_names=None):
@@ -181,10 +181,8 @@ def describing_all_topics_includes_ours():
     assert names <= set(described)
 
 
-@case
+@case_unless(VERSION < (3, 0, 0), "new in kafka-python 3.0")
 def newer_admin_calls_of_kafka_python_3_work():
-    if VERSION < (3, 0, 0):
-        raise Skip("new in kafka-python 3.0")
     from kafka.admin import OffsetSpec
 
     name = created_topic(partitions=2)
@@ -247,10 +245,8 @@ def altered_configs_take_effect_and_others_fall_back_in_old_versions():
         assert described()["segment.ms"] == (("60000", False) if VERSION >= (3, 0, 0) else ("604800000", True))
 
 
-@case
+@case_unless(VERSION < (2, 1, 0), "new in kafka-python 2.1")
 def records_are_deleted_up_to_an_offset():
-    if VERSION < (2, 1, 0):
-        raise Skip("new in kafka-python 2.1")
     name = created_topic()
     send_all(name, [b"a", b"b", b"c"])
     partition = TopicPartition(name, 0)
@@ -263,10 +259,8 @@ def records_are_deleted_up_to_an_offset():
         assert client.delete_records({partition: -1})[partition]["low_watermark"] == 3
 
 
-@case
+@case_unless(VERSION < (2, 1, 0), "new in kafka-python 2.1")
 def leaders_are_elected():
-    if VERSION < (2, 1, 0):
-        raise Skip("new in kafka-python 2.1")
     name = created_topic(partitions=2)
     with admin() as client:
         # ELECTION_NOT_NEEDED (84): the preferred replica leads.
@@ -278,10 +272,8 @@ def leaders_are_elected():
             assert [result[1] for result in results] == [84, 84], results
 
 
-@case
+@case_unless(VERSION < (3, 0, 0), "new in kafka-python 3.0")
 def configs_are_reset_and_resources_listed_by_kafka_python_3():
-    if VERSION < (3, 0, 0):
-        raise Skip("new in kafka-python 3.0")
     name = created_topic(retention_ms="12345")
     resource = lambda configs=None: ConfigResource(ConfigResourceType.TOPIC, name, configs)
     with admin() as client:
@@ -296,10 +288,8 @@ def configs_are_reset_and_resources_listed_by_kafka_python_3():
         assert set(client.list_config_resources(["BROKER"])) == {"broker"}
 
 
-@case
+@case_unless(VERSION < (3, 0, 0), "new in kafka-python 3.0")
 def replicas_are_assigned_and_moved_to_where_they_are_by_kafka_python_3():
-    if VERSION < (3, 0, 0):
-        raise Skip("new in kafka-python 3.0")
     from kafka.errors import LogDirNotFoundError, NoError
 
     name = created_topic(partitions=2)
@@ -347,10 +337,8 @@ def the_release_is_told_from_the_versions_of_its_apis():
             assert client.config["api_version"][:2] == ((2, 6) if VERSION >= (2, 1, 0) else (2, 5)), client.config["api_version"]
 
 
-@case
+@case_unless(VERSION < (3, 0, 0), "new in kafka-python 3.0")
 def the_quorum_versions_and_features_are_described_by_kafka_python_3():
-    if VERSION < (3, 0, 0):
-        raise Skip("new in kafka-python 3.0")
     from kafka.errors import InvalidUpdateVersionError
 
     with admin() as client:

@@ -7,7 +7,7 @@ from kafka_python_base import VERSION, consumer, created_topic, now_ms, producer
 import kafka
 from kafka import TopicPartition
 
-from harness import Skip, case, cases_for, expect_error, main, new_topic
+from harness import case, case_unless, cases_for, expect_error, main, new_topic
 
 
 def numbered(topic, count, partition=0, base_ms=None):
@@ -227,10 +227,8 @@ def a_topic_that_does_not_exist_gives_nothing_and_no_error():
         assert client.poll(timeout_ms=300) == {}
 
 
-@case
+@case_unless(VERSION < (2, 1, 0), "kafka-python 2.0 lets the broker create what it asks for")
 def a_topic_that_does_not_exist_has_no_partitions():
-    if VERSION < (2, 1, 0):
-        raise Skip("kafka-python 2.0 lets the broker create what it asks for")
     with consumer(allow_auto_create_topics=False) as client:
         assert not client.partitions_for_topic(new_topic())
 
@@ -291,19 +289,19 @@ def many_records_over_many_partitions_all_arrive_in_order():
         assert numbers(r for r in records if r.partition == partition) == list(range(partition, 10000, 20))
 
 
-@cases_for("isolation level {} reads plain records", ["read_uncommitted", "read_committed"])
+# kafka-python 2.0 has none.
+ISOLATION_LEVELS = ["read_uncommitted", "read_committed"] if VERSION >= (2, 1, 0) else []
+
+
+@cases_for("isolation level {} reads plain records", ISOLATION_LEVELS)
 def isolation(level):
-    if VERSION < (2, 1, 0):
-        raise Skip("kafka-python 2.0 has no isolation levels")
     topic = created_topic()
     numbered(topic, 5)
     assert numbers(read_all(topic, 5, isolation_level=level)) == list(range(5))
 
 
-@case
+@case_unless(VERSION < (2, 1, 0), "kafka-python 2.0 has no fetch sessions")
 def incremental_fetch_sessions_of_kip_227_can_be_off():
-    if VERSION < (2, 1, 0):
-        raise Skip("kafka-python 2.0 has no fetch sessions")
     topic = created_topic()
     numbered(topic, 5)
     assert numbers(read_all(topic, 5, enable_incremental_fetch_sessions=False)) == list(range(5))

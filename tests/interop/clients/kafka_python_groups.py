@@ -8,7 +8,7 @@ import kafka
 from kafka import ConsumerRebalanceListener, KafkaConsumer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
-from harness import BOOTSTRAP, Skip, case, eventually, expect_error, main, new_topic
+from harness import BOOTSTRAP, case, eventually, expect_error, main, new_topic
 
 # A rebalance that waits for a member is noticed by its next heartbeat.
 QUICK = dict(heartbeat_interval_ms=200, session_timeout_ms=6000, auto_offset_reset="earliest")

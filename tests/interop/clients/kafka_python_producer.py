@@ -7,7 +7,7 @@ from kafka_python_base import VERSION, consumer, created_topic, now_ms, producer
 from kafka import TopicPartition
 from kafka.errors import KafkaError, KafkaTimeoutError, MessageSizeTooLargeError
 
-from harness import Skip, case, cases_for, eventually, expect_error, main, new_topic, partition_of
+from harness import case, case_unless, cases_for, eventually, expect_error, main, new_topic, partition_of
 
 TEXT = [b"message %d, and words that repeat, that repeat, that repeat" % i for i in range(50)]
 # Idempotence is the default from 3.0 on and is unknown before 2.1.
@@ -153,10 +153,8 @@ def acks(setting):
     assert [record.value for record in read_all(topic, 50)] == TEXT
 
 
-@case
+@case_unless((2, 3, 0) <= VERSION < (3, 0, 0), "kafka-python 2.3 builds the request of acks=0 but never writes it to its socket (its #1165)")
 def acks_0_stores_every_record_without_an_answer():
-    if (2, 3, 0) <= VERSION < (3, 0, 0):
-        raise Skip("kafka-python 2.3 builds the request of acks=0 but never writes it to its socket (its #1165)")
     topic = created_topic()
     with producer(acks=0, **NOT_IDEMPOTENT) as client, consumer() as reader:
         futures = [client.send(topic, value, partition=0) for value in TEXT]
@@ -261,10 +259,8 @@ def an_invalid_topic_name_is_refused():
         expect_error((KafkaError, KafkaTimeoutError, ValueError, TypeError), lambda: client.send("no/slash", b"x").get(timeout=10))
 
 
-@case
+@case_unless(VERSION < (2, 1, 0), "kafka-python 2.0 has no idempotent producer")
 def an_idempotent_producer_writes_each_record_once_and_in_order():
-    if VERSION < (2, 1, 0):
-        raise Skip("kafka-python %s has no idempotent producer" % ".".join(map(str, VERSION)))
     topic = created_topic(partitions=2)
     with producer(enable_idempotence=True, acks="all", linger_ms=1, batch_size=200) as client:
         futures = [client.send(topic, b"%d" % i, partition=i % 2) for i in range(400)]
@@ -275,12 +271,8 @@ def an_idempotent_producer_writes_each_record_once_and_in_order():
     assert [int(r.value) for r in records if r.partition == 1] == list(range(1, 400, 2))
 
 
-@case
+@case_unless(not (2, 1, 0) <= VERSION < (3, 0, 0), "kafka-python 2.0 has no idempotent producer, and that of 3 refuses every later message itself")
 def an_idempotent_producer_goes_on_after_a_refused_message():
-    if VERSION < (2, 1, 0):
-        raise Skip("kafka-python %s has no idempotent producer" % ".".join(map(str, VERSION)))
-    if VERSION >= (3, 0, 0):
-        raise Skip("an idempotent producer of kafka-python 3 refuses every later message itself")
     topic = created_topic(max_message_bytes="2000")
     with producer(enable_idempotence=True, acks="all") as client:
         assert client.send(topic, b"before").get(timeout=20).offset == 0
