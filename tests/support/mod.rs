@@ -17,6 +17,7 @@ pub mod directory;
 pub mod first_day;
 pub mod group_member;
 pub mod handover;
+pub mod image;
 pub mod memory_directory;
 pub mod nodes;
 pub mod orders;

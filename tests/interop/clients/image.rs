@@ -1,7 +1,6 @@
-//! The container image, tested without a container: the tests run the steps of the Dockerfile in a directory, and start the
-//! result in the way that Testcontainers does.
+//! The container image, started in the way that Testcontainers does, with kcat as its client.
 //!
-//! * Paths of the image become paths below the directory, also in scripts. The ports are free ones of this machine.
+//! * The ports are free ones of this machine.
 //! * The start scripts are those of the Testcontainers modules: `KafkaContainer` for Java, Node and Python, `kafka.go`, and
 //!   `kafka/apache.rs`.
 
@@ -9,14 +8,10 @@ use crate::clients::kcat::kcat;
 use crate::clients::new_topic;
 use crate::support::broker::Broker;
 use crate::support::certificates::Authority;
-use regex::Regex;
+use crate::support::image::{command, image, within, write_script};
 use rustix::process::{Pid, Signal, kill_process_group};
-use std::fs::{Permissions, set_permissions};
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
-use tempfile::TempDir;
 
 /// The variables that all modules set.
 const SETTINGS: &[(&str, &str)] = &[
@@ -47,57 +42,6 @@ const KRAFT_SETTINGS: &[(&str, &str)] = &[
 const CONFLUENT_CHANGE: &str = "sed -i '/KAFKA_ZOOKEEPER_CONNECT/d' /etc/confluent/docker/configure\n\
     echo 'kafka-storage format --ignore-formatted -t \"$(kafka-storage random-uuid)\" -c /etc/kafka/kafka.properties' \
     >> /etc/confluent/docker/configure\n";
-
-/// Moves the image's paths in a text to the directory `root`.
-fn within(root: &Path, text: &str) -> String {
-    let paths =
-        Regex::new(r"/(bitnami|etc|mnt|opt|proc|tmp|usr/sbin|var|__cacert_entrypoint\.sh|tc-start\.sh)\b").unwrap();
-    paths.replace_all(text, format!("{}/$1", root.display())).into_owned()
-}
-
-/// Creates a directory with the image for tests, except for the user and the program.
-fn image() -> TempDir {
-    image_of(&["production", "test"])
-}
-
-fn image_of(stages: &[&str]) -> TempDir {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let dockerfile = std::fs::read_to_string(source.join("config/docker/Dockerfile")).unwrap().replace("\\\n", " ");
-    let root = tempfile::tempdir().unwrap();
-    for folder in ["tmp", "usr/sbin"] {
-        std::fs::create_dir_all(root.path().join(folder)).unwrap();
-    }
-    let stage = |name| dockerfile.split_once(&format!(" AS {name}\n")).unwrap().1.split("\nFROM ").next().unwrap();
-    for step in stages.iter().flat_map(|name| stage(name).lines()) {
-        match step.split(' ').collect::<Vec<_>>()[..] {
-            ["COPY", from, to] => {
-                let to = within(root.path(), to);
-                std::fs::create_dir_all(Path::new(&to).parent().unwrap()).unwrap();
-                write_script(&to, &within(root.path(), &std::fs::read_to_string(source.join(from)).unwrap()));
-            }
-            ["RUN", ..] => {
-                let script = format!("useradd() {{ :; }}; chown() {{ :; }}; {}", within(root.path(), &step[4..]));
-                assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success(), "{script}");
-            }
-            _ => {}
-        }
-    }
-    root
-}
-
-fn write_script(path: &str, text: &str) {
-    std::fs::write(path, text).unwrap();
-    set_permissions(path, Permissions::from_mode(0o755)).unwrap();
-}
-
-/// Returns a command that uses the image's paths, and finds `klamm` in its `PATH`.
-fn command(root: &Path, words: &[&str]) -> Command {
-    let program = Path::new(env!("CARGO_BIN_EXE_klamm")).parent().unwrap().display();
-    let mut command = Command::new(within(root, words[0]));
-    command.args(words[1..].iter().map(|word| within(root, word)));
-    command.env("PATH", format!("{program}:{}", std::env::var("PATH").unwrap()));
-    command
-}
 
 /// A broker and the shells that started it, which end together.
 struct Container(Broker);
@@ -214,110 +158,4 @@ fn a_container_reads_keys_and_passwords_from_the_secrets_directory() {
     let topic = new_topic();
     kcat(&container.0, &[&["-P", "-t", &topic][..], &tls].concat(), "one\n");
     assert_eq!(kcat(&container.0, &[&["-C", "-t", &topic, "-e", "-q"][..], &tls].concat(), ""), "one\n");
-}
-
-#[test]
-fn a_container_stops_cleanly_on_a_signal() {
-    let root = image();
-    let mut command = command(root.path(), &["/__cacert_entrypoint.sh", "/etc/kafka/docker/run"]);
-    command.env("KAFKA_CFG_LISTENERS", "PLAINTEXT://127.0.0.1:0");
-    let (mut broker, _) = Broker::start_by(root, command);
-    assert!(broker.stop().0.success());
-}
-
-#[test]
-fn the_image_for_production_starts_without_the_rights_that_testcontainers_need() {
-    let root = image_of(&["production"]);
-    let is_open = |root: &TempDir| root.path().join("usr/sbin").metadata().unwrap().permissions().mode() & 0o002 != 0;
-    assert!(is_open(&image()) && !is_open(&root));
-    let mut command = command(root.path(), &["/etc/kafka/docker/run"]);
-    command.env("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0");
-    assert!(Broker::start_by(root, command).0.stop().0.success());
-}
-
-#[test]
-fn a_container_with_an_invalid_variable_exits_before_it_is_ready() {
-    let root = image();
-    let output =
-        command(root.path(), &["/etc/kafka/docker/run"]).env("KAFKA_CFG_NUM_PARTITIONS", "0").output().unwrap();
-    let errors = String::from_utf8(output.stderr).unwrap();
-    assert!(errors.starts_with("klamm: KAFKA_NUM_PARTITIONS=0: Invalid value 0"), "{errors}");
-    assert_eq!((output.status.code(), output.stdout.len()), (Some(2), 0));
-}
-
-/// A script replaces `klamm`, and prints its arguments and variables.
-#[test]
-fn a_container_listens_on_the_advertised_ports_unless_it_has_a_mounted_configuration() {
-    let root = image();
-    let program = root.path().join("klamm");
-    write_script(program.to_str().unwrap(), "#!/bin/sh\necho \"$* $KAFKA_LISTENERS $KAFKA_ADVERTISED_LISTENERS\"");
-    let path = format!("{}:{}", root.path().display(), std::env::var("PATH").unwrap());
-    let run_with = |advertised: &str| {
-        let mut run = command(root.path(), &["/etc/kafka/docker/run"]);
-        run.env("PATH", &path).env("KAFKA_ADVERTISED_LISTENERS", advertised);
-        String::from_utf8(run.output().unwrap().stdout).unwrap()
-    };
-    assert_eq!(run_with(""), "serve PLAINTEXT://0.0.0.0:9092 PLAINTEXT://localhost:9092\n");
-    assert_eq!(run_with("A://[::1]:1,B://kafka:2"), "serve A://0.0.0.0:1,B://0.0.0.0:2 A://[::1]:1,B://kafka:2\n");
-    let file = within(root.path(), "/mnt/shared/config/server.properties");
-    std::fs::create_dir_all(Path::new(&file).parent().unwrap()).unwrap();
-    std::fs::write(&file, "").unwrap();
-    assert_eq!(run_with("A://a:1"), format!("serve --config {file}  A://a:1\n"));
-}
-
-/// Runs a script of the image with these mount points, and a stand-in for `klamm` that prints its arguments and its data directory. Returns
-/// that line and the warnings, with the image's paths.
-fn run_with_mounts(root: &Path, words: &[&str], mounts: &[&str], variables: &[(&str, &str)]) -> (String, String) {
-    write_script(root.join("klamm").to_str().unwrap(), "#!/bin/sh\necho \"$* $KAFKA_LOG_DIRS\"");
-    let points = std::iter::once("/".to_owned()).chain(mounts.iter().map(|point| within(root, point)));
-    let table: String = points.map(|point| format!("1 1 8:1 / {point} rw - ext4 none rw\n")).collect();
-    std::fs::create_dir_all(root.join("proc/self")).unwrap();
-    std::fs::write(root.join("proc/self/mountinfo"), table).unwrap();
-    let mut run = command(root, words);
-    run.env("PATH", format!("{}:{}", root.display(), std::env::var("PATH").unwrap()));
-    let output = run.envs(variables.iter().map(|(name, value)| (name, within(root, value)))).output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap().trim().replace(root.to_str().unwrap(), "");
-    (text(output.stdout), text(output.stderr))
-}
-
-#[test]
-fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
-    const OWN: &str = "/var/lib/kafka/data";
-    let root = image_of(&["production"]);
-    let run = |mounts: &[&str], variables: &[(&str, &str)]| {
-        let (output, warnings) =
-            run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &[&[OWN], mounts].concat(), variables);
-        (output.replace("serve ", ""), warnings)
-    };
-    for (mount, data) in [
-        ("/bitnami/kafka", "/bitnami/kafka/data"),
-        ("/bitnami", "/bitnami/kafka/data"),
-        ("/tmp/kafka-logs", "/tmp/kafka-logs"),
-        ("/bitnami/kafka/config", OWN),
-        ("/tmp", OWN),
-    ] {
-        assert_eq!(run(&[mount], &[]), (data.into(), String::new()), "{mount}");
-    }
-    for variable in ["KAFKA_CFG_LOG_DIRS", "KAFKA_METADATA_LOG_DIR"] {
-        let (_, warnings) = run(&[], &[(variable, "/tmp/kraft-combined-logs")]);
-        assert!(warnings.contains("/tmp/kraft-combined-logs is not in a volume"), "{warnings}");
-    }
-    std::fs::write(within(root.path(), "/var/lib/kafka/data/meta.properties"), "").unwrap();
-    let (data, warnings) = run(&["/bitnami/kafka"], &[]);
-    assert_eq!(data, OWN, "existing data wins");
-    assert!(warnings.contains("the volume at /bitnami/kafka DOES NOT GET THE DATA"), "{warnings}");
-}
-
-#[test]
-fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
-    let root = image_of(&["production"]);
-    let run = |words: &[&str]| run_with_mounts(root.path(), words, &["/bitnami/kafka"], &[]).0;
-    let (storage, start) = ("/opt/kafka/bin/kafka-storage.sh", "/opt/kafka/bin/kafka-server-start.sh");
-    assert_eq!(run(&[storage, "random-uuid"]).len(), 22);
-    let generated = "/opt/kafka/config/server.properties";
-    assert_eq!(run(&[storage, "format", "-c", generated, "-s"]), "format -s /bitnami/kafka/data");
-    assert_eq!(run(&[start, generated, "--override", "a=b"]), "serve --override a=b /bitnami/kafka/data");
-    std::fs::write(within(root.path(), "/etc/own.properties"), "log.dirs = elsewhere\n").unwrap();
-    assert_eq!(run(&[storage, "format", "--config=/etc/own.properties"]), "format --config /etc/own.properties");
-    assert_eq!(run(&[start, "/etc/own.properties"]), "serve --config /etc/own.properties");
 }

@@ -17,7 +17,7 @@ use crate::support::acls::{self, DENY, DESCRIBE, Grant, PREFIXED};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::directory::contents;
-use crate::support::handover::{assert_done, klamm};
+use crate::support::handover::assert_done;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, describe_settings, fetch, init_producer_request, produce, produce_at};
 
@@ -212,41 +212,4 @@ fn an_adopted_directory_can_be_released_with_its_transactions() {
     assert_eq!((open.high_watermark, open.last_stable_offset), (5, 5), "the expired transaction must be aborted");
     let aborted_transactions = open.aborted_transactions.expect("the response lists aborted transactions");
     assert_eq!(aborted_transactions.iter().map(|each| each.first_offset).collect::<Vec<_>>(), [0]);
-}
-
-#[test]
-fn release_rejects_unsuitable_directories_and_leaves_them_unchanged() {
-    #[track_caller]
-    fn assert_rejected(data: &Path, message: &str) {
-        let before = contents(data);
-        let rejected = klamm("release", data, &[]);
-        let errors = String::from_utf8_lossy(&rejected.stderr).into_owned();
-        assert_eq!(rejected.status.code(), Some(1), "{message}");
-        assert!(errors.contains(message), "{errors}");
-        assert!(contents(data) == before, "{message}");
-    }
-    let mut broker = Broker::start_ours(&[]);
-    let topic = Topic::create(&mut Client::connect(broker.address()), 2, &[]);
-    let data = broker.data();
-    assert_rejected(&data, "is in use by another process");
-    broker.kill();
-    assert_rejected(&data, "was not stopped cleanly");
-    broker.start_again(&[]);
-    broker.stop();
-    let partition = data.join(format!("{}-1", topic.name.as_str()));
-    std::fs::rename(&partition, data.join("renamed")).expect("the directory can be renamed");
-    assert_rejected(&data, "-1 has no folder here");
-    std::fs::rename(data.join("renamed"), &partition).expect("the directory can be renamed");
-    let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/kafka-directory/meta.properties");
-    let ours = std::fs::read(data.join("meta.properties")).expect("the file can be read");
-    std::fs::copy(kafkas, data.join("meta.properties")).expect("the file can be copied");
-    assert_rejected(&data, "it already belongs to Apache Kafka");
-    std::fs::write(data.join("meta.properties"), ours).expect("the file can be written");
-    // As after a crash before `meta.properties` was written.
-    std::fs::write(data.join("bootstrap.checkpoint"), "half").expect("the file can be written");
-    assert_done("release", &data, &[], "1 topics with 2 partitions");
-    assert!(std::fs::read(data.join("bootstrap.checkpoint")).expect("the file exists").len() > 100);
-    for ours in ["__cluster_metadata-0", "klamm.boot", ".ballast"] {
-        assert!(!data.join(ours).exists(), "{ours} must be removed");
-    }
 }

@@ -1,0 +1,115 @@
+//! The scripts of the container image: signals, variables, mounted settings and volumes.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use crate::support::broker::Broker;
+use crate::support::image::{command, image, image_of, within, write_script};
+
+#[test]
+fn a_container_stops_cleanly_on_a_signal() {
+    let root = image();
+    let mut command = command(root.path(), &["/__cacert_entrypoint.sh", "/etc/kafka/docker/run"]);
+    command.env("KAFKA_CFG_LISTENERS", "PLAINTEXT://127.0.0.1:0");
+    let (mut broker, _) = Broker::start_by(root, command);
+    assert!(broker.stop().0.success());
+}
+
+#[test]
+fn the_image_for_production_starts_without_the_rights_that_testcontainers_need() {
+    let root = image_of(&["production"]);
+    let is_open = |root: &TempDir| root.path().join("usr/sbin").metadata().unwrap().permissions().mode() & 0o002 != 0;
+    assert!(is_open(&image()) && !is_open(&root));
+    let mut command = command(root.path(), &["/etc/kafka/docker/run"]);
+    command.env("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0");
+    assert!(Broker::start_by(root, command).0.stop().0.success());
+}
+
+#[test]
+fn a_container_with_an_invalid_variable_exits_before_it_is_ready() {
+    let root = image();
+    let output =
+        command(root.path(), &["/etc/kafka/docker/run"]).env("KAFKA_CFG_NUM_PARTITIONS", "0").output().unwrap();
+    let errors = String::from_utf8(output.stderr).unwrap();
+    assert!(errors.starts_with("klamm: KAFKA_NUM_PARTITIONS=0: Invalid value 0"), "{errors}");
+    assert_eq!((output.status.code(), output.stdout.len()), (Some(2), 0));
+}
+
+/// A script replaces `klamm`, and prints its arguments and variables.
+#[test]
+fn a_container_listens_on_the_advertised_ports_unless_it_has_a_mounted_configuration() {
+    let root = image();
+    let program = root.path().join("klamm");
+    write_script(program.to_str().unwrap(), "#!/bin/sh\necho \"$* $KAFKA_LISTENERS $KAFKA_ADVERTISED_LISTENERS\"");
+    let path = format!("{}:{}", root.path().display(), std::env::var("PATH").unwrap());
+    let run_with = |advertised: &str| {
+        let mut run = command(root.path(), &["/etc/kafka/docker/run"]);
+        run.env("PATH", &path).env("KAFKA_ADVERTISED_LISTENERS", advertised);
+        String::from_utf8(run.output().unwrap().stdout).unwrap()
+    };
+    assert_eq!(run_with(""), "serve PLAINTEXT://0.0.0.0:9092 PLAINTEXT://localhost:9092\n");
+    assert_eq!(run_with("A://[::1]:1,B://kafka:2"), "serve A://0.0.0.0:1,B://0.0.0.0:2 A://[::1]:1,B://kafka:2\n");
+    let file = within(root.path(), "/mnt/shared/config/server.properties");
+    std::fs::create_dir_all(Path::new(&file).parent().unwrap()).unwrap();
+    std::fs::write(&file, "").unwrap();
+    assert_eq!(run_with("A://a:1"), format!("serve --config {file}  A://a:1\n"));
+}
+
+/// Runs a script of the image with these mount points, and a stand-in for `klamm` that prints its arguments and its data directory. Returns
+/// that line and the warnings, with the image's paths.
+fn run_with_mounts(root: &Path, words: &[&str], mounts: &[&str], variables: &[(&str, &str)]) -> (String, String) {
+    write_script(root.join("klamm").to_str().unwrap(), "#!/bin/sh\necho \"$* $KAFKA_LOG_DIRS\"");
+    let points = std::iter::once("/".to_owned()).chain(mounts.iter().map(|point| within(root, point)));
+    let table: String = points.map(|point| format!("1 1 8:1 / {point} rw - ext4 none rw\n")).collect();
+    std::fs::create_dir_all(root.join("proc/self")).unwrap();
+    std::fs::write(root.join("proc/self/mountinfo"), table).unwrap();
+    let mut run = command(root, words);
+    run.env("PATH", format!("{}:{}", root.display(), std::env::var("PATH").unwrap()));
+    let output = run.envs(variables.iter().map(|(name, value)| (name, within(root, value)))).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap().trim().replace(root.to_str().unwrap(), "");
+    (text(output.stdout), text(output.stderr))
+}
+
+#[test]
+fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
+    const OWN: &str = "/var/lib/kafka/data";
+    let root = image_of(&["production"]);
+    let run = |mounts: &[&str], variables: &[(&str, &str)]| {
+        let (output, warnings) =
+            run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &[&[OWN], mounts].concat(), variables);
+        (output.replace("serve ", ""), warnings)
+    };
+    for (mount, data) in [
+        ("/bitnami/kafka", "/bitnami/kafka/data"),
+        ("/bitnami", "/bitnami/kafka/data"),
+        ("/tmp/kafka-logs", "/tmp/kafka-logs"),
+        ("/bitnami/kafka/config", OWN),
+        ("/tmp", OWN),
+    ] {
+        assert_eq!(run(&[mount], &[]), (data.into(), String::new()), "{mount}");
+    }
+    for variable in ["KAFKA_CFG_LOG_DIRS", "KAFKA_METADATA_LOG_DIR"] {
+        let (_, warnings) = run(&[], &[(variable, "/tmp/kraft-combined-logs")]);
+        assert!(warnings.contains("/tmp/kraft-combined-logs is not in a volume"), "{warnings}");
+    }
+    std::fs::write(within(root.path(), "/var/lib/kafka/data/meta.properties"), "").unwrap();
+    let (data, warnings) = run(&["/bitnami/kafka"], &[]);
+    assert_eq!(data, OWN, "existing data wins");
+    assert!(warnings.contains("the volume at /bitnami/kafka DOES NOT GET THE DATA"), "{warnings}");
+}
+
+#[test]
+fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
+    let root = image_of(&["production"]);
+    let run = |words: &[&str]| run_with_mounts(root.path(), words, &["/bitnami/kafka"], &[]).0;
+    let (storage, start) = ("/opt/kafka/bin/kafka-storage.sh", "/opt/kafka/bin/kafka-server-start.sh");
+    assert_eq!(run(&[storage, "random-uuid"]).len(), 22);
+    let generated = "/opt/kafka/config/server.properties";
+    assert_eq!(run(&[storage, "format", "-c", generated, "-s"]), "format -s /bitnami/kafka/data");
+    assert_eq!(run(&[start, generated, "--override", "a=b"]), "serve --override a=b /bitnami/kafka/data");
+    std::fs::write(within(root.path(), "/etc/own.properties"), "log.dirs = elsewhere\n").unwrap();
+    assert_eq!(run(&[storage, "format", "--config=/etc/own.properties"]), "format --config /etc/own.properties");
+    assert_eq!(run(&[start, "/etc/own.properties"]), "serve --config /etc/own.properties");
+}
