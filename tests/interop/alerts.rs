@@ -1,4 +1,4 @@
-//! The alert rules in `docs/`, tested by Prometheus's `promtool` with the series in `alerts.yml`.
+//! The alert rules in `docs/`, tested by Prometheus's `promtool` with the series in `alerts*.yml`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,8 +11,9 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 
 #[test]
 fn alerts_fire_when_they_should() {
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/alerts.yml");
-    run(Command::new(promtool()).args(["test", "rules"]).arg(rules), b"", TIMEOUT).expect_success("promtool");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop");
+    let files = ["alerts.yml", "alerts-of-days.yml"].map(|name| folder.join(name));
+    run(Command::new(promtool()).args(["test", "rules"]).args(files), b"", TIMEOUT).expect_success("promtool");
 }
 
 /// The installed program, or that of Debian's package. The package is only unpacked, because its installation starts a server.

@@ -5,7 +5,7 @@
 //! one:
 //!
 //! ```sh
-//! KLAMM_TEST_RELEASE=cc37901 KLAMM_TEST_BINARY=/path/to/klamm cargo test --test offline -- --ignored
+//! KLAMM_TEST_RELEASE=cc37901 KLAMM_TEST_BINARY=/path/to/klamm cargo test --test offline released:: -- --ignored
 //! ```
 
 use std::path::{Path, PathBuf};

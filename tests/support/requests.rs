@@ -154,6 +154,7 @@ pub fn wait_until_led(client: &mut Client, name: &TopicName) -> MetadataResponse
             return topic;
         }
         assert!(Instant::now() < deadline, "the topic has no leader: {topic:?}");
+        std::thread::sleep(Duration::from_millis(1));
     }
 }
 

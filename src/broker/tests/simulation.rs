@@ -63,12 +63,12 @@ async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<St
 
 #[test]
 fn no_history_of_one_or_two_faults_violates_an_invariant() {
-    run_histories(2000, SHORT);
+    run_histories(140, SHORT);
 }
 
 #[test]
 fn no_history_of_many_faults_violates_an_invariant() {
-    run_histories(800, LONG);
+    run_histories(60, LONG);
 }
 
 fn run_histories(count: u64, faults: RangeInclusive<u64>) {

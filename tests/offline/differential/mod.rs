@@ -14,6 +14,7 @@ use crate::scenarios::scenario::Scenario;
 use crate::scenarios::{SETTINGS, epochs, ranges, run_all, target};
 use crate::support::acls;
 use crate::support::broker::Broker;
+use crate::support::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::wait_until_led;
 use klamm::wire::ApiKey;
@@ -22,14 +23,14 @@ use known_differences::{ACCEPTED, Difference, Found};
 
 #[test]
 fn klamm_responds_like_apache_kafka() {
-    let broker = Broker::start_ours(SETTINGS);
+    let broker = Broker::start_in(memory_directory::make(), SETTINGS);
     compare(broker.address(), SCENARIOS);
     compare(broker.address(), LAST);
 }
 
 #[test]
 fn klamm_responds_like_apache_kafka_with_an_authorizer() {
-    let broker = Broker::start_ours(&[SETTINGS, acls::SETTINGS].concat());
+    let broker = Broker::start_in(memory_directory::make(), &[SETTINGS, acls::SETTINGS].concat());
     acls::allow_only_localhost(broker.address());
     compare(broker.address(), GUARDED);
 }

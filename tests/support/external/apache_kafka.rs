@@ -209,6 +209,7 @@ impl NewController {
 }
 
 fn gather() -> Tools {
+    super::turn::take();
     let version = std::env::var("KAFKA_VERSION_MVN");
     Tools::gather_version(version.as_deref().unwrap_or(RELEASE))
 }

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::{kept, require};
+use super::{class_archive, kept, require};
 use crate::support::broker::Broker;
 use crate::support::process::{Finished, run};
 
@@ -22,6 +22,7 @@ const VERSION: &str = "4.3.0";
 /// Apache Kafka's programs, ready to run.
 pub struct Tools {
     archives: PathBuf,
+    class_archive: PathBuf,
     version: String,
 }
 
@@ -49,7 +50,7 @@ impl Tools {
             command.arg(format!("-DoutputDirectory={}", folder.display()));
             run(&mut command, b"", GATHER_TIMEOUT).expect_success("mvn dependency:copy-dependencies");
         });
-        Tools { archives, version: version.to_owned() }
+        Tools { class_archive: class_archive::of(version, &archives), archives, version: version.to_owned() }
     }
 
     pub fn version(&self) -> &str {
@@ -68,7 +69,16 @@ impl Tools {
 
     /// The command that runs this main class.
     pub fn command(&self, main_class: &str) -> Command {
-        let mut command = java(&self.class_path());
+        self.command_with(&self.class_path(), main_class)
+    }
+
+    /// The class path must begin with that of the tools, or Java ignores the archive of their classes.
+    fn command_with(&self, class_path: &str, main_class: &str) -> Command {
+        let mut command = java(class_path);
+        // Measurements set this variable to run Apache Kafka as its own scripts do, and those have no archive.
+        if std::env::var_os("_JAVA_OPTIONS").is_none() {
+            command.arg(format!("-XX:SharedArchiveFile={}", self.class_archive.display()));
+        }
         command.arg(main_class);
         command
     }
@@ -90,9 +100,7 @@ impl Tools {
             command.args(["-cp", &archives, "-d"]).arg(folder).arg(&source);
             run(&mut command, b"", TOOL_TIMEOUT).expect_success("javac");
         });
-        let mut command = java(&format!("{}:{archives}", classes.display()));
-        command.arg(name);
-        command
+        self.command_with(&format!("{archives}:{}", classes.display()), name)
     }
 
     /// Starts a virtual machine that runs tools without a broker, one at a time.
@@ -176,6 +184,6 @@ fn read_answer(from: &mut impl BufRead) -> Option<Finished> {
 /// Options for a small virtual machine that starts quickly: these programs run for seconds.
 pub fn java(class_path: &str) -> Command {
     let mut command = Command::new("java");
-    command.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", class_path]);
+    command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", class_path]);
     command
 }

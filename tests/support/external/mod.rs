@@ -5,10 +5,12 @@
 
 pub mod apache_kafka;
 pub mod apicurio;
+mod class_archive;
 pub mod commands;
 pub mod java;
 pub mod kept;
 pub mod python;
+mod turn;
 pub mod worker;
 
 use std::env;
