@@ -119,7 +119,7 @@ impl SharePartitions {
         self.sessions.lock().open(consumer, connection, count_max)
     }
 
-    /// Checks the epoch of a request, and adds and removes partitions of its session. Returns the partitions in the order to fetch them.
+    /// Checks the epoch of a request, and adds and removes partitions of its session.
     ///
     /// # Errors
     /// The request does not fit the session.
@@ -129,8 +129,13 @@ impl SharePartitions {
         epoch: i32,
         added: &[PartitionId],
         removed: &[PartitionId],
-    ) -> Result<Vec<PartitionId>, SessionError> {
+    ) -> Result<(), SessionError> {
         self.sessions.lock().update(consumer, epoch, added, removed)
+    }
+
+    /// The partitions of a session, in the order for its next fetch.
+    pub fn rotate_session(&self, consumer: &ShareConsumer, limits: &FetchLimits) -> Vec<PartitionId> {
+        self.sessions.lock().rotate(consumer, limits.budget.records)
     }
 
     /// Ends a session, and releases the records that its member holds. Returns when that is stored, or has failed once.

@@ -53,6 +53,8 @@ struct Session {
     /// The epoch of the next request.
     epoch: i32,
     partitions: IndexSet<PartitionId>,
+    /// How many fetches have asked for records.
+    fetches: usize,
     connection: SocketAddr,
 }
 
@@ -68,25 +70,25 @@ impl Sessions {
         if self.count >= count_max {
             return Err(SessionError::TooManySessions);
         }
-        let session = Session { epoch: OPENING_EPOCH, partitions: IndexSet::new(), connection };
+        let session = Session { epoch: OPENING_EPOCH, partitions: IndexSet::new(), fetches: 0, connection };
         self.groups.entry(consumer.group.clone()).or_default().insert(consumer.member.clone(), session);
         self.by_connection.entry(connection).or_default().push(consumer.clone());
         self.count += 1;
         Ok(())
     }
 
-    /// Checks and counts a request, and changes the partitions. Returns them, beginning with another one in each request.
+    /// Checks and counts a request, and changes the partitions.
     pub(super) fn update(
         &mut self,
         consumer: &ShareConsumer,
         epoch: i32,
         added: &[PartitionId],
         removed: &[PartitionId],
-    ) -> Result<Vec<PartitionId>, SessionError> {
+    ) -> Result<(), SessionError> {
         let session = self.groups.get_mut(&consumer.group).and_then(|members| members.get_mut(&consumer.member));
         let session = session.ok_or(SessionError::NotFound)?;
         if epoch == CLOSING_EPOCH {
-            return Ok(Vec::new());
+            return Ok(());
         }
         if epoch != session.epoch {
             return Err(SessionError::WrongEpoch);
@@ -100,10 +102,20 @@ impl Sessions {
         for partition in removed {
             session.partitions.swap_remove(partition);
         }
+        Ok(())
+    }
+
+    /// The partitions for a fetch of this many records. Each fetch that asks for some begins with the next partition.
+    ///
+    /// The epoch cannot choose it: if a member alternates fetches and acknowledgements, half of the partitions would never be first.
+    pub(super) fn rotate(&mut self, consumer: &ShareConsumer, records: i64) -> Vec<PartitionId> {
+        let session = self.groups.get_mut(&consumer.group).and_then(|members| members.get_mut(&consumer.member));
+        let Some(session) = session else { return Vec::new() };
         let mut partitions: Vec<_> = session.partitions.iter().copied().collect();
-        let first = (epoch.unsigned_abs() as usize).checked_rem(partitions.len()).unwrap_or(0);
+        let first = session.fetches.checked_rem(partitions.len()).unwrap_or(0);
         partitions.rotate_left(first);
-        Ok(partitions)
+        session.fetches = session.fetches.wrapping_add(usize::from(records > 0));
+        partitions
     }
 
     /// Ends a session, if there is one.

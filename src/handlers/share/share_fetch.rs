@@ -67,7 +67,7 @@ async fn respond(
     let removed: Vec<_> = removed
         .flat_map(|topic| topic.partitions.iter().map(|index| (TopicId(topic.topic_id), PartitionIndex(*index))))
         .collect();
-    let ids = services.shares.update_session(&consumer, epoch, &added, &removed).map_err(session_refusal)?;
+    services.shares.update_session(&consumer, epoch, &added, &removed).map_err(session_refusal)?;
     let acknowledged = acknowledge(services, call, &consumer, (batches, request.is_renew_ack)).await;
     let pause = services.quotas.has(QuotaKind::Fetch).then(|| charge(services, call, 0)).flatten();
     let mut fetched = Outcomes::new();
@@ -77,7 +77,7 @@ async fn respond(
         None if request.is_renew_ack => {}
         // As in Kafka, this limit returns nothing, and any other at least one batch.
         None if request.max_bytes == 0 => sleep_until(limits.deadline).await,
-        None => fetched = fetch(services, call, &consumer, &ids, limits).await,
+        None => fetched = fetch(services, call, &consumer, limits).await,
     }
     // Only the first response of a session names partitions without news.
     fetched
@@ -166,11 +166,10 @@ async fn fetch(
     services: &Services,
     call: &Call<'_>,
     consumer: &ShareConsumer,
-    ids: &[PartitionId],
     mut limits: FetchLimits,
 ) -> Outcomes<AcquiredRecords> {
     let (mut outcomes, mut found, mut partitions) = (Outcomes::new(), Vec::new(), Vec::new());
-    for id in ids {
+    for id in &services.shares.rotate_session(consumer, &limits) {
         match find_partition(services, call, *id) {
             Ok(partition) => {
                 found.push(*id);

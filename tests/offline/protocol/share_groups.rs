@@ -343,3 +343,30 @@ fn a_large_batch_with_one_key_is_delivered_record_by_record() {
         member.session.acknowledge(one(offset, 1), ACCEPT);
     }
 }
+
+#[test]
+fn a_member_that_acknowledges_between_its_fetches_gets_records_of_all_partitions() {
+    let mut fixture = Fixture::start(&[]);
+    let topic = Topic::create(&mut fixture.client, 2, &[]);
+    assert_eq!(fixture.client.call(&start_request(GROUP, &topic.name, 2), 0).error_code, 0);
+    for partition in 0..2 {
+        for offset in 0..20 {
+            produce_at(&mut fixture.client, &topic, partition, Batch::of(&["job"]).build(), offset);
+        }
+    }
+    let mut member = Member { session: ShareSession::new(GROUP, topic.id, [0, 1]), ..fixture.member() };
+    assert_eq!(member.fetch(0, 0), []);
+    wait_until("both states are loaded", || {
+        let group = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(GROUP)));
+        let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]);
+        let response = fixture.client.call(&request.with_unknown_tagged_field(STATUS_TAG, Default::default()), 1);
+        response.groups[0].topics[0].partitions.iter().all(|partition| partition.start_offset == 0)
+    });
+    let mut counts = [0, 0];
+    for _ in 0..8 {
+        let records = member.fetch(1, LONG_MS)[0];
+        counts[records.partition as usize] += 1;
+        member.acknowledge(records, ACCEPT);
+    }
+    assert_eq!(counts, [4, 4]);
+}
