@@ -102,7 +102,7 @@ impl GroupCoordinator {
             let missing = found.uninitialized(&request.member_id, &image);
             let (records, epoch) =
                 if missing.is_empty() { Default::default() } else { found.begin_initialization(&missing, &image) };
-            let added = found.added(&missing);
+            let added = found.added(&missing, &image);
             Ok((records, (missing, added, epoch)))
         });
         let (missing, added, epoch) = begun.await?;
@@ -178,7 +178,8 @@ impl GroupCoordinator {
     /// # Errors
     /// The group does not exist or is of another kind, or this broker is not its coordinator.
     pub fn describe_share_group(&self, group: &GroupId) -> Result<DescribedShareGroup, ConsumerGroupError> {
-        self.read(group, |shard, _| shard.existing_share_group(group).map(ShareGroup::describe))?
+        let image = self.images.load_full();
+        self.read(group, |shard, _| shard.existing_share_group(group).map(|found| found.describe(&image)))?
     }
 
     /// Removes the expired members of a share group. Returns false if the group is of another kind.

@@ -26,9 +26,9 @@ use super::consumer_group::record::GroupMetadata;
 use super::shard::Now;
 use crate::config::ShareGroupSettings;
 use crate::metadata::ClusterImage;
-use crate::types::{GroupId, MemberEpoch, MemberId};
+use crate::types::{GroupId, MemberEpoch, MemberId, TopicId};
 use record::{PartitionStates, ShareAssignment, ShareGroupRecord};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -58,6 +58,8 @@ struct ShareMember {
     subscription: Arc<ShareSubscription>,
     target: Arc<Partitions>,
     current: Option<ShareAssignment>,
+    /// The subscribed topics that existed at its first heartbeat with this subscription. They are not stored.
+    first_topics: Option<BTreeSet<TopicId>>,
     /// When the session ends; `None` before it begins.
     expires_at: Option<Instant>,
 }
@@ -81,8 +83,10 @@ pub struct DescribedShareGroup {
     pub target_epoch: MemberEpoch,
     /// All members.
     pub members: Vec<DescribedShareMember>,
-    /// The partitions for which the group has a state.
+    /// The partitions for which the group has a state, and those in `added`.
     pub partitions: Partitions,
+    /// The partitions that were added to its topics and have no state yet. The group will read them from offset 0.
+    pub added: Partitions,
 }
 
 /// A member as ShareGroupDescribe shows it.
@@ -112,7 +116,11 @@ impl ShareGroup {
                 self.target_epoch = target.map_or(NEW_GROUP.epoch, |target| target.epoch)
             }
             ShareGroupRecord::States(states) => self.states = states.unwrap_or_default(),
-            ShareGroupRecord::Member(id, Some(subscription)) => self.member(id, now).subscription = subscription,
+            ShareGroupRecord::Member(id, Some(subscription)) => {
+                let member = self.member(id, now);
+                member.subscription = subscription;
+                member.first_topics = None;
+            }
             ShareGroupRecord::Target(id, Some(target)) => self.member(id, now).target = target,
             ShareGroupRecord::Current(id, current @ Some(_)) => self.member(id, now).current = current,
             ShareGroupRecord::Member(id, None) => drop(self.members.remove(&id)),
@@ -161,6 +169,8 @@ impl ShareGroup {
         if let Some(member) = self.members.get_mut(id) {
             let expires_at = cx.now.instant + cx.settings.session_timeout;
             member.expires_at = Some(expires_at);
+            let existing = member.subscription.topics.iter().filter_map(|name| cx.image.topic(name));
+            member.first_topics.get_or_insert_with(|| existing.map(|topic| topic.id).collect());
             self.due = Some(self.due.map_or(expires_at, |due| due.min(expires_at)));
         }
     }
@@ -187,19 +197,27 @@ impl ShareGroup {
         if expired.is_empty() { Vec::new() } else { self.remove_members(&expired, cx) }
     }
 
-    pub(super) fn describe(&self) -> DescribedShareGroup {
+    pub(super) fn describe(&self, image: &ClusterImage) -> DescribedShareGroup {
         let describe = |(id, member): (&MemberId, &ShareMember)| DescribedShareMember {
             id: id.clone(),
             epoch: member.current.as_ref().map_or(MemberEpoch::FIRST, |current| current.epoch),
             subscription: member.subscription.clone(),
             assigned: member.current.as_ref().map(|current| current.partitions.clone()).unwrap_or_default(),
         };
+        let mut partitions: Partitions =
+            self.states.initialized.iter().map(|(id, (_, indexes))| (*id, indexes.clone())).collect();
+        let topics = partitions.keys().filter_map(|id| image.topic_by_id(*id));
+        let added = self.added(&topics.filter_map(|topic| self.without_state(topic)).collect(), image);
+        for (id, indexes) in &added {
+            partitions.entry(*id).or_default().extend(indexes);
+        }
         DescribedShareGroup {
             state: self.state(),
             epoch: self.metadata.epoch,
             target_epoch: self.target_epoch,
             members: self.members.iter().map(describe).collect(),
-            partitions: self.states.initialized.iter().map(|(id, (_, indexes))| (*id, indexes.clone())).collect(),
+            partitions,
+            added,
         }
     }
 }

@@ -19,25 +19,38 @@ impl ShareGroup {
     /// The partitions of a member's topics that have no state yet.
     pub(in crate::coordinator) fn uninitialized(&self, member: &MemberId, image: &ClusterImage) -> Partitions {
         let names = self.members.get(member).into_iter().flat_map(|member| &member.subscription.topics);
-        let missing = |topic: &Topic| {
-            let known = self.states.initialized.get(&topic.id).map(|(_, indexes)| indexes);
-            if known.is_some_and(|known| known.len() == topic.partitions.len()) {
-                return None;
-            }
-            Some((topic.id, indexes(topic).filter(|index| known.is_none_or(|known| !known.contains(index))).collect()))
-        };
-        names.filter_map(|name| missing(image.topic(name)?)).collect()
+        names.filter_map(|name| self.without_state(image.topic(name)?)).collect()
     }
 
-    /// Those of these partitions that were added to their topic after the group first used it. All their records are new to the group.
-    pub(in crate::coordinator) fn added(&self, partitions: &Partitions) -> Partitions {
+    /// The partitions of a topic that have no state; `None` if all have one.
+    pub(super) fn without_state(&self, topic: &Topic) -> Option<(TopicId, BTreeSet<PartitionIndex>)> {
+        let known = self.states.initialized.get(&topic.id).map(|(_, indexes)| indexes);
+        if known.is_some_and(|known| known.len() == topic.partitions.len()) {
+            return None;
+        }
+        Some((topic.id, indexes(topic).filter(|index| known.is_none_or(|known| !known.contains(index))).collect()))
+    }
+
+    /// Those of these partitions whose records are all new to the group: they were added to their topic after the group first used it, or
+    /// the topic was created while a member subscribed to its name.
+    pub(in crate::coordinator) fn added(&self, partitions: &Partitions, image: &ClusterImage) -> Partitions {
         let added = |(id, indexes): (&TopicId, &BTreeSet<PartitionIndex>)| {
+            if image.topic_by_id(*id).is_some_and(|topic| self.is_newer_than_a_subscription(topic)) {
+                return Some((*id, indexes.clone()));
+            }
             let sets = [&self.states.initializing, &self.states.initialized];
             let known: Vec<_> = sets.into_iter().filter_map(|topics| topics.get(id)).collect();
             let is_added = |index: &PartitionIndex| known.iter().all(|(_, known)| !known.contains(index));
             (!known.is_empty()).then(|| (*id, indexes.iter().copied().filter(is_added).collect()))
         };
         partitions.iter().filter_map(added).collect()
+    }
+
+    fn is_newer_than_a_subscription(&self, topic: &Topic) -> bool {
+        self.members.values().any(|member| {
+            member.subscription.topics.contains(topic.name.as_str())
+                && member.first_topics.as_ref().is_some_and(|ids| !ids.contains(&topic.id))
+        })
     }
 
     /// Marks the new topics among partitions whose states are about to be initialized. Returns the records and the epoch of the new states.

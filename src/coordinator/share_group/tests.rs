@@ -115,7 +115,7 @@ fn an_interrupted_deletion_finds_its_partitions_again() {
     let (mut world, _) = World::with_member();
     let (record, partitions) = world.group.begin_deletion(|_| true, &world.image);
     world.apply(vec![record]);
-    assert_eq!(world.group.describe().partitions, Partitions::new());
+    assert_eq!(world.group.describe(&world.image).partitions, Partitions::new());
     assert_eq!(world.group.begin_deletion(|_| true, &world.image).1, partitions);
     world.apply(vec![world.group.complete_deletion(&partitions.into_keys().collect())]);
     assert_eq!(world.group.begin_deletion(|_| true, &world.image).1, Partitions::new());
@@ -126,10 +126,24 @@ fn only_partitions_that_are_newer_than_the_groups_first_use_count_as_added() {
     let mut world = World::new();
     let id = world.image.topic("jobs").unwrap().id;
     let of = |indexes: std::ops::Range<i32>| Partitions::from([(id, indexes.map(PartitionIndex).collect())]);
-    assert_eq!(world.group.added(&of(0..4)), Partitions::new());
+    assert_eq!(world.group.added(&of(0..4), &world.image), Partitions::new());
     world.apply(world.group.begin_reset(&of(0..1), &world.image).0);
     world.apply(vec![world.group.complete_initialization(&of(0..1), &world.image)]);
-    assert_eq!(world.group.added(&of(1..6)), of(4..6));
+    assert_eq!(world.group.added(&of(1..6), &world.image), of(4..6));
     world.apply(world.group.begin_initialization(&of(1..6), &world.image).0);
-    assert_eq!(world.group.added(&of(1..6)), of(4..6), "also after an attempt that failed");
+    assert_eq!(world.group.added(&of(1..6), &world.image), of(4..6), "also after an attempt that failed");
+}
+
+#[test]
+fn a_topic_that_is_created_while_a_member_subscribes_to_it_counts_as_added() {
+    let mut world = World::new();
+    let joined = world.heartbeat("a", JOIN).unwrap();
+    let jobs = world.image.topic("jobs").unwrap();
+    let topic = Topic { name: TopicName::new("missing").unwrap(), id: TopicId::random(), ..Topic::clone(jobs) };
+    world.image.apply(TimestampMs(0), &topic_records(&topic).collect::<Vec<_>>()).unwrap();
+    world.heartbeat("b", JOIN).unwrap();
+    world.heartbeat("a", joined.epoch).unwrap();
+    let missing = world.group.uninitialized(&"b".into(), &world.image);
+    assert_eq!(missing.len(), 2);
+    assert_eq!(world.group.added(&missing, &world.image), Partitions::from([(topic.id, missing[&topic.id].clone())]));
 }

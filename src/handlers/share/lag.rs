@@ -32,19 +32,30 @@ pub async fn share_positions(
     group: &GroupId,
     partitions: Vec<PartitionId>,
 ) -> Vec<Result<SharePosition, StateError>> {
-    stream::iter(partitions).map(|id| position(services, group, id)).buffered(PARTITIONS_AT_ONCE_MAX).collect().await
+    let added = services.groups.describe_share_group(group).map(|group| group.added).unwrap_or_default();
+    let ask = |id: PartitionId| {
+        let is_added = added.get(&id.0).is_some_and(|indexes| indexes.contains(&id.1));
+        position(services, group, id, is_added.then_some(Offset::ZERO))
+    };
+    stream::iter(partitions).map(ask).buffered(PARTITIONS_AT_ONCE_MAX).collect().await
 }
 
-async fn position(services: &Services, group: &GroupId, id: PartitionId) -> Result<SharePosition, StateError> {
+/// `first` is where the group will start in a partition without a state, if that is certain.
+async fn position(
+    services: &Services,
+    group: &GroupId,
+    id: PartitionId,
+    first: Option<Offset>,
+) -> Result<SharePosition, StateError> {
     let key = ShareKey { group: group.clone(), topic: id.0, partition: id.1 };
-    let Some(state) = services.shares.states().summary(&key).await? else {
-        return Ok(SharePosition { start: None, leader_epoch: LeaderEpoch(0), lag: None });
-    };
-    let lag = match state.start {
-        Some(start) => high_watermark(services, id).await.map(|end| end.0 - start.0 - i64::from(state.finished.max(0))),
+    let state = services.shares.states().summary(&key).await?;
+    let start = state.as_ref().and_then(|state| state.start).or(first);
+    let finished = state.as_ref().map_or(0, |state| state.finished.max(0));
+    let lag = match start {
+        Some(start) => high_watermark(services, id).await.map(|end| end.0 - start.0 - i64::from(finished)),
         None => None,
     };
-    Ok(SharePosition { start: state.start, leader_epoch: state.leader_epoch, lag })
+    Ok(SharePosition { start, leader_epoch: state.map_or(LeaderEpoch(0), |state| state.leader_epoch), lag })
 }
 
 async fn high_watermark(services: &Services, (topic, index): PartitionId) -> Option<Offset> {

@@ -229,6 +229,10 @@ fn a_partition_that_is_added_is_read_from_its_first_record() {
     assert_eq!(client.call(&request, 3).results[0].error_code, 0);
     wait_until_led(&mut client, &topic.name);
     produce_at(&mut client, &topic, 1, Batch::of(&["job"]).build(), 0);
+    let group = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(GROUP))).with_topics(None);
+    let described = client.call(&DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]), 1);
+    let lags: Vec<_> = described.groups[0].topics[0].partitions.iter().map(|partition| partition.lag).collect();
+    assert_eq!(lags, [0, 1], "a group without members has a lag there");
     let join = ShareGroupHeartbeatRequest::default().with_group_id(GroupId(text(GROUP))).with_member_id(text("a"));
     client.call(&join.with_subscribed_topic_names(Some(vec![topic.name.clone()])), 1);
     let response = client.call(&ShareSession::new(GROUP, topic.id, [1]).fetch(9, LONG_MS), VERSION);
