@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * a call succeeds only when the dead letters are on all in-sync replicas. After a failure they may be written twice;
-//! * neither the size nor the timestamp of a record makes the topic refuse its dead letter, which would hold up all later ones.
+//! * no size, timestamp or missing key of a record makes the topic refuse its dead letter, which would hold up all later ones.
 //!
 //! Source: `ShareGroupDLQStateManager`.
 
@@ -55,13 +55,15 @@ pub(super) async fn write(
     let mut letters = Letters {
         source,
         config: &config,
+        copies_records: settings.copies_records,
         batch: BatchBuilder::new(Offset::ZERO),
         pending: pending.collect(),
         done: 0,
         is_too_large: false,
     };
+    let read = letters.add_records(cx).await;
     if settings.copies_records {
-        letters.copy_records(cx).await.map_err(|error| error.to_string())?;
+        read.map_err(|error| error.to_string())?;
     } else {
         letters.add_without_records(Offset(i64::MAX), cx.clock.now());
     }
@@ -114,6 +116,7 @@ struct Letters<'a> {
     source: &'a Source<'a>,
     /// The settings of the dead-letter topic.
     config: &'a LogConfig,
+    copies_records: bool,
     batch: BatchBuilder,
     /// The failed records in ascending order.
     pending: Vec<(Offset, Failure)>,
@@ -123,13 +126,21 @@ struct Letters<'a> {
     is_too_large: bool,
 }
 
+/// What a dead letter has of its record.
+#[derive(Clone, Copy)]
+enum Content<'a> {
+    Record(RecordView<'a>),
+    Timestamp(TimestampMs),
+    Nothing,
+}
+
 impl Letters<'_> {
     fn next_offset(&self) -> Option<Offset> {
         self.pending.get(self.done).map(|(offset, _)| *offset)
     }
 
-    /// Adds copies of the records. A record that was deleted or is damaged gets a dead letter without its content.
-    async fn copy_records(&mut self, cx: &ShareContext) -> Result<(), ShareError> {
+    /// Reads the records and adds their dead letters. A record that was deleted or is damaged gets one without its content.
+    async fn add_records(&mut self, cx: &ShareContext) -> Result<(), ShareError> {
         let now = cx.clock.now();
         while let Some(from) = self.next_offset() {
             // The record was delivered, but the high watermark of a new leader may still be below it.
@@ -148,9 +159,19 @@ impl Letters<'_> {
                 while let Some(Ok(record)) = records.next_record() {
                     let offset = info.base_offset.plus(record.offset_delta.into());
                     self.add_without_records(offset, now);
-                    if self.next_offset() == Some(offset) {
-                        self.add(self.allowed_timestamp(record.timestamp(&info), now), Some(&record));
-                        self.shrink_if_too_large(info.attributes.compression().unwrap_or(Compression::None), now);
+                    if self.next_offset() != Some(offset) {
+                        continue;
+                    }
+                    let original = record.timestamp(&info);
+                    if self.copies_records {
+                        self.add(self.allowed_timestamp(original, now), Content::Record(record));
+                        self.shrink_if_too_large(
+                            info.attributes.compression().unwrap_or(Compression::None),
+                            original,
+                            now,
+                        );
+                    } else {
+                        self.add(now, Content::Timestamp(original));
                     }
                 }
             }
@@ -167,7 +188,7 @@ impl Letters<'_> {
     }
 
     /// Makes the first dead letter fit the topic: compressed as its record was, or else without its content. It then stays alone.
-    fn shrink_if_too_large(&mut self, codec: Compression, now: TimestampMs) {
+    fn shrink_if_too_large(&mut self, codec: Compression, original: TimestampMs, now: TimestampMs) {
         let bytes_max = self.config.message_bytes_max as usize;
         if self.done != 1 || self.batch.records_bytes() + OVERHEAD_BYTES <= bytes_max {
             return;
@@ -181,23 +202,23 @@ impl Letters<'_> {
         }
         self.is_too_large = true;
         self.done = 0;
-        self.add(now, None);
+        self.add(now, Content::Timestamp(original));
     }
 
     /// Adds dead letters with headers only, for the records below `end`.
     fn add_without_records(&mut self, end: Offset, now: TimestampMs) {
         while self.next_offset().is_some_and(|offset| offset < end) {
-            self.add(now, None);
+            self.add(now, Content::Nothing);
         }
     }
 
     /// Adds the next dead letter. If the batch is full, the other records are left for the next one.
-    fn add(&mut self, timestamp: TimestampMs, record: Option<&RecordView<'_>>) {
+    fn add(&mut self, timestamp: TimestampMs, content: Content<'_>) {
         let (offset, Failure { deliveries, is_rejected }) = self.pending[self.done];
         let TopicPartition { topic, partition } = self.source.partition.topic_partition();
         let message =
             if is_rejected { "Offset rejected by client." } else { "Offset delivery count exceeded the threshold." };
-        let own = [
+        let mut own = vec![
             (header::TOPIC, topic.to_string()),
             (header::PARTITION, partition.to_string()),
             (header::OFFSET, offset.to_string()),
@@ -205,11 +226,26 @@ impl Letters<'_> {
             (header::DELIVERY_COUNT, deliveries.to_string()),
             (header::MESSAGE, message.to_owned()),
         ];
+        let record = match content {
+            Content::Record(record) => Some(record),
+            Content::Timestamp(original) => {
+                own.push((header::TIMESTAMP, original.0.to_string()));
+                None
+            }
+            Content::Nothing => None,
+        };
         let original = record.into_iter().flat_map(|record| record.headers);
         let original = original.filter(|(name, _)| !name.starts_with(header::PREFIX.as_bytes()));
         let headers: Vec<_> =
             original.chain(own.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())))).collect();
-        let (key, value) = record.map_or((None, None), |record| (record.key, record.value));
+        let placeholder;
+        let (mut key, mut value) = record.map_or((None, None), |record| (record.key, record.value));
+        // A compacted topic refuses a record without a key, and soon removes one without a value.
+        if key.is_none() && self.config.compaction.is_some() {
+            placeholder = format!("{}{topic}:{partition}:{offset}:{}", header::PLACEHOLDER, self.source.group);
+            key = Some(placeholder.as_bytes());
+            value = value.or(key);
+        }
         let size = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) + 5;
         let bytes = size(key)
             + size(value)

@@ -16,6 +16,11 @@ pub const GROUP: &str = "__dlq.errors.group";
 pub const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
 /// Why it failed.
 pub const MESSAGE: &str = "__dlq.errors.message";
+/// The timestamp of the record, in a dead letter without content. It distinguishes the record from a later one at the same offset. Only Klamm
+/// writes it.
+pub const TIMESTAMP: &str = "__dlq.errors.timestamp";
+/// The start of the key that a dead letter gets in a compacted topic if it has none. If it has no value either, it gets the same as its value.
+pub const PLACEHOLDER: &str = "__dlq.errors.placeholder:";
 /// How often a record was sent back from a dead-letter topic. Only Klamm writes it.
 pub const REDRIVE_COUNT: &str = "__dlq.redrive.count";
 /// The timestamp that a record had before it was first sent back. Only Klamm writes it.

@@ -63,8 +63,10 @@ def a_dead_letter_says_where_and_why_a_record_failed() -> None:
     with join(group, topic) as member:
         assert take(member, 4, rejected=REJECT, poison=RELEASE) == [*once("fine", "rejected", "poison"), ("poison", 2)]
     rejected, poison = read_all(letters, 2, fetch_wait_max_ms=10)
-    assert headers(rejected) == {**origin(topic, 1, 1, group), **reason(1, "Offset rejected by client.")}
-    assert headers(poison) == {**origin(topic, 1, 2, group), **reason(2, "Offset delivery count exceeded the threshold.")}
+    first, second = headers(rejected), headers(poison)
+    assert 0 < int(first.pop("__dlq.errors.timestamp")) <= int(second.pop("__dlq.errors.timestamp")) <= poison.timestamp()[1]
+    assert first == {**origin(topic, 1, 1, group), **reason(1, "Offset rejected by client.")}
+    assert second == {**origin(topic, 1, 2, group), **reason(2, "Offset delivery count exceeded the threshold.")}
     assert (rejected.key(), rejected.value()) == (None, None)
 
 

@@ -15,6 +15,7 @@ use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, v
 use crate::support::share_session::{
     ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request,
 };
+use crate::support::shell::Shell;
 use crate::support::wait_until;
 
 const SETTINGS: [&str; 3] = [
@@ -373,4 +374,40 @@ fn a_member_that_acknowledges_between_its_fetches_gets_records_of_all_partitions
         member.acknowledge(records, ACCEPT);
     }
     assert_eq!(counts, [4, 4]);
+}
+
+#[test]
+fn a_record_without_a_key_gets_a_dead_letter_in_a_compacted_topic() {
+    let mut fixture = Fixture::start(&[("errors.deadletterqueue.copy.record.enable", "true")]);
+    let dead_letters =
+        Topic::create(&mut fixture.client, 1, &[(TAKES_DEAD_LETTERS, "true"), ("cleanup.policy", "compact")]);
+    assert_eq!(fixture.configure(DEAD_LETTER_TOPIC, &dead_letters.name), None);
+    fixture.produce(&Batch::of(&["job"]), 0);
+    let mut member = fixture.member();
+    assert_eq!(member.fetch(9, LONG_MS), [one(0, 1)]);
+    member.acknowledge(one(0, 1), REJECT);
+    wait_until("it has a dead letter", || fixture.status().totals.dead_letters == 1);
+    let shell = Shell::new(fixture.broker.address());
+    shell.output(&format!("klamm redrive {} -y", &*dead_letters.name));
+    assert_eq!(shell.output(&format!("klamm consume {} -e -f '[%k]%s'", &*fixture.topic.name)), "[]job[]job");
+}
+
+#[test]
+fn a_dead_letter_without_content_is_sent_back_only_with_its_own_record() {
+    let mut fixture = Fixture::start(&[]);
+    let dead_letters = Topic::create(&mut fixture.client, 1, &[(TAKES_DEAD_LETTERS, "true")]);
+    assert_eq!(fixture.configure(DEAD_LETTER_TOPIC, &dead_letters.name), None);
+    fixture.produce(&Batch::at(&["ahead of the clock"], now_ms() + 600_000), 0);
+    let mut member = fixture.member();
+    assert_eq!(member.fetch(9, LONG_MS), [one(0, 1)]);
+    member.acknowledge(one(0, 1), REJECT);
+    wait_until("it has a dead letter", || fixture.status().totals.dead_letters == 1);
+    let shell = Shell::new(fixture.broker.address());
+    let redrive = format!("klamm redrive {} --dry-run", &*dead_letters.name);
+    assert_eq!(shell.json(&redrive)[0]["records"], 1);
+    let name = &*fixture.topic.name;
+    shell.output(&format!(
+        "klamm topic delete {name} -y; klamm topic create {name} -p 1; echo other | klamm produce {name}"
+    ));
+    shell.fails(&redrive, 1, "its record no longer exists");
 }
