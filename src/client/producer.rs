@@ -10,7 +10,7 @@
 
 use super::cluster::IfMissing;
 use super::{Cluster, Destination, Error, check, topic_name};
-use crate::record::{BatchBuilder, partition_of};
+use crate::record::{BatchBuilder, HEADER_BYTES, partition_of};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -26,6 +26,9 @@ const BATCH_BYTES: usize = 512 << 10;
 const BATCH_BYTES_MAX: usize = 1_000_000;
 /// The size of all buffered batches that triggers a flush.
 const BUFFERED_BYTES_MAX: usize = 8 << 20;
+/// The most that a record takes in a batch besides its content, and a header besides its name and value.
+const RECORD_OVERHEAD_BYTES: usize = 36;
+const HEADER_OVERHEAD_BYTES: usize = 10;
 const ALL_REPLICAS: i16 = -1;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -40,6 +43,8 @@ pub struct Producer {
     /// The buffered batches by partition.
     batches: BTreeMap<i32, BatchBuilder>,
     buffered_bytes: usize,
+    /// The topic's `max.message.bytes`, if it is known.
+    limit_bytes: Option<usize>,
     /// Determines the partition of records without a key.
     keyless: usize,
     sent: u64,
@@ -75,6 +80,7 @@ impl Producer {
             sequences: Vec::new(),
             batches: BTreeMap::new(),
             buffered_bytes: 0,
+            limit_bytes: None,
             keyless: 0,
             sent: 0,
             on_wait: |_| {},
@@ -88,6 +94,13 @@ impl Producer {
     #[must_use]
     pub fn on_wait(mut self, on_wait: fn(&Error)) -> Producer {
         self.on_wait = on_wait;
+        self
+    }
+
+    /// Keeps batches within the topic's `max.message.bytes`. A record that exceeds it alone is compressed.
+    #[must_use]
+    pub fn limit_bytes(mut self, limit_bytes: Option<usize>) -> Producer {
+        self.limit_bytes = limit_bytes;
         self
     }
 
@@ -106,6 +119,19 @@ impl Producer {
     /// # Errors
     /// The partition does not exist, or the flush failed.
     pub async fn write(&mut self, cluster: &mut Cluster, message: &Message<'_>) -> Result<(), Error> {
+        self.write_with_raw_headers(cluster, message, message.headers).await
+    }
+
+    /// Like [`write`](Producer::write), with these headers instead of the message's. Their names need not be UTF-8.
+    ///
+    /// # Errors
+    /// The partition does not exist, or the flush failed.
+    pub async fn write_with_raw_headers(
+        &mut self,
+        cluster: &mut Cluster,
+        message: &Message<'_>,
+        headers: &[(impl AsRef<[u8]>, Option<&[u8]>)],
+    ) -> Result<(), Error> {
         let partition = match (message.partition, message.key) {
             (Some(partition), _) => partition,
             (None, Some(key)) => partition_of(key, self.leaders.len()).0,
@@ -119,15 +145,23 @@ impl Producer {
             )));
         }
         let bytes = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
-        let message_bytes = bytes(message.key) + bytes(message.value);
-        if self.batches.get(&partition).is_some_and(|batch| batch.records_bytes() + message_bytes > BATCH_BYTES_MAX) {
+        let headers_bytes: usize =
+            headers.iter().map(|(name, value)| name.as_ref().len() + bytes(*value) + HEADER_OVERHEAD_BYTES).sum();
+        let message_bytes = bytes(message.key) + bytes(message.value) + headers_bytes + RECORD_OVERHEAD_BYTES;
+        let bytes_max =
+            self.limit_bytes.map_or(BATCH_BYTES_MAX, |limit| limit.saturating_sub(HEADER_BYTES).min(BATCH_BYTES_MAX));
+        if self.batches.get(&partition).is_some_and(|batch| batch.records_bytes() + message_bytes > bytes_max) {
             self.flush(cluster).await?;
         }
         let compression = cluster.settings().compression;
         let batch =
             self.batches.entry(partition).or_insert_with(|| BatchBuilder::new(Offset::ZERO).compression(compression));
         let before = batch.records_bytes();
-        batch.append(TimestampMs(message.timestamp), message.key, message.value, message.headers);
+        batch.append_with_raw_headers(TimestampMs(message.timestamp), message.key, message.value, headers);
+        if let Some(limit) = self.limit_bytes {
+            // If no codec is enough, the broker refuses the batch.
+            batch.compress_to_fit(limit);
+        }
         let is_full = batch.records_bytes() >= BATCH_BYTES;
         self.buffered_bytes += batch.records_bytes() - before;
         if is_full || self.buffered_bytes >= BUFFERED_BYTES_MAX {

@@ -272,6 +272,11 @@ impl Chunk {
         }
     }
 
+    /// The leader epoch of its first batch.
+    pub fn leader_epoch(&self) -> Option<i32> {
+        whole_batches(&self.batches).next().map(|batch| batch.info().leader_epoch.0)
+    }
+
     /// Whether a record with this offset is in the chunk, if it exists.
     pub fn covers(&self, offset: i64) -> bool {
         (self.from..self.next_offset).contains(&offset)

@@ -122,6 +122,20 @@ impl BatchBuilder {
         self.records.len()
     }
 
+    /// Chooses a codec if the batch exceeds `bytes_max` without one: its own, or else gzip or Zstandard. Returns whether the batch fits.
+    pub fn compress_to_fit(&mut self, bytes_max: usize) -> bool {
+        if HEADER_BYTES + self.records.len() <= bytes_max {
+            return true;
+        }
+        let mut codecs = [self.compression, Compression::Gzip, Compression::Zstd].into_iter();
+        let fits = |codec: &Compression| {
+            *codec != Compression::None && HEADER_BYTES + codec.compress(&self.records).len() <= bytes_max
+        };
+        let Some(codec) = codecs.find(fits) else { return false };
+        *self = std::mem::replace(self, BatchBuilder::new(Offset::ZERO)).compression(codec);
+        true
+    }
+
     /// Builds the batch with its CRC.
     ///
     /// # Panics

@@ -5,7 +5,7 @@
 //! * records that are committed at the start are copied with their keys, headers and timestamps; later ones are not.
 
 use super::create_topic::{NewTopic, create};
-use super::settings::{ResourceType, Setting, settings_of};
+use super::settings::{ResourceType, Setting, message_bytes_max, settings_of};
 use super::{Failure, report_retries, usage};
 use crate::cli::units::plural;
 use crate::client::{Cluster, IfMissing, Message, OffsetSpec, Partition, Producer, Reader};
@@ -72,7 +72,8 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
     ends.retain(|partition, end| starts.get(partition).is_none_or(|start| start < end));
     let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
     let mut progress = Progress::new(total as u64);
-    let mut producer = Producer::new(cluster, to).await?.on_wait(report_retries);
+    let limit = message_bytes_max(cluster, to).await;
+    let mut producer = Producer::new(cluster, to).await?.on_wait(report_retries).limit_bytes(limit);
     let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
     let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?) };
     while let Some(reader) = reader.as_mut().filter(|_| !ends.is_empty()) {
@@ -83,18 +84,16 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
             if offset.0 >= end {
                 return ControlFlow::Break(());
             }
-            let headers = record
-                .headers
-                .map(|(name, value)| (String::from_utf8_lossy(name).into_owned(), value.map(<[u8]>::to_vec)));
+            let headers = record.headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
             let (key, value) = (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec));
             records.push((key, value, headers.collect::<Vec<_>>(), record.timestamp(batch).0));
             ControlFlow::Continue(())
         })?;
         for (key, value, headers, timestamp) in &records {
-            let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+            let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
             let (key, value) = (key.as_deref(), value.as_deref());
-            let message = Message { key, value, headers: &headers, timestamp: *timestamp, partition: None };
-            producer.write(cluster, &message).await?;
+            let message = Message { key, value, headers: &[], timestamp: *timestamp, partition: None };
+            producer.write_with_raw_headers(cluster, &message, &headers).await?;
         }
         progress.add(records.len() as u64);
         if chunk.next_offset >= end {

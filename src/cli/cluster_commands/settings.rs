@@ -125,6 +125,12 @@ impl ResourceType {
     }
 }
 
+/// The `max.message.bytes` of a topic; `None` if the topic does not exist, or the user may not see its settings.
+pub(super) async fn message_bytes_max(cluster: &mut Cluster, topic: &str) -> Option<usize> {
+    let settings = settings_of(cluster, ResourceType::Topic, topic).await.ok()?;
+    settings.into_iter().find(|setting| setting.name == "max.message.bytes")?.value?.parse().ok()
+}
+
 /// Arguments of `klamm config show`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  klamm config show topic orders --all")]

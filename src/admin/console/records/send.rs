@@ -13,6 +13,7 @@ use crate::admin::console::requests::{CLIENT_ID, client};
 use crate::admin::console::topics;
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
+use crate::config::LogConfig;
 use crate::handlers::produce_one;
 use crate::record::{BatchBuilder, partition_of};
 use crate::schema::{self, Part, SchemaId, Selector, Tagged};
@@ -29,7 +30,14 @@ use tracing::info;
 /// Records larger than this cannot be edited in a form.
 const EDITED_BYTES_MAX: usize = 256 << 10;
 
-/// Appends one record at the leader of its partition. The viewer must have the permission. Blocks the calling thread.
+/// The `max.message.bytes` of a topic, as this broker resolves it.
+pub(super) fn message_bytes_max(visit: &Visit, topic: &str) -> Option<usize> {
+    let (services, image) = (visit.services(), visit.services().image());
+    let config = LogConfig::resolve(&image.topic(topic)?.configs, &services.partitions.config()).ok()?;
+    Some(config.message_bytes_max as usize)
+}
+
+/// Appends one record at the leader of its partition, compressed if it fits only then. The viewer must have the permission. Blocks the calling thread.
 pub(super) fn append(
     visit: &Visit,
     topic: &str,
@@ -41,6 +49,10 @@ pub(super) fn append(
         record.headers.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
     let mut batch = BatchBuilder::new(Offset::ZERO);
     batch.append_with_raw_headers(at, record.key.as_deref(), record.value.as_deref(), &headers);
+    if let Some(limit) = message_bytes_max(visit, topic) {
+        // If no codec is enough, the leader refuses the batch.
+        batch.compress_to_fit(limit);
+    }
     if visit
         .services()
         .image()
