@@ -1,20 +1,31 @@
 //! The rules for sending dead letters back: their origin, their new headers, and which of them were sent already. `cli` and `admin` use it.
 //!
-//! Invariant: a run with conditions neither repeats dead letters of earlier runs, nor hides the others from later ones.
+//! Invariants:
+//! * a run with conditions neither repeats dead letters of earlier runs, nor hides the others from later ones;
+//! * a dead letter at the offset of a lost one does not count as sent.
 
 use crate::filter::Filter;
-use crate::record::RecordView;
+use crate::record::{BatchBuilder, RecordView};
+use crate::types::{Offset, TimestampMs};
 use crate::wire::dead_letter_headers as header;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// The consumer group whose committed offsets store the [`Progress`] of each dead-letter partition.
 pub const GROUP: &str = header::REDRIVE_GROUP;
+/// Why a dead letter cannot be sent: a condition could not be applied to it.
+pub const TOO_EXPENSIVE: &str = "a JSONPath takes too much work on it; select it with another condition";
+/// Why a dead letter cannot be sent: it does not fit its target.
+pub const TOO_LARGE: &str = "it exceeds max.message.bytes of its target, even compressed; raise that, then select it with a condition and send it again";
 /// The default of `offset.metadata.max.bytes`, less room for offsets that grow during a run.
 const METADATA_BYTES_MAX: usize = 4000;
 /// Of the conditions of all runs. Any client of the group can write the metadata.
 const WEIGHT_MAX: usize = 2 * Filter::WEIGHT_MAX;
 /// How far the clock of a producer may be ahead of the broker's.
 const CLOCK_SKEW_MAX_MS: i64 = 60_000;
+
+/// The name and value of a header.
+pub type Header = (Vec<u8>, Option<Vec<u8>>);
 
 /// Where a record has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,21 +49,32 @@ impl Origin {
     }
 }
 
+/// A dead letter without the key and value that it has only because its topic is compacted.
+pub fn without_placeholders<'a>(letter: &RecordView<'a>) -> RecordView<'a> {
+    if !letter.key.is_some_and(|key| key.starts_with(header::PLACEHOLDER.as_bytes())) {
+        return *letter;
+    }
+    RecordView { key: None, value: letter.value.filter(|value| Some(*value) != letter.key), ..*letter }
+}
+
 /// Whether a dead letter only points to its record (`errors.deadletterqueue.copy.record.enable=false`).
 pub fn lacks_content(letter: &RecordView<'_>) -> bool {
     letter.key.is_none() && letter.value.is_none() && letter.headers.into_iter().all(|(name, _)| is_of_failure(name))
 }
 
-/// Whether the record at the origin of a dead letter without content can be the one that failed. A later one belongs to a new topic with
-/// the same name.
-pub fn can_be_origin(record_timestamp_ms: i64, letter_timestamp_ms: i64) -> bool {
-    record_timestamp_ms <= letter_timestamp_ms.saturating_add(CLOCK_SKEW_MAX_MS)
+/// Whether the record at the origin of a dead letter without content can be the one that failed. Another one belongs to a new topic with
+/// the same name, or replaces a lost record. If the dead letter lacks the timestamp of its record, only later records are ruled out.
+pub fn can_be_origin(record_timestamp_ms: i64, letter: &RecordView<'_>, letter_timestamp_ms: i64) -> bool {
+    match text(letter, header::TIMESTAMP).and_then(|time| time.parse::<i64>().ok()) {
+        Some(original) => record_timestamp_ms == original,
+        None => record_timestamp_ms <= letter_timestamp_ms.saturating_add(CLOCK_SKEW_MAX_MS),
+    }
 }
 
 /// The headers of the new record: its own ones, the number of this round, and its first timestamp.
 ///
 /// The new record itself gets the current time. With the old one, retention could delete it before it is delivered.
-pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<(String, Option<Vec<u8>>)> {
+pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<Header> {
     let rounds: u64 = text(record, header::REDRIVE_COUNT).and_then(|count| count.parse().ok()).unwrap_or(0);
     let first_timestamp =
         text(record, header::REDRIVE_TIMESTAMP).and_then(|time| time.parse().ok()).unwrap_or(timestamp_ms);
@@ -63,8 +85,15 @@ pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<(Strin
     let is_added =
         |name: &[u8]| name == header::REDRIVE_COUNT.as_bytes() || name == header::REDRIVE_TIMESTAMP.as_bytes();
     let own = record.headers.filter(|(name, _)| !is_of_failure(name) && !is_added(name));
-    let own = own.map(|(name, value)| (String::from_utf8_lossy(name).into_owned(), value.map(<[u8]>::to_vec)));
-    own.chain(added.map(|(name, value)| (name.to_owned(), Some(value.into_bytes())))).collect()
+    let own = own.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
+    own.chain(added.map(|(name, value)| (name.as_bytes().to_vec(), Some(value.into_bytes())))).collect()
+}
+
+/// Whether the new record, with these headers, fits a topic with this `max.message.bytes`, compressed if necessary.
+pub fn fits(record: &RecordView<'_>, headers: &[Header], bytes_max: usize) -> bool {
+    let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
+    let mut batch = BatchBuilder::new(Offset::ZERO);
+    batch.append_with_raw_headers(TimestampMs(0), record.key, record.value, &headers).compress_to_fit(bytes_max)
 }
 
 fn is_of_failure(name: &[u8]) -> bool {
@@ -81,15 +110,20 @@ fn text<'a>(record: &RecordView<'a>, name: &str) -> Option<&'a str> {
 pub struct Progress {
     next_offset: i64,
     runs: Vec<Run>,
+    /// No dead letter that was sent has a later leader epoch. `None` if it was not stored.
+    epoch: Option<i32>,
     /// Of all conditions that were parsed.
     weight: usize,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Run {
     #[serde(rename = "where")]
     conditions: Vec<String>,
     until: i64,
+    /// Stores the epoch of the progress, in a run that selects nothing. So older versions can read the metadata.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    epoch: Option<i32>,
     #[serde(skip)]
     filters: Vec<Filter>,
 }
@@ -98,10 +132,44 @@ impl Progress {
     /// The progress from a committed offset and its metadata. Metadata of other programs is ignored.
     pub fn load(offset: i64, metadata: &str) -> Progress {
         let mut progress = Progress { next_offset: offset, ..Progress::default() };
-        for Run { conditions, until, .. } in serde_json::from_str::<Vec<Run>>(metadata).unwrap_or_default() {
-            progress.add(&conditions, until);
+        for Run { conditions, until, epoch, .. } in serde_json::from_str::<Vec<Run>>(metadata).unwrap_or_default() {
+            match epoch {
+                Some(_) => progress.epoch = epoch,
+                None => progress.add(&conditions, until),
+            }
         }
         progress
+    }
+
+    /// Removes what concerns dead letters that the log has lost, as after an unclean election. New ones reuse their offsets, with a later
+    /// leader epoch. `offsets` are those of the log, and `epoch_at` reads the leader epoch of the first batch from an offset on.
+    ///
+    /// # Errors
+    /// Those of `epoch_at`.
+    pub async fn fit_to_log<E>(
+        &mut self,
+        offsets: Range<i64>,
+        mut epoch_at: impl AsyncFnMut(i64) -> Result<Option<i32>, E>,
+    ) -> Result<(), E> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let latest = epoch_at(offsets.end - 1).await?;
+        if latest > self.epoch && self.epoch.is_some() {
+            let mut unknown = offsets.start..offsets.end - 1;
+            while !unknown.is_empty() {
+                let middle = unknown.start.midpoint(unknown.end);
+                if epoch_at(middle).await?.is_none_or(|epoch| Some(epoch) > self.epoch) {
+                    unknown.end = middle;
+                } else {
+                    unknown.start = middle + 1;
+                }
+            }
+            self.next_offset = self.next_offset.min(unknown.start);
+            self.runs.iter_mut().for_each(|run| run.until = run.until.min(unknown.start));
+        }
+        self.epoch = self.epoch.max(latest);
+        Ok(())
     }
 
     /// The offset to commit. All dead letters before it were sent.
@@ -111,7 +179,9 @@ impl Progress {
 
     /// The metadata to commit.
     pub fn metadata(&self) -> String {
-        serde_json::to_string(&self.runs).expect("runs have only numbers and text")
+        let epoch = self.epoch.map(|epoch| Run { epoch: Some(epoch), ..Run::default() });
+        serde_json::to_string(&self.runs.iter().chain(&epoch).collect::<Vec<_>>())
+            .expect("runs have only numbers and text")
     }
 
     /// Whether brokers accept the metadata. Check it before sending, with the run added.
@@ -134,7 +204,7 @@ impl Progress {
         } else if until > self.next_offset
             && let Some(filters) = conditions.iter().map(|text| self.parse(text)).collect()
         {
-            self.runs.push(Run { conditions: conditions.to_vec(), until, filters });
+            self.runs.push(Run { conditions: conditions.to_vec(), until, epoch: None, filters });
         }
         self.runs.retain(|run| run.until > self.next_offset);
         if conditions.is_empty() && self.runs.is_empty() {
@@ -162,6 +232,31 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt;
+
+    /// Stores and loads the progress, and fits it to a log whose offsets have these epochs.
+    fn reloaded(progress: &Progress, epochs: &[i32]) -> Progress {
+        let mut progress = Progress::load(progress.next_offset(), &progress.metadata());
+        let epoch_at = async |offset: i64| Ok::<_, ()>(epochs.get(offset as usize).copied());
+        assert_eq!(progress.fit_to_log(0..epochs.len() as i64, epoch_at).now_or_never(), Some(Ok(())));
+        progress
+    }
+
+    #[test]
+    fn dead_letters_at_the_offsets_of_lost_ones_do_not_count_as_sent() {
+        let mut progress = reloaded(&Progress::default(), &[0, 0, 1, 1, 1]);
+        progress.add(&[], 3);
+        progress.add(&["key=a".into()], 5);
+        let ends = |epochs: &[i32]| {
+            let fitted = reloaded(&progress, epochs);
+            (fitted.next_offset(), fitted.runs[0].until)
+        };
+        assert_eq!(ends(&[0, 0, 1, 1, 1, 2]), (3, 5), "a new leader has lost nothing");
+        assert_eq!(ends(&[0, 0]), (3, 5), "a replica can be behind");
+        assert_eq!(ends(&[0, 0, 1, 1, 2, 2]), (3, 4));
+        assert_eq!(ends(&[0, 2]), (1, 1));
+        assert_eq!(reloaded(&Progress::load(3, "[]"), &[0, 1, 2]).next_offset(), 3, "without a stored epoch");
+    }
 
     #[test]
     fn metadata_cannot_make_a_reader_compile_many_large_expressions() {

@@ -72,8 +72,8 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
     ends.retain(|partition, end| starts.get(partition).is_none_or(|start| start < end));
     let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
     let mut progress = Progress::new(total as u64);
-    let limit = message_bytes_max(cluster, to).await;
-    let mut producer = Producer::new(cluster, to).await?.on_wait(report_retries).limit_bytes(limit);
+    let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
+    let mut producer = producer.limit_bytes(message_bytes_max(cluster, to).await);
     let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
     let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?) };
     while let Some(reader) = reader.as_mut().filter(|_| !ends.is_empty()) {

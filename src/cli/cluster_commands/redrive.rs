@@ -6,6 +6,7 @@
 
 use super::output::{Output, Table, report_done};
 use super::position::{Position, now, offsets_at};
+use super::settings::message_bytes_max;
 use super::subscription::{Subscription, Syntax};
 use super::{Confirmation, ConnectionOptions, Failure, report_retries, usage, with_cluster};
 use crate::cli::FAILED;
@@ -13,24 +14,26 @@ use crate::cli::units::counted;
 use crate::client::{Chunk, Cluster, Committer, IfMissing, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::filter::Filter;
 use crate::record::RecordView;
-use crate::redrive::{self, GROUP, Origin, Progress};
+use crate::redrive::{self, GROUP, Header, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
 use clap::Args;
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 /// The number of dead letters that cannot be sent which the command names.
 const SKIPPED_SHOWN_MAX: usize = 10;
 const GONE: &str = "it has no content, and its record no longer exists";
+const NO_ORIGIN: &str = "it has no headers that name its origin; send it with --to and --again";
 
 /// Arguments of `klamm redrive`.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "The new record has the key, value and headers of the one that failed, and the current time. The header
 __dlq.redrive.timestamp has its first timestamp, and __dlq.redrive.count the number of rounds. A dead
-letter without content gets it from its origin. If that record is gone, the command names the dead
-letter, sends the others, and exits with 1.
+letter without content gets it from its origin. If that record is gone, if a record is too large for
+its target, or if a JSONPath takes too much work on it, the command names the dead letter, sends the
+others, and exits with 1.
 
 CONDITION is as in `klamm consume`, and applies to the stored bytes and to the headers of the dead
 letter, such as header.__dlq.errors.group=billing.
@@ -68,7 +71,7 @@ struct Letter {
     partition: Option<i32>,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
-    headers: Vec<(String, Option<Vec<u8>>)>,
+    headers: Vec<Header>,
 }
 
 /// The dead letters of a topic, up to its end at the start of the command.
@@ -79,6 +82,8 @@ struct Redrive<'a> {
     ends: BTreeMap<Partition, i64>,
     /// What earlier runs have sent.
     earlier: BTreeMap<Partition, Progress>,
+    /// The `max.message.bytes` of the topics to which dead letters can go, where it is known.
+    limits: BTreeMap<String, Option<usize>>,
     /// The last batches that were read from an origin.
     origins: Option<Chunk>,
     /// The number of dead letters that cannot be sent, and the first of them with their reasons.
@@ -133,37 +138,50 @@ impl<'a> Redrive<'a> {
         for (partition, end) in &ends {
             let mut progress =
                 committed.get(partition).map(|(offset, text)| Progress::load(*offset, text)).unwrap_or_default();
+            let start = starts.get(partition).copied().unwrap_or(0);
+            let epoch_at = async |offset| {
+                cluster.fetch_at(partition, offset).await.map(|read| read.and_then(|chunk| chunk.leader_epoch()))
+            };
+            progress.fit_to_log(start..*end, epoch_at).await?;
             // Drops runs whose dead letters were deleted.
-            progress.add(&[], starts.get(partition).copied().unwrap_or(0));
+            progress.add(&[], start);
             earlier.insert(partition.clone(), progress.clone());
             progress.add(&arguments.conditions, *end);
             if !progress.fits() {
                 return Err(usage("too many different conditions are stored: send the rest without --where"));
             }
         }
-        Ok(Redrive { arguments, filters, starts, ends, earlier, origins: None, skipped: (0, Vec::new()) })
+        Ok(Redrive {
+            arguments,
+            filters,
+            starts,
+            ends,
+            earlier,
+            limits: BTreeMap::new(),
+            origins: None,
+            skipped: (0, Vec::new()),
+        })
     }
 
     async fn send(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
         let (mut producers, mut progress) = (BTreeMap::new(), self.earlier.clone());
         let conditions = &self.arguments.conditions;
+        let limits = self.limits.clone();
         let send = async |cluster: &mut Cluster, letters: Vec<Letter>, source: &Partition, until| {
             for Letter { topic, partition, key, value, headers } in letters {
                 let producer = match producers.entry(topic.clone()) {
                     Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(new) => new.insert(Producer::new(cluster, &topic).await?.on_wait(report_retries)),
+                    Entry::Vacant(new) => {
+                        let producer = Producer::new(cluster, &topic).await?.on_wait(report_retries);
+                        new.insert(producer.limit_bytes(limits.get(&topic).copied().flatten()))
+                    }
                 };
-                let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+                let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
                 // A new topic with the old name can have fewer partitions.
                 let partition = partition.filter(|index| (*index as usize) < producer.partitions());
-                let message = Message {
-                    key: key.as_deref(),
-                    value: value.as_deref(),
-                    headers: &headers,
-                    timestamp: now(),
-                    partition,
-                };
-                producer.write(cluster, &message).await?;
+                let message =
+                    Message { key: key.as_deref(), value: value.as_deref(), headers: &[], timestamp: now(), partition };
+                producer.write_with_raw_headers(cluster, &message, &headers).await?;
             }
             for producer in producers.values_mut() {
                 producer.flush(cluster).await?;
@@ -192,6 +210,7 @@ impl<'a> Redrive<'a> {
         while !ends.is_empty() {
             let chunk = reader.next(cluster).await?;
             let Some(end) = ends.get(&chunk.partition).copied() else { continue };
+            self.find_limits(cluster, &chunk).await?;
             let mut from = 0;
             let mut letters = Vec::new();
             // Reading stops at each dead letter whose origin must be fetched first.
@@ -216,6 +235,22 @@ impl<'a> Redrive<'a> {
         Ok(())
     }
 
+    /// Looks up the limits of the targets of these dead letters, once for each topic.
+    async fn find_limits(&mut self, cluster: &mut Cluster, chunk: &Chunk) -> Result<(), Failure> {
+        let mut targets = BTreeSet::new();
+        chunk.each(|_, _, letter| {
+            targets.extend(self.arguments.to.clone().or_else(|| Some(Origin::of(letter)?.topic)));
+            ControlFlow::Continue(())
+        })?;
+        for topic in targets {
+            if let Entry::Vacant(new) = self.limits.entry(topic) {
+                let limit = message_bytes_max(cluster, new.key()).await;
+                new.insert(limit);
+            }
+        }
+        Ok(())
+    }
+
     /// Adds the selected dead letters with these offsets to `letters`. Stops at the first one whose origin was not read, and returns it.
     fn select(
         &mut self,
@@ -225,16 +260,18 @@ impl<'a> Redrive<'a> {
     ) -> Result<Option<(i64, Origin)>, Failure> {
         let (mut missing, mut skipped, mut damage) = (None, Vec::new(), Ok(()));
         chunk.each(|offset, batch, letter| {
+            let letter = &redrive::without_placeholders(letter);
             let (offset, origin, timestamp) = (offset.0, Origin::of(letter), letter.timestamp(batch).0);
             let mut add = |content: &RecordView<'_>, timestamp| {
                 let whole = RecordView { headers: letter.headers, ..*content };
                 let is_new = self.arguments.again || !self.earlier[&chunk.partition].is_sent(offset, &whole);
-                if is_new && self.filters.iter().all(|filter| filter.matches(&whole)) {
-                    match self.letter(content, timestamp, origin.as_ref()) {
-                        Some(letter) => letters.push(letter),
-                        None => skipped
-                            .push((offset, "it has no headers that name its origin; send it with --to and --again")),
-                    }
+                let selected = if is_new { Filter::all_match(&self.filters, &whole) } else { Ok(false) };
+                match selected.map(|is_selected| is_selected.then(|| self.letter(content, timestamp, origin.as_ref())))
+                {
+                    Ok(Some(Ok(letter))) => letters.push(letter),
+                    Ok(Some(Err(reason))) => skipped.push((offset, reason)),
+                    Ok(None) => {}
+                    Err(_) => skipped.push((offset, TOO_EXPENSIVE)),
                 }
             };
             match origin.as_ref().filter(|_| redrive::lacks_content(letter)) {
@@ -250,7 +287,7 @@ impl<'a> Redrive<'a> {
                     let mut is_found = false;
                     let searched = read.each(|at, batch, record| {
                         let original = record.timestamp(batch).0;
-                        if at.0 == origin.offset && redrive::can_be_origin(original, timestamp) {
+                        if at.0 == origin.offset && redrive::can_be_origin(original, letter, timestamp) {
                             add(record, original);
                             is_found = true;
                         }
@@ -267,14 +304,23 @@ impl<'a> Redrive<'a> {
         Ok(missing)
     }
 
-    /// `None` if the target is unknown.
-    fn letter(&self, content: &RecordView<'_>, timestamp: i64, origin: Option<&Origin>) -> Option<Letter> {
+    /// The record to send, or why it cannot be sent.
+    fn letter(
+        &self,
+        content: &RecordView<'_>,
+        timestamp: i64,
+        origin: Option<&Origin>,
+    ) -> Result<Letter, &'static str> {
         let (topic, partition) = match &self.arguments.to {
             Some(topic) => (topic.clone(), None),
-            None => origin.map(|origin| (origin.topic.clone(), Some(origin.partition)))?,
+            None => origin.map(|origin| (origin.topic.clone(), Some(origin.partition))).ok_or(NO_ORIGIN)?,
         };
+        let headers = redrive::headers_to_send(content, timestamp);
+        if self.limits.get(&topic).copied().flatten().is_some_and(|limit| !redrive::fits(content, &headers, limit)) {
+            return Err(TOO_LARGE);
+        }
         let (key, value) = (content.key.map(<[u8]>::to_vec), content.value.map(<[u8]>::to_vec));
-        Some(Letter { topic, partition, key, value, headers: redrive::headers_to_send(content, timestamp) })
+        Ok(Letter { topic, partition, key, value, headers })
     }
 
     fn skip(&mut self, chunk: &Chunk, offset: i64, reason: &str) {

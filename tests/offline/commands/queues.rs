@@ -1,6 +1,10 @@
 //! Delays and dead letters on the command line.
 
+use crate::support::batch::{Batch, GZIP};
 use crate::support::broker::Broker;
+use crate::support::console::record;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, produce_at};
 use crate::support::shell::Shell;
 use serde_json::json;
 
@@ -53,4 +57,36 @@ fn each_dead_letter_is_sent_once_whatever_the_conditions() {
     shell.fails("klamm redrive dlq -y", 1, "dlq-0 at offset 7: it has no content, and its record no longer exists");
     assert_eq!(sent(), "a1 a2 b1 a3 c1 d2 ");
     shell.fails("klamm redrive dlq --to dlq", 2, "their own topic");
+}
+
+#[test]
+fn a_redrive_and_a_copy_fit_records_to_the_limit_of_their_target() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create jobs -p 1 max.message.bytes=2000");
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let noise: String = (0..1000_u32).map(|n| format!("{:08x}", n.wrapping_mul(0x9e37_79b9))).collect();
+    let mut values = vec!["small".repeat(100); 9];
+    values.extend(["large".repeat(1000), noise, "last".into()]);
+    let records = values.iter().map(|value| record("k", value, &[])).collect();
+    produce_at(&mut client, &topic, 0, Batch { records, ..Batch::of(&[""]) }.with_attributes(GZIP).build(), 0);
+    let name = &*topic.name;
+    shell.fails(&format!("klamm redrive {name} --to jobs -y"), 1, "at offset 10: it exceeds max.message.bytes");
+    values.remove(10);
+    assert_eq!(shell.output("klamm consume jobs -e").lines().collect::<Vec<_>>(), values);
+    shell.output("klamm topic copy jobs copy");
+    assert_eq!(shell.output("klamm consume copy -e").lines().collect::<Vec<_>>(), values);
+}
+
+#[test]
+fn a_redrive_reports_a_dead_letter_on_which_a_path_takes_too_much_work() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let deep = format!("{}1{}", "[".repeat(100), "]".repeat(100));
+    shell.output(&format!("klamm topic create dlq jobs -p 1; echo '{deep}' | klamm produce dlq"));
+    let redrive = format!("klamm redrive dlq --to jobs --where '${}' -y", "..*".repeat(40));
+    shell.fails(&redrive, 1, "dlq-0 at offset 0: a JSONPath takes too much work");
+    shell.output("klamm redrive dlq --to jobs -y");
+    assert_eq!(shell.output("klamm consume jobs -e").trim(), deep);
 }

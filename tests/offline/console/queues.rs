@@ -110,3 +110,16 @@ fn a_redrive_does_not_reveal_masked_records() {
         json!([{"partition": 0, "offset": 0, "outcome": "to t-0", "value": null}])
     );
 }
+
+#[test]
+fn a_redrive_compresses_large_records_and_reports_those_that_it_cannot_send() {
+    let (broker, console) = start("");
+    let deep = format!("{}1{}", "[".repeat(100), "]".repeat(100));
+    let noise: String = (0..1000_u32).map(|n| format!("{:08x}", n.wrapping_mul(0x9e37_79b9))).collect();
+    letters(&broker, &[&noise, &"large".repeat(1000), &deep]);
+    console.change("/topics", "name=small&settings=max.message.bytes%3D2000");
+    assert_eq!(redrive(&console, &format!("where=%24{}", "..*".repeat(40)))["skipped"], 1);
+    let preview = redrive(&console, "to=small");
+    assert_eq!((&preview["targets"], &preview["skipped"]), (&json!({"small": 2}), &json!(1)));
+    assert_eq!(console.json("/topics/small/messages?from=offset&at=0")["records"].as_array().unwrap().len(), 2);
+}

@@ -32,7 +32,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("quota", &[LOWEST, &["runtime", "metadata"]]),
     ("net", &[LOWEST, &["runtime", "metrics", "config", "wire", "security"]]),
     ("filter", &[&["types", "record"]]),
-    ("redrive", &[&["record", "wire", "filter"]]),
+    ("redrive", &[&["types", "record", "wire", "filter"]]),
     ("schema", &[&["types", "config", "security"]]),
     ("client", &[LOWEST, &["config", "record", "wire", "security"]]),
     ("balance", &[&["types"]]),

@@ -6,6 +6,7 @@ use super::conditions::FILTERS_MAX;
 use super::presenter::Presenter;
 use super::read::{each_record, find_partition, with_record};
 use super::record::RecordContent;
+use super::send::message_bytes_max;
 use crate::admin::console::address::Fields;
 use crate::admin::console::groups::{self, Position};
 use crate::admin::console::partition::AnyPartition;
@@ -14,10 +15,12 @@ use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::filter::Filter;
 use crate::record::{RecordView, partition_of};
-use crate::redrive::{self, GROUP, Origin, Progress};
+use crate::redrive::{self, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
+use futures_util::FutureExt;
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 /// Of the conditions of all partitions together.
@@ -102,6 +105,12 @@ impl<'a> Selection<'a> {
             let stored = committed.get(&partition.name);
             let stored = stored.and_then(|stored| Some(Progress::load(stored.offset?.0, &stored.metadata)));
             let mut progress = stored.unwrap_or_default();
+            let epoch_at = async |offset| {
+                Ok::<_, Infallible>(partition.header_at(Offset(offset)).map(|batch| batch.leader_epoch.0))
+            };
+            let offsets = partition.offsets();
+            let fitted = progress.fit_to_log(offsets.start.0..offsets.end.0, epoch_at).now_or_never();
+            let Ok(()) = fitted.expect("reads of the console block instead of waiting");
             // Drops runs whose dead letters were deleted.
             progress.add(&[], partition.offsets().start.0);
             let mut after = progress.clone();
@@ -143,13 +152,15 @@ impl<'a> Selection<'a> {
         letter: &RecordView<'_>,
         time: TimestampMs,
     ) -> Result<Option<Selected>, Problem> {
+        let letter = &redrive::without_placeholders(letter);
         let origin = Origin::of(letter);
         let is_origin_visible = origin.as_ref().map_or(Ok(true), |origin| self.check_masks(&origin.topic))?;
         let is_visible = self.check_masks(self.topic)? && is_origin_visible;
         let with_content = |content: &RecordView<'_>, time| {
             let whole = RecordView { headers: letter.headers, ..*content };
             let is_new = self.includes_sent || !source.progress.is_sent(offset, &whole);
-            let is_selected = is_new && self.filters.iter().all(|filter| filter.matches(&whole));
+            let selected = if is_new { Filter::all_match(&self.filters, &whole) } else { Ok(false) };
+            let Ok(is_selected) = selected else { return Ok(Some(Selected::Skipped(TOO_EXPENSIVE))) };
             is_selected.then(|| self.address(content, (time, is_visible), origin.as_ref())).transpose()
         };
         let Some(origin) = origin.as_ref().filter(|_| redrive::lacks_content(letter)) else {
@@ -159,7 +170,7 @@ impl<'a> Selection<'a> {
         let found = find_partition(self.visit, &origin.topic, origin.partition).and_then(|partition| {
             with_record(&partition, Offset(origin.offset), |batch, record| {
                 let is_origin = batch.base_offset.0 + i64::from(record.offset_delta) == origin.offset;
-                (is_origin && redrive::can_be_origin(record.timestamp(batch).0, time.0))
+                (is_origin && redrive::can_be_origin(record.timestamp(batch).0, letter, time.0))
                     .then(|| with_content(record, record.timestamp(batch)))
             })
         });
@@ -188,11 +199,11 @@ impl<'a> Selection<'a> {
             Some(key) if self.to.is_some() || index >= count => partition_of(key, partitions),
             Some(_) | None => PartitionIndex(index % count),
         };
-        let headers = redrive::headers_to_send(record, time.0).into_iter();
-        let content = RecordContent {
-            headers: headers.map(|(name, value)| (name.into_bytes(), value)).collect(),
-            ..RecordContent::of(record)
-        };
+        let headers = redrive::headers_to_send(record, time.0);
+        if message_bytes_max(self.visit, topic).is_some_and(|limit| !redrive::fits(record, &headers, limit)) {
+            return Ok(Selected::Skipped(TOO_LARGE));
+        }
+        let content = RecordContent { headers, ..RecordContent::of(record) };
         Ok(Selected::Letter(Letter { topic: topic.to_owned(), partition, content, is_visible }))
     }
 
