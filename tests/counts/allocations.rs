@@ -12,9 +12,16 @@ use crate::scenarios::Target;
 
 struct Counting;
 
+/// What the threads of a broker have allocated.
+#[derive(Default)]
+struct Totals {
+    blocks: AtomicU64,
+    bytes: AtomicU64,
+}
+
 thread_local! {
     /// The counter for the blocks that this thread allocates, if any.
-    static COUNT: Cell<Option<&'static AtomicU64>> = const { Cell::new(None) };
+    static COUNT: Cell<Option<&'static Totals>> = const { Cell::new(None) };
     /// The bytes that this thread allocated, less those that it freed. Blocks of other threads can make it negative.
     static LIVE: Cell<isize> = const { Cell::new(0) };
     static PEAK: Cell<isize> = const { Cell::new(0) };
@@ -37,7 +44,8 @@ fn count_allocation(size: usize) {
     PEAK.set(PEAK.get().max(LIVE.get()));
     let _ = COUNT.try_with(|count| {
         if let Some(count) = count.get() {
-            count.fetch_add(1, Ordering::SeqCst);
+            count.blocks.fetch_add(1, Ordering::SeqCst);
+            count.bytes.fetch_add(size as u64, Ordering::SeqCst);
         }
     });
 }
@@ -73,7 +81,7 @@ static ALLOCATOR: Counting = Counting;
 /// A broker in this process, whose allocations are counted.
 pub struct Counted {
     pub target: Target,
-    count: &'static AtomicU64,
+    count: &'static Totals,
     broker: Option<Broker>,
     runtime: Runtime,
     _data: tempfile::TempDir,
@@ -81,7 +89,7 @@ pub struct Counted {
 
 impl Counted {
     pub fn start(settings: &str) -> Counted {
-        let count: &'static AtomicU64 = Box::leak(Box::default());
+        let count: &'static Totals = Box::leak(Box::default());
         let runtime = runtime_of(count);
         let data = crate::support::memory_directory::make();
         let flags = Flags {
@@ -97,11 +105,16 @@ impl Counted {
 
     /// The number of blocks allocated so far.
     pub fn allocations(&self) -> u64 {
-        self.count.load(Ordering::SeqCst)
+        self.count.blocks.load(Ordering::SeqCst)
+    }
+
+    /// The size of all blocks allocated so far.
+    pub fn allocated_bytes(&self) -> u64 {
+        self.count.bytes.load(Ordering::SeqCst)
     }
 }
 
-fn runtime_of(count: &'static AtomicU64) -> Runtime {
+fn runtime_of(count: &'static Totals) -> Runtime {
     let mut builder = Builder::new_multi_thread();
     builder.worker_threads(2).enable_all().on_thread_start(move || COUNT.set(Some(count)));
     builder.build().expect("the runtime can be built")

@@ -15,6 +15,7 @@ mod support;
 mod allocations;
 mod limits;
 mod peaks;
+mod queues;
 mod scenarios;
 mod threads;
 mod tracer;
