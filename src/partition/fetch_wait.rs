@@ -11,8 +11,6 @@ use super::hosted::Partition;
 use super::waits::MissingBytes;
 use crate::storage::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// A waiting fetch.
@@ -25,11 +23,8 @@ pub struct FetchWait {
 impl FetchWait {
     /// Registers a wait for records of `partitions` below `bound`.
     pub fn register(partitions: Vec<Arc<Partition>>, bound: Bound) -> FetchWait {
-        let missing = Arc::new(MissingBytes {
-            bytes: AtomicI64::new(i64::MAX),
-            has_changed: AtomicBool::default(),
-            enough: Notify::new(),
-        });
+        let missing = Arc::new(MissingBytes::default());
+        missing.set(i64::MAX);
         for partition in &partitions {
             partition.waits().add(missing.clone(), bound);
         }
@@ -38,25 +33,12 @@ impl FetchWait {
 
     /// Sets how many bytes the fetch needs. Must be called before the partitions are read.
     pub fn begin_round(&self, bytes: u32) {
-        self.missing.has_changed.store(false, Ordering::SeqCst);
-        self.missing.bytes.store(i64::from(bytes.max(1)), Ordering::SeqCst);
-    }
-
-    /// Whether the positions of a partition have changed since [`begin_round`](FetchWait::begin_round).
-    pub fn has_changed(&self) -> bool {
-        self.missing.has_changed.load(Ordering::SeqCst)
+        self.missing.set(i64::from(bytes.max(1)));
     }
 
     /// Waits for the missing bytes after the partitions were read and had `found_bytes`. Returns `false` at the deadline.
     pub async fn wait_for_rest(&self, found_bytes: u64, deadline: Instant) -> bool {
-        self.missing.subtract(found_bytes);
-        tokio::time::timeout_at(deadline, async {
-            while self.missing.bytes.load(Ordering::SeqCst) > 0 {
-                self.missing.enough.notified().await;
-            }
-        })
-        .await
-        .is_ok()
+        self.missing.wait_for_rest(found_bytes, deadline).await
     }
 }
 
@@ -99,16 +81,6 @@ mod tests {
         assert!(wait.wait_for_rest(40, soon()).await);
     }
 
-    #[test]
-    fn positions_that_the_fetch_may_not_read_count_as_changes() {
-        let (wait, waits) = (wait(), Waits::default());
-        waits.add(wait.missing.clone(), Bound::LogEnd);
-        waits.moved(|_| 0);
-        assert!(wait.has_changed());
-        wait.begin_round(1);
-        assert!(!wait.has_changed());
-    }
-
     #[tokio::test(start_paused = true)]
     async fn a_read_committed_fetch_ignores_records_of_open_transactions() {
         let (wait, waits) = (wait(), Waits::default());
@@ -128,6 +100,6 @@ mod tests {
         waits.wake_all();
         assert!(wait.wait_for_rest(0, soon()).await);
         waits.remove(&wait.missing);
-        assert!(waits.is_empty());
+        assert_eq!(waits.count(), 0);
     }
 }

@@ -191,12 +191,15 @@ impl Partition {
     /// Deletes the committed records below the log start offset of the leader.
     pub fn follow_log_start(&self, leader_start: Offset) {
         let start = leader_start.min(self.positions().high_watermark.offset);
-        if start > self.positions().log_start
-            && let Err(error) = self.log().advance_log_start(start)
-        {
+        if start <= self.positions().log_start {
+            return;
+        }
+        if let Err(error) = self.log().advance_log_start(start) {
             let TopicPartition { topic, partition } = self.topic_partition();
             warn!(%topic, %partition, offset = %start, %error, "could not advance the log start offset to the leader's");
         }
+        // Consumers may read from this follower.
+        self.waits().wake_all();
     }
 
     fn track_full_copy(&self, epoch: LeaderEpoch, before: &Positions, leader_end: Offset, now: TimestampMs) {

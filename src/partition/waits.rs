@@ -1,23 +1,44 @@
-//! The fetches that wait for records of one partition.
+//! The fetches and fetch sessions that wait for records of one partition.
 
 use crate::storage::Bound;
 use parking_lot::Mutex;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// How many bytes a fetch still waits for, over all of its partitions.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct MissingBytes {
-    pub(super) bytes: AtomicI64,
-    /// Whether the positions of a partition have changed since the partitions were read, even if the fetch may not read further.
-    pub(super) has_changed: AtomicBool,
+    bytes: AtomicI64,
     /// Notifies the fetch when no bytes are missing.
-    pub(super) enough: Notify,
+    enough: Notify,
 }
 
 impl MissingBytes {
-    pub(super) fn subtract(&self, bytes: u64) {
+    pub(super) fn set(&self, bytes: i64) {
+        self.bytes.store(bytes, Ordering::SeqCst);
+    }
+
+    /// Subtracts the bytes that the fetch has found, and waits for the rest. Returns `false` at the deadline.
+    pub(super) async fn wait_for_rest(&self, found_bytes: u64, deadline: Instant) -> bool {
+        self.subtract(found_bytes);
+        let enough = async {
+            while self.are_missing() {
+                self.enough.notified().await;
+            }
+        };
+        tokio::time::timeout_at(deadline, enough).await.is_ok()
+    }
+
+    fn are_missing(&self) -> bool {
+        self.bytes.load(Ordering::SeqCst) > 0
+    }
+
+    fn subtract(&self, bytes: u64) {
+        if bytes == 0 {
+            return;
+        }
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let before = self.bytes.fetch_sub(bytes, Ordering::SeqCst);
         if before > 0 && before <= bytes {
@@ -26,50 +47,108 @@ impl MissingBytes {
     }
 
     fn wake(&self) {
-        self.bytes.store(0, Ordering::SeqCst);
+        self.set(0);
         self.enough.notify_one();
     }
 }
 
-/// The fetches that wait for one partition, each with the position that it may read up to.
+/// The part of a fetch session that its partitions change.
 #[derive(Debug, Default)]
-pub(super) struct Waits(Mutex<Vec<(Arc<MissingBytes>, Bound)>>);
+pub(super) struct SessionMarks {
+    pub(super) missing: MissingBytes,
+    /// The numbers of the partitions that have changed.
+    pub(super) changed: Mutex<Vec<u64>>,
+}
+
+/// A session that has read a partition.
+#[derive(Debug)]
+struct Watch {
+    session: Weak<SessionMarks>,
+    /// The number of the partition in that session, until it is marked there.
+    unmarked: Option<u64>,
+    bound: Bound,
+}
+
+impl Watch {
+    /// Marks the partition as changed. Returns the session, unless it has ended.
+    fn mark(&mut self) -> Option<Arc<SessionMarks>> {
+        let session = self.session.upgrade()?;
+        if let Some(number) = self.unmarked.take() {
+            session.changed.lock().push(number);
+        }
+        Some(session)
+    }
+}
+
+/// The readers that wait for one partition, each with the position that it may read up to.
+#[derive(Debug, Default)]
+pub(super) struct Waits(Mutex<Readers>);
+
+#[derive(Debug, Default)]
+struct Readers {
+    fetches: Vec<(Arc<MissingBytes>, Bound)>,
+    sessions: Vec<Watch>,
+}
 
 impl Waits {
     pub(super) fn add(&self, missing: Arc<MissingBytes>, bound: Bound) {
-        self.0.lock().push((missing, bound));
+        self.0.lock().fetches.push((missing, bound));
     }
 
     pub(super) fn remove(&self, missing: &Arc<MissingBytes>) {
-        let mut waits = self.0.lock();
-        if let Some(at) = waits.iter().position(|(m, _)| Arc::ptr_eq(m, missing)) {
-            waits.swap_remove(at);
-            if waits.is_empty() {
-                *waits = Vec::new();
+        let fetches = &mut self.0.lock().fetches;
+        if let Some(at) = fetches.iter().position(|(m, _)| Arc::ptr_eq(m, missing)) {
+            fetches.swap_remove(at);
+            if fetches.is_empty() {
+                *fetches = Vec::new();
             }
         }
+    }
+
+    /// Marks the next change in a session, under this number.
+    pub(super) fn watch(&self, session: &Arc<SessionMarks>, number: u64, bound: Bound) {
+        let sessions = &mut self.0.lock().sessions;
+        if let Some(watch) = sessions.iter_mut().find(|watch| watch.session.as_ptr() == Arc::as_ptr(session)) {
+            watch.unmarked = Some(number);
+            watch.bound = bound;
+            return;
+        }
+        if sessions.len() == sessions.capacity() {
+            // A partition that never changes would otherwise collect sessions that have ended.
+            sessions.retain(|watch| watch.session.strong_count() > 0);
+        }
+        sessions.push(Watch { session: Arc::downgrade(session), unmarked: Some(number), bound });
     }
 
     /// Counts new bytes. `moved_by` returns by how many bytes a bound has advanced.
     pub(super) fn moved(&self, moved_by: impl Fn(Bound) -> u64) {
-        for (missing, bound) in self.0.lock().iter() {
-            missing.has_changed.store(true, Ordering::SeqCst);
-            let bytes = moved_by(*bound);
-            if bytes > 0 {
-                missing.subtract(bytes);
-            }
+        let mut readers = self.0.lock();
+        for (missing, bound) in &readers.fetches {
+            missing.subtract(moved_by(*bound));
         }
+        readers.sessions.retain_mut(|watch| {
+            // The mark comes first: a round that misses it has set its count by now.
+            let Some(session) = watch.mark() else { return false };
+            session.missing.subtract(moved_by(watch.bound));
+            session.missing.are_missing()
+        });
     }
 
     /// Wakes all fetches after a change other than an append: a new leader epoch, a deletion, a failed log.
     pub(super) fn wake_all(&self) {
-        for (missing, _) in self.0.lock().iter() {
+        let mut readers = self.0.lock();
+        for (missing, _) in &readers.fetches {
             missing.wake();
+        }
+        for session in readers.sessions.drain(..).filter_map(|mut watch| watch.mark()) {
+            session.missing.wake();
         }
     }
 
+    /// The number of fetches and sessions.
     #[cfg(test)]
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.lock().is_empty()
+    pub(super) fn count(&self) -> usize {
+        let readers = self.0.lock();
+        readers.fetches.len() + readers.sessions.len()
     }
 }

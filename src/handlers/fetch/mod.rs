@@ -20,6 +20,7 @@
 //!
 //! Source: `KafkaApis.handleFetchRequest`, `DelayedFetch`, `ReplicaManager.readFromLog`.
 
+mod due;
 mod preferred_read_replica;
 mod read;
 mod response;
@@ -66,8 +67,8 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
     let mut limits = Limits::of(services, &request);
     let read = async {
         limits.bound_by_quota(services, call);
-        let context = services.sessions.open(request, services.clock.steady()).await?;
-        let found = read_enough(services, call, &limits, &context).await;
+        let mut context = services.sessions.open(request, services.clock.steady()).await?;
+        let found = read_enough(services, call, &limits, &mut context).await;
         Ok::<_, ErrorCode>((context, found))
     };
     let (read, spent) = polled(is_limited, pin!(read)).await;

@@ -10,7 +10,8 @@ use super::session::{Context, Key, SessionPartition};
 use super::throttle;
 use crate::metadata::ClusterImage;
 use crate::partition::{
-    Bound, Fetcher, HostedTopic, HostedTopics, Minimum, Partition, Read, ReadError, ReadOutcome, Replica, Slice,
+    Bound, Fetcher, HostedTopic, HostedTopics, Minimum, Partition, Read, ReadError, ReadOutcome, Replica, SessionWait,
+    Slice,
 };
 use crate::quota::QuotaKind;
 use crate::runtime::Reach;
@@ -32,9 +33,9 @@ pub(super) struct Limits {
     pub(super) version: i16,
     pub(super) is_follower: bool,
     /// The follower that fetches, in a cluster.
-    follower: Option<Fetcher>,
+    pub(super) follower: Option<Fetcher>,
     /// The rack of a consumer that may be redirected to a follower.
-    rack: Option<Box<str>>,
+    pub(super) rack: Option<Box<str>>,
     replica: Replica,
     pub(super) bound: Bound,
     pub(super) bytes_max: usize,
@@ -98,6 +99,8 @@ pub(super) struct FetchedPartition {
     pub(super) aborted: Vec<(i64, i64)>,
     /// The bytes that the client could read, within the partition's limit.
     pub(super) available: usize,
+    /// The client has all records that it may read. A follower is also in the ISR, which it can join only by further fetches.
+    pub(super) is_caught_up: bool,
     pub(super) diverging: Option<(i32, i64)>,
     /// The log start offset has moved beyond that of the follower since the last response. DeleteRecords may be waiting for it.
     has_new_start: bool,
@@ -118,6 +121,7 @@ impl FetchedPartition {
             slice: None,
             aborted: Vec::new(),
             available: 0,
+            is_caught_up: false,
             diverging: None,
             has_new_start: false,
             preferred_replica: None,
@@ -156,21 +160,11 @@ impl FetchedPartition {
     }
 }
 
-/// The partitions of a follower's session that this broker hosts.
-pub(super) fn partitions(services: &Services, call: &Call<'_>, context: &Context) -> Vec<Arc<Partition>> {
-    let hosted = services.partitions.hosted();
-    let here = |(topic, index): &Key| {
-        let topic = find_topic_for_broker(call, &hosted, topic.as_ref()).ok()?;
-        topic.partition(PartitionIndex(*index)).ok().cloned()
-    };
-    context.partitions().keys().filter_map(here).collect()
-}
-
 /// The data must be read from the disk.
 #[derive(Debug)]
 struct NotInMemory;
 
-/// Reads every partition once: on the worker thread if all data is in memory, otherwise on a blocking thread.
+/// Reads the partitions that are due once: on the worker thread if all data is in memory, otherwise on a blocking thread.
 pub(super) async fn read_once(
     services: &Services,
     call: &Call<'_>,
@@ -187,7 +181,7 @@ pub(super) async fn read_once(
     }
 }
 
-/// Reads every partition in the order of the session, beginning with the one that is due.
+/// Reads the partitions that are due, in the order of the response.
 fn read_all(
     services: &Services,
     call: &Call<'_>,
@@ -197,15 +191,26 @@ fn read_all(
 ) -> Result<Vec<FetchedPartition>, NotInMemory> {
     let hosted = services.partitions.hosted();
     let partitions = context.partitions();
-    let count = partitions.len();
+    let due = context.due();
+    let count = due.map_or(partitions.len(), |due| due.positions.len());
     let image = (limits.follower.is_some() || limits.rack.is_some()).then(|| services.image());
     let is_throttled = limits.follower.is_some() && throttle::is_rate_exceeded(services);
-    let (topic, bytes_left, is_first) = (None, limits.bytes_max, true);
-    let mut reader = Reader { call, hosted: &hosted, image, limits, reach, is_throttled, topic, bytes_left, is_first };
+    let mut reader = Reader {
+        call,
+        hosted: &hosted,
+        image,
+        limits,
+        reach,
+        is_throttled,
+        wait: due.map(|due| &due.wait),
+        topic: None,
+        bytes_left: limits.bytes_max,
+        is_first: true,
+    };
     // `collect` into a `Result` would not reserve the memory in advance.
     let mut found = Vec::with_capacity(count);
     for i in 0..count {
-        let at = (context.start() + i) % count;
+        let at = due.map_or(i, |due| due.positions[i]);
         let (key, known) = partitions.get_index(at).expect("the index is in range");
         found.push(reader.read(at, key, known)?);
     }
@@ -221,6 +226,8 @@ struct Reader<'a> {
     reach: Reach,
     /// Whether the follower must wait for data of throttled replicas.
     is_throttled: bool,
+    /// The session, if it already existed.
+    wait: Option<&'a SessionWait>,
     /// The topic of the last partition. Partitions of one topic are usually adjacent.
     topic: Option<(&'a TopicKey, Result<&'a HostedTopic, ErrorCode>)>,
     bytes_left: usize,
@@ -276,6 +283,9 @@ impl<'a> Reader<'a> {
         partition: Arc<Partition>,
         known: &SessionPartition,
     ) -> Result<FetchedPartition, NotInMemory> {
+        if let Some(wait) = self.wait {
+            wait.watch(&partition, known.number, self.limits.bound);
+        }
         let wanted = &known.wanted;
         let epoch = |epoch: i32, since: i16| (self.limits.version >= since && epoch >= 0).then_some(LeaderEpoch(epoch));
         let from = Offset(wanted.fetch_offset);
@@ -318,6 +328,11 @@ impl<'a> Reader<'a> {
                     aborted: read.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect(),
                     slice: read.slice,
                     available: available.min(usize::try_from(wanted.max_bytes).unwrap_or(0)).max(bytes),
+                    is_caught_up: from >= read.positions.bound(self.limits.bound).offset
+                        && self
+                            .limits
+                            .follower
+                            .is_none_or(|follower| partition.leadership().isr.contains(&follower.id)),
                     diverging: None,
                     has_new_start: self.limits.is_follower
                         && known.log_start >= 0
@@ -335,6 +350,7 @@ impl<'a> Reader<'a> {
                 slice: None,
                 aborted: Vec::new(),
                 available: 0,
+                is_caught_up: false,
                 diverging: Some((end.epoch.0, end.end.0)),
                 has_new_start: false,
                 preferred_replica: None,

@@ -3,7 +3,7 @@
 use super::super::leaders::Leaders;
 use super::super::{Call, Services, throttle_ms};
 use super::read::{FetchedPartition, Limits};
-use super::session::Context;
+use super::session::{Context, Session};
 use crate::partition::{Bound, Slice};
 use crate::runtime::Outgoing;
 use crate::wire::fetch::{Head, PartitionResponse, ResponseWriter};
@@ -77,13 +77,29 @@ pub(super) fn write(
 /// Removes the partitions that the response leaves out: within an existing session, those without a change.
 pub(super) fn retain_changed(context: &Context, found: &mut Vec<FetchedPartition>) {
     let Context::Incremental(session) = context else { return };
+    found.retain(|found| has_changed(session, found));
+}
+
+/// Removes the idle partitions of an existing session, which are no longer due: they have nothing to read or to report.
+pub(super) fn retain_busy(context: &mut Context, limits: &Limits, found: &mut Vec<FetchedPartition>) {
+    let Context::Incremental(session) = context else { return };
     found.retain(|found| {
-        let (_, known) = session.partitions.get_index(found.at).expect("the index is in range");
-        found.bytes() > 0
-            || found.is_urgent()
-            || known.high_watermark != found.high_watermark
-            || known.log_start != found.log_start
+        let is_busy = !found.is_caught_up || has_changed(session, found);
+        if !is_busy && !limits.is_follower {
+            found.count_read();
+        }
+        is_busy
     });
+    session.due.positions.clear();
+    session.due.positions.extend(found.iter().map(|found| found.at));
+}
+
+fn has_changed(session: &Session, found: &FetchedPartition) -> bool {
+    let (_, known) = session.partitions.get_index(found.at).expect("the index is in range");
+    found.bytes() > 0
+        || found.is_urgent()
+        || known.high_watermark != found.high_watermark
+        || known.log_start != found.log_start
 }
 
 /// Updates the session with the positions that the response contains. Partitions that it leaves out have not changed.
@@ -92,7 +108,6 @@ pub(super) fn update_session(context: Context, answers: &[FetchedPartition]) {
         Context::Sessionless(_) => return,
         Context::Full(session) | Context::Incremental(session) => session,
     };
-    session.is_quiet = answers.is_empty();
     let count = session.partitions.len();
     for found in answers {
         let (_, known) = session.partitions.get_index_mut(found.at).expect("the index is in range");

@@ -10,6 +10,7 @@
 //!
 //! Source: `kafka.server.FetchSession`, `FetchManager`.
 
+use super::due::{Conditions, Due};
 use crate::types::TimestampMs;
 use crate::wire::ErrorCode;
 use crate::wire::fetch::{self, Request, TopicKey};
@@ -39,11 +40,13 @@ pub(super) struct SessionPartition {
     pub(super) high_watermark: i64,
     /// The log start offset of the last response.
     pub(super) log_start: i64,
+    /// Identifies it in marks. The numbers of a session ascend, and unlike positions, they never change.
+    pub(super) number: u64,
 }
 
 impl SessionPartition {
     fn new(wanted: fetch::Partition) -> SessionPartition {
-        SessionPartition { wanted, high_watermark: -1, log_start: -1 }
+        SessionPartition { wanted, high_watermark: -1, log_start: -1, number: 0 }
     }
 }
 
@@ -56,8 +59,8 @@ pub(super) struct Session {
     pub(super) partitions: IndexMap<Key, SessionPartition>,
     /// The partition with which the next response begins. It rotates, so that the first partitions do not starve the others.
     pub(super) start: usize,
-    /// Whether the last response was empty.
-    pub(super) is_quiet: bool,
+    next_number: u64,
+    pub(super) due: Due,
 }
 
 /// A cached session, with the data that can be read without its lock.
@@ -95,17 +98,20 @@ impl Context {
         }
     }
 
-    /// Whether the last response of the session was empty.
-    pub(super) fn was_quiet(&self) -> bool {
-        matches!(self, Context::Incremental(session) if session.is_quiet)
+    /// The partitions to read, if that is not all of them.
+    pub(super) fn due(&self) -> Option<&Due> {
+        match self {
+            Context::Sessionless(_) | Context::Full(_) => None,
+            Context::Incremental(session) => Some(&session.due),
+        }
     }
 
-    /// The partition with which the response begins.
-    pub(super) fn start(&self) -> usize {
-        match self {
-            Context::Sessionless(_) => 0,
-            Context::Full(session) | Context::Incremental(session) => session.start,
-        }
+    /// Determines the partitions that are [due](Context::due) in the next round of a fetch that needs `bytes`.
+    pub(super) fn begin_round(&mut self, conditions: Conditions, bytes: u32) {
+        let Context::Incremental(session) = self else { return };
+        let Session { partitions, due, start, .. } = &mut **session;
+        due.add_all_if_needed(conditions, partitions.len());
+        due.begin_round(bytes, *start, |number| partitions.binary_search_by(|_, known| known.number.cmp(&number)).ok());
     }
 }
 
@@ -172,7 +178,12 @@ impl FetchSessions {
         }
     }
 
-    fn create(&self, partitions: IndexMap<Key, SessionPartition>, uses_topic_ids: bool, now: TimestampMs) -> Context {
+    fn create(
+        &self,
+        mut partitions: IndexMap<Key, SessionPartition>,
+        uses_topic_ids: bool,
+        now: TimestampMs,
+    ) -> Context {
         let mut slots = self.slots.lock();
         let has_slot = slots.len() < self.slots_max || make_room(&mut slots, partitions.len(), now);
         if !has_slot || partition_count(&slots) + partitions.len() > PARTITIONS_MAX {
@@ -186,8 +197,16 @@ impl FetchSessions {
             }
         };
         let size = Arc::new(AtomicUsize::new(partitions.len()));
-        let session =
-            Session { id, next_epoch: EPOCH_INITIAL + 1, uses_topic_ids, partitions, start: 0, is_quiet: false };
+        partitions.values_mut().zip(0..).for_each(|(known, number)| known.number = number);
+        let session = Session {
+            id,
+            next_epoch: EPOCH_INITIAL + 1,
+            uses_topic_ids,
+            next_number: partitions.len() as u64,
+            partitions,
+            start: 0,
+            due: Due::default(),
+        };
         let session = Arc::new(tokio::sync::Mutex::new(session));
         let opened = session.clone().try_lock_owned().expect("the new session has no other user");
         slots.insert(id, Slot { session, size, created: now, last_used: now });
@@ -231,10 +250,13 @@ impl Session {
     fn update(&mut self, mut request: Request) {
         let forgotten = std::mem::take(&mut request.forgotten_topics);
         for (key, wanted) in wanted(request) {
-            match self.partitions.entry(key) {
+            let entry = self.partitions.entry(key);
+            self.due.positions.push(entry.index());
+            match entry {
                 indexmap::map::Entry::Occupied(mut known) => known.get_mut().wanted = wanted,
                 indexmap::map::Entry::Vacant(new) => {
-                    new.insert(SessionPartition::new(wanted));
+                    new.insert(SessionPartition { number: self.next_number, ..SessionPartition::new(wanted) });
+                    self.next_number += 1;
                 }
             }
         }
@@ -256,6 +278,7 @@ impl Session {
                 }
             }
         }
+        self.due.remove(&stays);
         let mut stays = stays.into_iter();
         self.partitions.retain(|_, _| stays.next().expect("there is a flag for each partition"));
     }
