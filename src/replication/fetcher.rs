@@ -43,6 +43,8 @@ pub(super) struct Fetcher {
     session: FetchSession,
     /// The partitions to copy.
     partitions: HashMap<Key, Arc<Partition>>,
+    /// Those of them that are throttled and outside the ISR.
+    throttled: Vec<Key>,
     /// The partitions whose state may differ from the last request.
     changed: HashSet<Key>,
     /// The partitions that are not fetched before a point in time.
@@ -68,6 +70,7 @@ impl Fetcher {
             id,
             session: FetchSession::default(),
             partitions: HashMap::new(),
+            throttled: Vec::new(),
             changed: HashSet::new(),
             delayed: HashMap::new(),
             is_stale: true,
@@ -123,6 +126,9 @@ impl Fetcher {
         self.session.retain(|key| self.partitions.contains_key(key));
         self.stalls.retain(|key| self.partitions.contains_key(key));
         self.changed = self.partitions.keys().copied().collect();
+        let local = self.replication.member.membership().node_id;
+        let must_wait = |partition: &Partition| is_throttled(partition) && !partition.leadership().isr.contains(&local);
+        self.throttled = self.partitions.iter().filter(|(_, one)| must_wait(one)).map(|(key, _)| *key).collect();
         (self.is_stale, self.found_at, self.delayed) = (false, Instant::now(), HashMap::new());
     }
 
@@ -207,18 +213,14 @@ impl Fetcher {
     /// Delays throttled replicas while they exceed `follower.replication.throttled.rate`. Replicas in the ISR are exempt
     /// (`RemoteLeaderEndPoint.shouldFollowerThrottle`).
     fn throttle(&mut self) {
-        let Replication { partitions, traffic, member, .. } = &*self.replication;
+        let Replication { partitions, traffic, .. } = &*self.replication;
         let rate_max = partitions.config().copied_rate_max();
         if !rate_max.is_some_and(|rate_max| traffic.copied.exceeds(rate_max, partitions.now())) {
             return;
         }
-        let (local, until) = (member.membership().node_id, Instant::now() + RETRY_PAUSE);
-        for (key, partition) in &self.partitions {
-            if is_throttled(partition) && !partition.leadership().isr.contains(&local) {
-                self.delayed.insert(*key, until);
-                self.changed.insert(*key);
-            }
-        }
+        let until = Instant::now() + RETRY_PAUSE;
+        self.delayed.extend(self.throttled.iter().map(|key| (*key, until)));
+        self.changed.extend(&self.throttled);
     }
 
     /// Lets the next fetch report the log start offsets that were saved, and asks for the others to be saved.
