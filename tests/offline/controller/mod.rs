@@ -3,6 +3,7 @@
 mod cut_off;
 #[path = "../../support/shared/controller_kills.rs"]
 mod failpoint;
+mod fetch_sessions;
 mod forwarding;
 mod kills;
 mod operating;
