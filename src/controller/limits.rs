@@ -1,4 +1,4 @@
-//! The limits on what one request of a user may add to the metadata log.
+//! The limits on what one request of a user, or one registration, may add to the metadata log.
 //!
 //! Invariants:
 //! * a request that exceeds a limit changes nothing, and its validation fails in the same way;
@@ -14,6 +14,10 @@ use crate::types::BrokerId;
 pub(super) const RECORDS_MAX: usize = 10_000;
 /// The size of these records. They are one batch, which every node must receive in one piece.
 const RECORD_BYTES_MAX: usize = 8 << 20;
+/// The size of a node's registration. It is in every snapshot, and shares its batch with the changes of that node's partitions.
+pub(super) const REGISTRATION_BYTES_MAX: usize = 1 << 20;
+/// How many listeners, and how many log directories, a broker may register.
+pub(super) const REGISTERED_ITEMS_MAX: usize = 1000;
 /// Apache Kafka's nodes stop reading the metadata log at a longer string.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 

@@ -156,7 +156,8 @@ fn leave_isr(changes: &mut Changes<'_>, broker: BrokerId, exit: IsrExit) {
 
 /// Replicas in a directory that went offline leave the ISR. The other directories of the broker continue.
 fn remove_offline_directories(changes: &mut Changes<'_>, broker: &Broker, offline: &[Uuid]) {
-    let (lost, remaining): (Vec<Uuid>, Vec<Uuid>) = broker.log_dirs.iter().partition(|id| offline.contains(id));
+    let offline: HashSet<&Uuid> = offline.iter().collect();
+    let (lost, remaining): (Vec<Uuid>, Vec<Uuid>) = broker.log_dirs.iter().partition(|id| offline.contains(*id));
     if lost.is_empty() {
         return;
     }

@@ -134,6 +134,7 @@ impl Controller {
     pub async fn broker_registration(&self, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
         let (id, now) = (BrokerId(request.broker_id.0), self.clock.steady());
         let decided = self.answer(|image| {
+            registration::check_bounds(&request)?;
             let sessions = self.sessions(image);
             registration::check_move(image, &request, |broker| sessions.has_heartbeat(broker))?;
             registration::decide_broker(image, &self.cluster.settings, &request, |broker| sessions.is_live(broker, now))

@@ -11,6 +11,7 @@ use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::refusal::Refusal;
 use crate::controller::Decision;
+use crate::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
 use crate::controller::share_settings;
 use crate::metadata::records::{
     MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord,
@@ -64,12 +65,39 @@ pub(super) fn decide_broker(
     if known == Some(&broker) {
         return Ok((Vec::new(), epoch));
     }
+    let record = MetadataRecord::from(record);
+    check_size(image, &record)?;
     let mut changes = Changes::new(image, settings);
     if known.is_none() {
         remove_replicas(&mut changes, registered, request);
     }
     changes.push(record);
     Ok(changes.with_reply(epoch))
+}
+
+/// Checks the ID and the lengths of the lists, which later checks compare with those of other registrations.
+pub(super) fn check_bounds(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+    check_node_id(request.broker_id.0)?;
+    if request.listeners.len().max(request.log_dirs.len()) <= REGISTERED_ITEMS_MAX {
+        return Ok(());
+    }
+    let text = format!("A broker can register at most {REGISTERED_ITEMS_MAX} listeners, and as many log directories.");
+    Err(Refusal::new(ErrorCode::InvalidRegistration, text))
+}
+
+fn check_node_id(id: i32) -> Result<(), Refusal> {
+    if id >= 0 {
+        return Ok(());
+    }
+    Err(Refusal::new(ErrorCode::InvalidRegistration, format!("The node ID {id} is negative.")))
+}
+
+fn check_size(image: &ClusterImage, registration: &MetadataRecord) -> Result<(), Refusal> {
+    if registration.encode(image.metadata_version()).len() <= REGISTRATION_BYTES_MAX {
+        return Ok(());
+    }
+    let text = format!("The registration is larger than {REGISTRATION_BYTES_MAX} bytes.");
+    Err(Refusal::new(ErrorCode::InvalidRegistration, text))
 }
 
 /// Lets a broker with new addresses wait until each other one has sent a heartbeat or is fenced. In a copy of a cluster, it would otherwise
@@ -131,11 +159,12 @@ fn check_directories(image: &ClusterImage, id: BrokerId, request: &BrokerRegistr
     if directories.iter().any(|directory| directory_id::is_reserved(*directory)) {
         return refuse("Reserved directory ID in request".into());
     }
-    if directories.iter().collect::<HashSet<_>>().len() < directories.len() {
+    let distinct: HashSet<_> = directories.iter().collect();
+    if distinct.len() < directories.len() {
         return refuse("Duplicate directory ID in request".into());
     }
     for other in image.brokers.values().filter(|broker| broker.id != id) {
-        if let Some(taken) = directories.iter().find(|directory| other.log_dirs.contains(directory)) {
+        if let Some(taken) = other.log_dirs.iter().find(|directory| distinct.contains(directory)) {
             return refuse(format!("Broker {} is already registered with directory {taken}", other.id));
         }
     }
@@ -206,6 +235,7 @@ pub(super) fn decide_controller(
     image: &ClusterImage,
     request: &ControllerRegistrationRequest,
 ) -> Result<Decision<()>, Refusal> {
+    check_node_id(request.controller_id)?;
     let endpoints = request
         .listeners
         .iter()
@@ -224,5 +254,6 @@ pub(super) fn decide_controller(
     };
     let is_known = image.controllers.get(&record.controller_id) == Some(&record);
     let records: Vec<MetadataRecord> = if is_known { Vec::new() } else { vec![record.into()] };
+    records.iter().try_for_each(|record| check_size(image, record))?;
     Ok((records, ()))
 }

@@ -43,6 +43,34 @@ async fn registrations_are_rejected_with_kafkas_errors() {
 }
 
 #[tokio::test]
+async fn registrations_beyond_klamms_own_limits_are_invalid() {
+    let folder = tempfile::tempdir().unwrap();
+    let (controller, _) = controller(folder.path()).await;
+    let with_directories = |count| registration(9, 1).with_log_dirs((0..count).map(directory).collect());
+    let with_listeners = |count: usize, host_bytes: usize| {
+        let host = text(&"h".repeat(host_bytes));
+        let listener = |number| Listener::default().with_name(text(&format!("L{number}"))).with_host(host.clone());
+        registration(9, 1).with_listeners((0..count).map(listener).collect())
+    };
+    let before = controller.image().position;
+    for (rule, request) in [
+        ("a negative id", registration(9, 1).with_broker_id(messages::BrokerId(-1))),
+        ("1,001 directories", with_directories(1001)),
+        ("1,001 listeners", with_listeners(1001, 1)),
+        ("more than 1 MiB", with_listeners(33, 32_000)),
+    ] {
+        assert_eq!(controller.broker_registration(request).await.error_code, 119, "{rule}");
+    }
+    let long = messages::controller_registration_request::Listener::default().with_host(text(&"h".repeat(32_000)));
+    let of_controller = messages::ControllerRegistrationRequest::default();
+    for request in [of_controller.clone().with_controller_id(-1), of_controller.with_listeners(vec![long; 33])] {
+        assert_eq!(controller.controller_registration(request).await.error_code, 119);
+    }
+    assert_eq!(controller.image().position, before);
+    assert_eq!(controller.broker_registration(with_directories(1000)).await.error_code, 0);
+}
+
+#[tokio::test]
 async fn heartbeats_and_producer_ids_need_the_current_broker_epoch() {
     let folder = tempfile::tempdir().unwrap();
     let (controller, _) = controller(folder.path()).await;
