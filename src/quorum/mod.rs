@@ -32,6 +32,7 @@ mod network;
 mod node;
 mod recovery;
 mod requests;
+mod rivals;
 mod settings;
 mod start;
 mod state_machine;

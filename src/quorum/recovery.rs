@@ -6,6 +6,7 @@
 //! * partitions skip leader epochs too. Otherwise a replica that returns could have other records at the same offset and epoch;
 //! * voters are removed one at a time, because brokers of Apache Kafka accept no other change;
 //! * `quorum-state` has the time of the recovery before the log changes. It keeps the former voters out (`identity.rs`);
+//! * each member skips another number of epochs and producer ids. If two are recovered, neither takes the other's records for its own;
 //! * an interrupted recovery can be repeated.
 
 use super::QuorumConfig;
@@ -100,9 +101,10 @@ impl Recovery {
     /// A file cannot be written.
     pub fn apply(self, now: TimestampMs) -> Result<(), Error> {
         let changes = self.voter_changes()?;
+        let skips = self.skips();
         let (image, own) = (self.image().clone(), self.config.node_id);
         let OpenedFiles { stored, mut state, .. } = self.files;
-        let epoch = state.leader_epoch.max(image.position.epoch.0).saturating_add(SKIPPED_EPOCHS);
+        let epoch = state.leader_epoch.max(image.position.epoch.0).saturating_add(SKIPPED_EPOCHS.saturating_mul(skips));
         state.vote(epoch, Some(own));
         if let Some(owner) = &mut state.klamm {
             owner.recovered_at = now.0.max(owner.recovered_at.saturating_add(1));
@@ -119,7 +121,7 @@ impl Recovery {
             appended.map_err(|source| storage::Error::Io { operation: "write", path: self.folder.clone(), source })
         };
         let mut end = append(EntryPayload::Blank)?;
-        for records in skipping_records(&image, own).chunks(BATCH_RECORDS_MAX) {
+        for records in skipping_records(&image, own, skips).chunks(BATCH_RECORDS_MAX) {
             let mut batch = BatchBuilder::new(end);
             for record in records {
                 batch.append(now, None, Some(&record.encode(image.metadata_version())), &[]);
@@ -134,6 +136,13 @@ impl Recovery {
 
     fn image(&self) -> &ClusterImage {
         self.files.snapshot.replay.image()
+    }
+
+    /// How many times this node skips the epochs and producer ids: its place among the members, from 1 on.
+    fn skips(&self) -> i32 {
+        let members = self.files.snapshot.membership.membership();
+        let before = members.nodes().filter(|(id, _)| node_id(**id) < self.config.node_id).count();
+        i32::try_from(before + 1).expect("a quorum has few members")
     }
 
     /// The voters with this node, and then without one other after the other.
@@ -152,14 +161,15 @@ impl Recovery {
 }
 
 /// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.
-fn skipping_records(image: &ClusterImage, broker_id: BrokerId) -> Vec<MetadataRecord> {
-    let next_producer_id = ProducerId(image.next_producer_id.0.saturating_add(SKIPPED_PRODUCER_IDS));
+fn skipping_records(image: &ClusterImage, broker_id: BrokerId, skips: i32) -> Vec<MetadataRecord> {
+    let epochs = SKIPPED_EPOCHS.saturating_mul(skips);
+    let next_producer_id = ProducerId(image.next_producer_id.0.saturating_add(SKIPPED_PRODUCER_IDS * i64::from(skips)));
     let mut records = vec![ProducerIdsRecord { broker_id, broker_epoch: BrokerEpoch(-1), next_producer_id }.into()];
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             let mut record = partition.to_record(topic.id, index);
-            record.leader_epoch.0 = record.leader_epoch.0.saturating_add(SKIPPED_EPOCHS);
-            record.partition_epoch.0 = record.partition_epoch.0.saturating_add(SKIPPED_EPOCHS);
+            record.leader_epoch.0 = record.leader_epoch.0.saturating_add(epochs);
+            record.partition_epoch.0 = record.partition_epoch.0.saturating_add(epochs);
             records.push(record.into());
         }
     }

@@ -11,7 +11,7 @@ use super::settings::PeerSettings;
 use super::supervision::Failure;
 use super::{QuorumConfig, json_log};
 use crate::runtime::{timeout_at, with_awaited_syncs};
-use futures_util::future::join3;
+use futures_util::future::join4;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ impl Start {
         };
         tokio::select! {
             biased;
-            _ = join3(node.run_elections(), node.stay_joined(), node.maintain_members()) => {}
+            _ = join4(node.run_elections(), node.stay_joined(), node.maintain_members(), node.watch_for_later_recovery()) => {}
             () = running => {}
         }
         failure.expect_end();

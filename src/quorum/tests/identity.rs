@@ -257,3 +257,29 @@ async fn a_node_that_was_formatted_as_the_only_voter_joins_a_cluster_that_exists
     assert_eq!(names(&network.node("a1")), 2);
     network.finish().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_epochs_differ() {
+    for [earlier, later] in [["a1", "a2"], ["a2", "a1"]] {
+        let network = Network::with_cluster(&A).await;
+        for name in A {
+            network.stop(name).await;
+        }
+        for (name, time) in [(earlier, 1), (later, 2)] {
+            Recovery::read(&network.folder(name), network.identity(name)).unwrap().apply(TimestampMs(time)).unwrap();
+        }
+        let first = network.start(earlier, network.settings(earlier, &A)).await;
+        sleep(TIMEOUT * 5).await;
+        assert!(first.is_active());
+        let of_first = first.image();
+        let second = network.start(later, network.settings(later, &A)).await;
+        let of_second = second.image();
+        assert!(of_first.position.epoch.0.abs_diff(of_second.position.epoch.0) > 9000);
+        assert_ne!(of_first.next_producer_id, of_second.next_producer_id);
+        let reason = network.expect_failure(earlier).await;
+        assert!(reason.contains("has continued this cluster twice") && reason.contains(&address(later)), "{reason}");
+        assert!(timeout(TIMEOUT * 5, second.fatal()).await.is_err());
+        assert_eq!((first.image(), second.image()), (of_first, of_second));
+        network.finish().await;
+    }
+}
