@@ -4,6 +4,7 @@
 //! * `KLAMM_*` for Klamm's own keys without a name in Kafka: `KLAMM_ADMIN_LISTEN` is `listen` in `[admin]`;
 //! * `KAFKA_OPTS` may name a login configuration file;
 //! * `KAFKA_INITIAL_CONTROLLERS` lists the first controllers of a dynamic quorum, as in Bitnami's image;
+//! * `STORAGE_FORMAT_ARGS` has options of `kafka-storage.sh format` for such a quorum;
 //! * `CLUSTER_ID` is the cluster ID of a new data directory, and Bitnami's `KAFKA_CLUSTER_ID` that of a new cluster.
 //!
 //! Invariant: an unknown `KAFKA_*` variable causes a warning, unless Kafka's scripts use it.
@@ -55,6 +56,8 @@ pub struct Environment {
     proposed_cluster_ids: [String; 2],
     /// The value of `KAFKA_INITIAL_CONTROLLERS`.
     pub(super) initial_controllers: String,
+    /// The value of `STORAGE_FORMAT_ARGS`.
+    pub(super) format_arguments: String,
     /// The JVM options in `KAFKA_OPTS`.
     jvm_options: String,
     /// The `KAFKA_*` and `KLAMM_*` variables whose values are not UTF-8.
@@ -164,6 +167,8 @@ impl FromIterator<(String, String)> for Environment {
                 environment.cluster_id = Some(value);
             } else if name == initial_controllers::VARIABLE {
                 environment.initial_controllers = value;
+            } else if name == initial_controllers::FORMAT_VARIABLE {
+                environment.format_arguments = value;
             } else if let Some(index) = PROPOSED_CLUSTER_IDS.iter().position(|known| *known == name) {
                 environment.proposed_cluster_ids[index] = value;
             } else if name == JVM_OPTIONS {

@@ -5,13 +5,14 @@
 use super::BrokerConfig;
 use super::assignment::Assignment;
 use super::broker_table::setting;
-use super::error::{Error, Place};
+use super::error::{Error, Place, Warning};
 use super::settings::Settings;
-use super::voters::{self, parse_voters};
+use super::voters::{self, VOTERS, parse_voters};
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 
 pub(super) const VARIABLE: &str = "KAFKA_INITIAL_CONTROLLERS";
+pub(super) const FORMAT_VARIABLE: &str = "STORAGE_FORMAT_ARGS";
 
 /// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form, or an ID is negative or repeated.
 pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
@@ -31,13 +32,66 @@ pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
 ///
 /// # Errors
 /// The list has another form.
-pub(super) fn apply(mut settings: Settings, list: &str) -> Result<Settings, Error> {
+pub(super) fn apply(settings: Settings, list: &str) -> Result<Settings, Error> {
+    apply_list(settings, list, Place::Variable(VARIABLE.into()))
+}
+
+/// Completes the settings with the options in `STORAGE_FORMAT_ARGS` that say who founds the cluster. Other options cause a warning.
+///
+/// # Errors
+/// The list of controllers is missing or has another form.
+pub(super) fn apply_format_arguments(
+    mut settings: Settings,
+    arguments: &str,
+    warnings: &mut Vec<Warning>,
+) -> Result<Settings, Error> {
+    let place = || Place::Variable(FORMAT_VARIABLE.into());
+    let mut words = arguments.split_whitespace();
+    while let Some(word) = words.next() {
+        let (option, value) = word.split_once('=').map_or((word, None), |(option, value)| (option, Some(value)));
+        match option {
+            "--initial-controllers" | "-I" => {
+                let missing = || Error::At { place: place(), message: format!("{option} needs a list of controllers") };
+                let list = value.or_else(|| words.next()).ok_or_else(missing)?;
+                settings = apply_list(settings, list.trim_matches(['"', '\'']), place())?;
+            }
+            "--standalone" | "-s" => settings = found_alone(settings, place())?,
+            "--no-initial-controllers" | "-N" => settings.only_joins |= settings.list(VOTERS).is_empty(),
+            "--ignore-formatted" | "-g" => {}
+            // Values are not shown, because they may contain passwords.
+            _ if option.starts_with('-') => {
+                let message = format!("{option} is ignored: run `klamm format` with it before the first start");
+                warnings.push(Warning { place: place(), message });
+            }
+            _ => {}
+        }
+    }
+    Ok(settings)
+}
+
+/// Makes this node the only initial voter, at the address that its controller advertises or listens on.
+fn found_alone(settings: Settings, place: Place) -> Result<Settings, Error> {
+    let settings = settings.with_both_node_ids()?;
+    let is_controller = settings.list("process.roles").iter().any(|role| role == "controller");
+    let names = settings.list("controller.listener.names");
+    let address_in = |setting: &str| {
+        settings.text(setting)?.split(',').find_map(|item| {
+            let (name, address) = item.trim().split_once("://")?;
+            names.first()?.eq_ignore_ascii_case(name).then(|| address.to_owned())
+        })
+    };
+    let own = address_in("advertised.listeners").or_else(|| address_in("listeners")).filter(|_| is_controller);
+    let Some(own) = own else { return Ok(settings) };
+    let list = format!("{}@{own}", voters::node_id(&settings));
+    apply_list(settings, &list, place)
+}
+
+fn apply_list(mut settings: Settings, list: &str, place: Place) -> Result<Settings, Error> {
     let items: Vec<String> =
         list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect();
-    if items.is_empty() || !settings.list("controller.quorum.voters").is_empty() {
+    if items.is_empty() || !settings.list(VOTERS).is_empty() {
         return Ok(settings);
     }
-    let place = Place::Variable(VARIABLE.into());
     let Some(controllers) = parse(&items) else {
         return Err(Error::At {
             place,
@@ -48,7 +102,7 @@ pub(super) fn apply(mut settings: Settings, list: &str) -> Result<Settings, Erro
     let bootstrap = "controller.quorum.bootstrap.servers";
     settings.only_joins = !controllers.contains_key(&voters::node_id(&settings));
     let (name, items): (_, Vec<String>) = if !settings.only_joins {
-        ("controller.quorum.voters", controllers.iter().map(|(id, address)| format!("{id}@{address}")).collect())
+        (VOTERS, controllers.iter().map(|(id, address)| format!("{id}@{address}")).collect())
     } else if settings.list(bootstrap).is_empty() {
         (bootstrap, controllers.into_values().collect())
     } else {
@@ -64,7 +118,7 @@ impl BrokerConfig {
     /// # Errors
     /// The node cannot join a cluster with these settings.
     pub fn only_joining(self) -> Result<BrokerConfig, Error> {
-        if self.settings.only_joins || !self.settings.list("controller.quorum.voters").is_empty() {
+        if self.settings.only_joins || !self.settings.list(VOTERS).is_empty() {
             return Ok(self);
         }
         let mut settings = self.settings.clone();
@@ -100,6 +154,31 @@ mod tests {
     }
 
     #[test]
+    fn storage_format_args_say_who_founds_the_cluster() {
+        let load = |arguments: &str| {
+            let variables = [
+                ("KAFKA_PROCESS_ROLES", "broker,controller"),
+                ("KAFKA_LISTENERS", "PLAINTEXT://:9092,CONTROLLER://:9093"),
+                ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://a:9092,CONTROLLER://a:9093"),
+                ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+                ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "b:9093"),
+                ("STORAGE_FORMAT_ARGS", arguments),
+            ];
+            let environment: Environment =
+                variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+            BrokerConfig::load_in(&environment, None, &Flags::default())
+        };
+        let voters = |arguments| load(arguments).unwrap().controller.unwrap().voters.into_values().collect::<Vec<_>>();
+        assert_eq!(voters("--initial-controllers 1@a:9093:dir,2@b:9093:dir"), ["a:9093", "b:9093"]);
+        assert_eq!(voters("-g --initial-controllers='1@a:9093:dir,2@b:9093:dir'"), ["a:9093", "b:9093"]);
+        assert_eq!(voters("--standalone"), ["a:9093"]);
+        assert_eq!(load("--no-initial-controllers").unwrap().controller.unwrap().bootstrap, ["b:9093"]);
+        assert!(load("--initial-controllers").unwrap_err().to_string().starts_with("STORAGE_FORMAT_ARGS: "));
+        let warnings = format!("{:?}", load("--add-scram SCRAM-SHA-256=[name=a,password=sesame]").unwrap().warnings);
+        assert!(warnings.contains("--add-scram is ignored") && !warnings.contains("sesame"), "{warnings}");
+    }
+
+    #[test]
     fn a_controller_that_is_not_initial_joins_at_a_single_address() {
         let load = |more: (&str, &str)| {
             let variables = [
@@ -114,7 +193,7 @@ mod tests {
             BrokerConfig::load_in(&environment, None, &Flags::default()).unwrap()
         };
         let unformatted = load(("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "a:9093"));
-        assert!(unformatted.controller.is_none());
+        assert!(unformatted.controller.as_ref().unwrap().bootstrap.is_empty());
         for config in [unformatted.only_joining().unwrap(), load(("KAFKA_INITIAL_CONTROLLERS", "0@a:9093:dir"))] {
             let warns = |part: &str| config.warnings.iter().any(|warning| warning.message.contains(part));
             assert!(warns("unknown setting") && !warns("no broker can join"), "{:?}", config.warnings);

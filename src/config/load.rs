@@ -73,6 +73,8 @@ impl BrokerConfig {
         providers.configure(&mut layer);
         warnings.extend(providers.resolve_layer(&mut layer)?);
         let settings = initial_controllers::apply(settings.merged_with(layer)?, &environment.initial_controllers)?;
+        let settings =
+            initial_controllers::apply_format_arguments(settings, &environment.format_arguments, &mut warnings)?;
         let mut native = file.native;
         warnings.extend(environment.set_native(&mut native)?);
         flags.set_native(&mut native)?;

@@ -12,7 +12,7 @@ use super::settings::Settings;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 
-const VOTERS: &str = "controller.quorum.voters";
+pub(super) const VOTERS: &str = "controller.quorum.voters";
 
 /// Parses a list of `ID@HOST:PORT`.
 ///
