@@ -49,7 +49,7 @@ pub(super) async fn open(
     let mut registration = registration(config, listeners);
     advertise_voter_address(config, settings, &mut registration.endpoints);
     let others = Arc::new(OtherControllers::new(node_id, settings, QUORUM_MESSAGE));
-    let mut peers = peer_settings(config, &registration.endpoints, others.clone(), listeners).await;
+    let mut peers = peer_settings(config, &registration.endpoints, others.clone(), listeners).await?;
     let Identity { mut directory, quorum_config, stored } =
         Starting { config, disk: &disk, peers: &peers, listeners }.identify().await?;
     let cluster_id = quorum_config.cluster_id.clone();

@@ -2,19 +2,18 @@
 //!
 //! Invariant: the addresses that `klamm format` has stored count only until the node has joined, because a copy has them too.
 
+use super::Error;
+use super::bootstrap_address::{Plan, expect_no_other_controller, find_others};
 use super::controller_identity::stored_state;
 use super::listeners::Opened;
 use super::other_controllers::OtherControllers;
 use super::unopened_controller::{Delay, respond_during};
-use crate::config::{BrokerConfig, ControllerConfig, Protocol};
+use crate::config::{BrokerConfig, ControllerConfig};
 use crate::metadata::Endpoint;
 use crate::quorum::{self, PeerSettings, VoterEndpoint};
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tracing::warn;
-
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lets the only controller advertise its address in `controller.quorum.voters`, as each of several does, unless another one is set.
 pub(super) fn advertise_voter_address(config: &BrokerConfig, settings: &ControllerConfig, endpoints: &mut [Endpoint]) {
@@ -34,12 +33,15 @@ pub(super) fn advertise_voter_address(config: &BrokerConfig, settings: &Controll
 }
 
 /// The place of this controller among the others. It has these `endpoints`.
+///
+/// # Errors
+/// Its settings name an existing cluster, which it cannot join without `listeners`.
 pub(super) async fn peer_settings(
     config: &BrokerConfig,
     endpoints: &[Endpoint],
     others: Arc<OtherControllers>,
     listeners: &[Opened],
-) -> PeerSettings {
+) -> Result<PeerSettings, Error> {
     let settings = config.controller.as_ref().expect("the node is a controller");
     let mut endpoints: Vec<_> = endpoints.iter().cloned().map(VoterEndpoint::from).collect();
     endpoints.sort_by_key(|endpoint| endpoint.name != settings.to_controllers.listener);
@@ -62,63 +64,22 @@ pub(super) async fn peer_settings(
         timeout: settings.quorum_timeout,
         transport: Some(others),
     };
-    let Some(address) = settings.single_bootstrap.as_ref().filter(|_| !listeners.is_empty()) else { return peers };
-    let resolved = resolve(address, listeners).await;
-    peers.bootstrap = resolved.others(address, settings);
-    // A broker with its own controller is standalone with Kafka's example file, whatever address that has.
-    let must_join = !settings.bootstrap.is_empty() || (config.cluster.is_none() && !resolved.others.is_empty());
-    if !peers.bootstrap.is_empty() && !must_join && !has_joined && peers.initial_voters.len() <= 1 {
+    let Some(bootstrap) = &config.single_bootstrap else { return Ok(peers) };
+    if listeners.is_empty() {
+        return expect_no_other_controller(config).await.map(|()| peers);
+    }
+    let others = find_others(config, bootstrap).await;
+    peers.bootstrap = others.addresses;
+    if others.plan == Plan::AskOnce {
         let found = respond_during(listeners, Delay::Asking, quorum::ask_cluster_id(config.node_id, &peers)).await;
         if found.is_none_or(|found| config.cluster_id.as_ref().is_some_and(|wanted| *wanted != found)) {
             warn!(
-                peer = address,
-                "no other controller of this cluster responds at controller.quorum.bootstrap.servers; founding a new cluster. To wait \
-                 for that controller instead, set controller.quorum.auto.join.enable=true and empty the data directory"
+                peer = bootstrap.address,
+                "no other controller of this cluster responds at controller.quorum.bootstrap.servers; founding a new cluster as its \
+                 only voter"
             );
             peers.bootstrap.clear();
         }
     }
-    peers
-}
-
-/// What the only address in `controller.quorum.bootstrap.servers` stands for.
-#[derive(Default)]
-struct Resolved {
-    has_this_node: bool,
-    others: Vec<SocketAddr>,
-}
-
-impl Resolved {
-    /// The addresses at which other controllers may be.
-    fn others(&self, address: &str, settings: &ControllerConfig) -> Vec<String> {
-        if self.has_this_node && self.others.is_empty() {
-            return Vec::new();
-        }
-        // A name for all controllers may always lead to this one. With TLS, certificates are valid only for the name.
-        let needs_numbers = self.has_this_node
-            && matches!(settings.to_controllers.protocol, Protocol::Plaintext | Protocol::SaslPlaintext);
-        let numbers = self.others.iter().filter(|_| needs_numbers).map(ToString::to_string);
-        numbers.chain([address.to_owned()]).collect()
-    }
-}
-
-async fn resolve(address: &str, listeners: &[Opened]) -> Resolved {
-    if listeners.iter().any(|listener| listener.bound.advertised == address) {
-        return Resolved { has_this_node: true, others: Vec::new() };
-    }
-    let Ok(Ok(found)) = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(address)).await else {
-        return Resolved::default();
-    };
-    let is_local = |found: &SocketAddr| found.ip().is_loopback() || UdpSocket::bind((found.ip(), 0)).is_ok();
-    let is_bound = |found: &SocketAddr| {
-        let mut bound = listeners.iter().map(|listener| listener.bound.address);
-        bound.any(|bound| {
-            bound == *found || (bound.ip().is_unspecified() && bound.port() == found.port() && is_local(found))
-        })
-    };
-    let mut others: Vec<SocketAddr> = found.collect();
-    let has_this_node = others.iter().any(is_bound);
-    // A name of this machine has an address for each version of IP, and perhaps for each interface.
-    others.retain(|found| !has_this_node || !is_local(found));
-    Resolved { has_this_node, others }
+    Ok(peers)
 }

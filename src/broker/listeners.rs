@@ -49,7 +49,7 @@ pub(super) async fn bind(
     config: &BrokerConfig,
     listener_security: &[Arc<ListenerSecurity>],
 ) -> Result<(Vec<Opened>, Vec<Opened>), Error> {
-    let host_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let host_name = host_name();
     let (mut listeners, mut for_nodes) = (Vec::new(), Vec::new());
     for (wanted, security) in config.listeners.iter().zip(listener_security) {
         let is_of_own_controller = wanted.is_for_controllers && config.cluster.is_some();
@@ -71,6 +71,11 @@ pub(super) async fn bind(
         if is_of_own_controller { for_nodes.push(opened) } else { listeners.push(opened) }
     }
     Ok((listeners, for_nodes))
+}
+
+/// The name that a listener on all addresses advertises by default.
+pub(super) fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// Opens the admin listener. If its address is in use and was not configured explicitly, the broker starts without it.

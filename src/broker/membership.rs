@@ -10,8 +10,8 @@ use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::controller::BrokerRegistration;
 use crate::kraft::{
-    ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog, describe_controllers,
-    refusal_of_brokers,
+    CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog,
+    describe_controllers, refusal_of_brokers,
 };
 use crate::metadata::Replay;
 use crate::quorum::{self, Quorum, QuorumConfig};
@@ -22,13 +22,11 @@ use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use std::collections::HashSet;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 /// The timeout of requests to a controller.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a standalone broker waits for a controller that may not exist.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Keeps a standalone broker standalone unless `process.roles` is set. In earlier versions, the addresses of controllers had no effect on
@@ -120,7 +118,7 @@ fn has_never_joined(config: &BrokerConfig, directory: &DataDirectory) -> Result<
         && StoredMetadata::read(&config.metadata_folder()).is_ok_and(is_empty))
 }
 
-fn connection_settings(config: &BrokerConfig, way: &OutgoingConfig) -> Settings {
+pub(super) fn connection_settings(config: &BrokerConfig, way: &OutgoingConfig) -> Settings {
     Settings::of_broker(format!("broker-{}", config.node_id), REQUEST_TIMEOUT, way)
 }
 
@@ -174,21 +172,6 @@ fn controller_addresses(config: &BrokerConfig, cluster: &ClusterConfig) -> Vec<S
     voters.chain(&own.bootstrap).cloned().collect()
 }
 
-/// Checks that a standalone broker with a new data directory does not found a cluster beside the one that its settings name.
-///
-/// # Errors
-/// A controller responds at its bootstrap address.
-pub(super) async fn expect_no_other_controller(config: &BrokerConfig) -> Result<(), Error> {
-    let Some((address, way)) = &config.other_controller else { return Ok(()) };
-    let settings = connection_settings(config, way);
-    let Ok(Ok(cluster_id)) = timeout(PROBE_TIMEOUT, fetch_cluster_id(address, &settings)).await else { return Ok(()) };
-    Err(Error::Cluster(format!(
-        "a controller of cluster {cluster_id} runs at {address} (controller.quorum.bootstrap.servers), but this node would found another \
-         cluster, because its controller's listener is not protected. To join in a private network, set \
-         controller.quorum.auto.join.enable=true; to run alone, remove the address"
-    )))
-}
-
 /// Asks the controllers for the cluster ID, for a new data directory. Retries until one responds.
 async fn find_cluster_id(controllers: &[String], settings: &Settings) -> Result<ClusterId, Error> {
     let (mut repeated_errors, mut brokers) = (RepeatedErrors::default(), HashSet::new());
@@ -206,7 +189,7 @@ async fn find_cluster_id(controllers: &[String], settings: &Settings) -> Result<
                     }
                 }
                 Err(error) if repeated_errors.is_new(&error) => {
-                    warn!(%error, "waiting for a controller");
+                    warn!(%error, "waiting for a controller. {CLOSED_LISTENER}");
                 }
                 Err(error) => debug!(%error, "controller does not respond"),
             }
@@ -215,7 +198,7 @@ async fn find_cluster_id(controllers: &[String], settings: &Settings) -> Result<
     }
 }
 
-async fn fetch_cluster_id(address: &str, settings: &Settings) -> Result<ClusterId, client::Error> {
+pub(super) async fn fetch_cluster_id(address: &str, settings: &Settings) -> Result<ClusterId, client::Error> {
     let mut connection = Connection::open(address, settings).await?;
     let answer = describe_controllers(&mut connection).await?;
     let what = match answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {

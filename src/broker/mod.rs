@@ -16,6 +16,7 @@
 //! * a broker accepts no connection before all its partitions accept appends;
 //! * if a background task fails, the whole broker fails ([`Broker::failed`]). It never continues partially.
 
+mod bootstrap_address;
 mod builder;
 mod certificates;
 mod cluster_controller;

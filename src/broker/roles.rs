@@ -10,8 +10,8 @@ use super::listeners::{Opened, registration};
 use super::own_controller::OwnController;
 use super::supervisor::Supervisor;
 use super::{
-    Error, cluster_controller, controller, initial_metadata, membership, new_cluster_id, open_directory, takeover,
-    users,
+    Error, bootstrap_address, cluster_controller, controller, initial_metadata, membership, new_cluster_id,
+    open_directory, takeover, users,
 };
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, Controller};
@@ -114,7 +114,7 @@ impl Node<'_> {
             return Err(Error::OfController { path: config.data_dir.clone() });
         }
         if matches!(Quorum::find(&config.metadata_folder())?, Found::Nothing) {
-            membership::expect_no_other_controller(config).await?;
+            bootstrap_address::expect_no_other_controller(config).await?;
         }
         let cluster_id = cluster_id.unwrap_or_else(|| new_cluster_id(config));
         directory.release_startup_reserve()?;

@@ -15,6 +15,7 @@ use super::listener::Listener;
 use super::log::LogConfig;
 use super::roles::ControllerConfig;
 use super::settings::Settings;
+use super::single_bootstrap::SingleBootstrap;
 use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -62,8 +63,8 @@ pub struct BrokerConfig {
     pub cluster: Option<ClusterConfig>,
     /// How the node controls a cluster. `None`: a broker.
     pub controller: Option<ControllerConfig>,
-    /// The address at which a standalone broker's settings may name the controller of an existing cluster, and how to connect to it.
-    pub(crate) other_controller: Option<(String, super::OutgoingConfig)>,
+    /// The only bootstrap address of a node with a listener for controllers in its settings.
+    pub(crate) single_bootstrap: Option<SingleBootstrap>,
     /// The cluster ID for a new data directory. `None`: a generated one.
     pub cluster_id: Option<ClusterId>,
     /// The ID of a cluster that this node founds. Unlike `cluster_id`, it does not keep the node from joining a cluster with another one.

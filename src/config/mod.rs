@@ -59,6 +59,7 @@ mod security;
 mod setting;
 mod settings;
 mod share_settings;
+mod single_bootstrap;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -117,6 +118,7 @@ pub use setting::{Disposition, InvalidConfig, Setting, Update, Visibility};
 pub use share_settings::{
     Backoff, DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
 };
+pub(crate) use single_bootstrap::SingleBootstrap;
 pub use text::read as read_text;
 pub use throttles::Throttled;
 pub use tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};

@@ -1,8 +1,8 @@
 //! The controller in the process of a broker, if other nodes can reach it.
 //!
 //! Invariants:
-//! * unless other controllers are configured, its listener is open only on loopback addresses or with authentication, because its clients
-//!   control the whole cluster;
+//! * its clients control the whole cluster. So a listener that strangers can use is open only if the settings ask for other nodes: they
+//!   name other controllers, or give the only one an address that is not a loopback one while a listener for clients is unprotected too;
 //! * a configuration that starts a standalone broker never fails because of this listener. The broker runs without it, and warns.
 //!
 //! Source: `KafkaConfig.validateValues`, for `process.roles=broker,controller`.
@@ -11,7 +11,6 @@ use super::cluster::{self, ClusterConfig};
 use super::error::Error;
 use super::listener::{HostPort, Listener};
 use super::node_listeners::{ListenersFor, listeners};
-use super::outgoing::OutgoingConfig;
 use super::roles::{self, ControllerConfig};
 use super::settings::Settings;
 use super::tls_config::ClientAuth;
@@ -21,6 +20,7 @@ use super::voters;
 const IN_PRIVATE_NETWORK: &str = "This node also joins no other one. To form a cluster in a private network, set \
     process.roles=broker,controller, controller.quorum.auto.join.enable=true, and controller.quorum.bootstrap.servers to the address of \
     the first controller";
+const WITHOUT_OTHERS: &str = "If no other node shall join, listen on localhost";
 
 /// The settings of such a broker, besides those of a standalone one.
 #[derive(Debug)]
@@ -31,6 +31,8 @@ pub(super) struct OwnController {
     pub(super) cluster: ClusterConfig,
     /// How the controller treats them.
     pub(super) controller: ControllerConfig,
+    /// Whether these settings take effect. Otherwise, the broker is a standalone one.
+    pub(super) is_open: bool,
 }
 
 /// The settings for other nodes, if there is a listener for them, and a warning about that listener.
@@ -51,21 +53,28 @@ pub(super) fn read(
         let own = read?.ok_or_else(|| settings.invalid("controller.quorum.bootstrap.servers", reason))?;
         return Ok((Some(own), risk.map(|risk| format!("{risk}. Keep the port private, or {advice}"))));
     }
-    let reason = match (read, risk) {
-        (Ok(own), None) => return Ok((own, None)),
-        (Ok(_), Some(risk)) => format!("{risk}. Listen on localhost, or {advice}. {IN_PRIVATE_NETWORK}"),
-        (Err(error), _) => error.to_string(),
+    let closed = |reason: String| {
+        Some(format!("started without the controller's listener, so that no broker can join: {reason}"))
     };
-    Ok((None, Some(format!("started without the controller's listener, so that no broker can join: {reason}"))))
+    Ok(match (read, risk) {
+        (Ok(own), None) => (own, None),
+        (Ok(own), Some(risk)) if has_public_address(settings) && !for_clients.iter().all(is_protected) => {
+            (own, Some(format!("{risk}. Keep the port private, or {advice}. {WITHOUT_OTHERS}")))
+        }
+        (Ok(own), Some(risk)) => {
+            let reason = format!("{risk}. Listen on localhost, or {advice}. {IN_PRIVATE_NETWORK}");
+            (own.map(|own| OwnController { is_open: false, ..own }), closed(reason))
+        }
+        (Err(error), _) => (None, closed(error.to_string())),
+    })
 }
 
-/// For a broker that runs without its controller's listener: how to reach its only bootstrap server, if that may be another node.
-pub(super) fn other_controller(settings: &Settings, for_clients: &[Listener]) -> Option<(String, OutgoingConfig)> {
-    let OwnController { listeners, controller, .. } = read_listeners(settings, for_clients).ok()??;
-    let address = controller.single_bootstrap?;
-    let parsed = HostPort::parse(&address).ok()?;
-    let is_own = parsed.is_loopback() && listeners.iter().any(|listener| listener.bind.port == parsed.port);
-    (!is_own).then_some((address, controller.to_controllers))
+/// Whether the settings give the only controller an address for other machines.
+fn has_public_address(settings: &Settings) -> bool {
+    let voters = voters::voters(settings).unwrap_or_default().into_values();
+    let addresses = voters.chain(settings.list("controller.quorum.bootstrap.servers"));
+    let is_public = |address: HostPort| !address.host.is_empty() && !address.is_loopback() && !address.is_wildcard();
+    addresses.filter_map(|address| HostPort::parse(&address).ok()).any(is_public)
 }
 
 fn read_listeners(settings: &Settings, for_clients: &[Listener]) -> Result<Option<OwnController>, Error> {
@@ -76,7 +85,7 @@ fn read_listeners(settings: &Settings, for_clients: &[Listener]) -> Result<Optio
     let listeners = listeners(settings, ListenersFor::Controllers)?;
     let controller = roles::of_cluster(settings, &listeners)?;
     let cluster = cluster::with_others(settings, for_clients, controller.to_controllers.clone())?;
-    Ok(Some(OwnController { listeners, cluster, controller }))
+    Ok(Some(OwnController { listeners, cluster, controller, is_open: true }))
 }
 
 /// Whether strangers cannot use the listener.

@@ -12,8 +12,9 @@ use super::groups::GroupsConfig;
 use super::log::{self, LogConfig};
 use super::native_table::Native;
 use super::node_listeners::{ListenersFor, listeners};
-use super::own_controller::{self, OwnController};
+use super::own_controller;
 use super::settings::Settings;
+use super::single_bootstrap::SingleBootstrap;
 use super::{Warning, broker_table, cluster, roles, security, voters, warnings};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -46,13 +47,16 @@ impl BrokerConfig {
         let mut cluster = cluster::of_broker(&settings, &listeners)?;
         let mut controller = roles::controller(&settings, &listeners)?;
         let has_both_roles = cluster.is_none() && controller.is_none();
+        let mut single_bootstrap =
+            controller.as_ref().and_then(|controller| SingleBootstrap::read(&settings, &listeners, controller));
         let (own, about_listener) =
             if has_both_roles { own_controller::read(&settings, &listeners)? } else { (None, None) };
-        let is_closed = own.is_none() && about_listener.is_some();
-        let other_controller = is_closed.then(|| own_controller::other_controller(&settings, &listeners)).flatten();
-        if let Some(OwnController { listeners: for_nodes, cluster: with_others, controller: of_cluster }) = own {
-            listeners.extend(for_nodes);
-            (cluster, controller) = (Some(with_others), Some(of_cluster));
+        if let Some(own) = own {
+            single_bootstrap = SingleBootstrap::read(&settings, &own.listeners, &own.controller);
+            if own.is_open {
+                listeners.extend(own.listeners);
+                (cluster, controller) = (Some(own.cluster), Some(own.controller));
+            }
         }
         let log = LogConfig::of_broker(&settings).map_err(|error| Error::Together(error.to_string()))?;
         let mut config = BrokerConfig {
@@ -122,7 +126,7 @@ impl BrokerConfig {
             warnings: settings.ignored(cluster.is_some() || controller.is_some()),
             cluster,
             controller,
-            other_controller,
+            single_bootstrap,
             cluster_id: None,
             proposed_cluster_id: None,
             dynamic: DynamicSettings::default(),

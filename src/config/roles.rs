@@ -29,8 +29,6 @@ pub struct ControllerConfig {
     pub voters: BTreeMap<BrokerId, String>,
     /// `controller.quorum.bootstrap.servers`, if it has several addresses or this node must join a cluster.
     pub bootstrap: Vec<String>,
-    /// The address in `controller.quorum.bootstrap.servers`, if it is the only one. It may be that of this node.
-    pub single_bootstrap: Option<String>,
     /// `controller.quorum.auto.join.enable`.
     pub joins_as_voter: bool,
     /// `controller.quorum.fetch.timeout.ms`.
@@ -102,9 +100,6 @@ pub(super) fn of_cluster(settings: &Settings, listeners: &[Listener]) -> Result<
         unclean_leader_election: settings.boolean("unclean.leader.election.enable"),
         voters: voters::voters(settings)?,
         bootstrap: voters::bootstrap(settings),
-        single_bootstrap: <[String; 1]>::try_from(settings.list("controller.quorum.bootstrap.servers"))
-            .ok()
-            .map(|[only]| only),
         joins_as_voter: settings.boolean("controller.quorum.auto.join.enable"),
         quorum_timeout: settings.duration_or_zero("controller.quorum.fetch.timeout.ms").max(QUORUM_TIMEOUT_MIN),
         to_controllers,

@@ -38,7 +38,7 @@ pub use lifecycle::BrokerState;
 pub use log_reader::LogReader;
 pub use newer_leaders::NewerLeaders;
 pub use own_controller::OwnController;
-pub use refusal::{of_brokers as refusal_of_brokers, of_features as refusal_of_features};
+pub use refusal::{CLOSED_LISTENER, of_brokers as refusal_of_brokers, of_features as refusal_of_features};
 pub use repeated_errors::RepeatedErrors;
 pub use stored_log::StoredLog;
 

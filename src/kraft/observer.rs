@@ -127,7 +127,9 @@ impl Observer {
                         Some(_) if is_new => {
                             warn!(%error, "active controller unavailable; looking for the new one")
                         }
-                        None if is_new => warn!(%error, "no active controller found; retrying"),
+                        None if is_new => {
+                            warn!(%error, "no active controller found; retrying. {}", refusal::CLOSED_LISTENER)
+                        }
                         Some(_) | None => debug!(%error, "controller unavailable"),
                     }
                     if self.controllers.active() == active {

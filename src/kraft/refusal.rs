@@ -6,6 +6,10 @@ use crate::types::BrokerId;
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::error::ParseResponseErrorCode;
 
+/// The hint for a broker that reaches no controller.
+pub const CLOSED_LISTENER: &str = "If the only controller is also a broker, check whether its log says that it started without \
+    the controller's listener";
+
 /// Why this version cannot join a cluster with the features of `image`, if it cannot. Features that Klamm lacks must be disabled first.
 pub fn of_features(image: &ClusterImage) -> Option<String> {
     let (mut missing, mut others) = (Vec::new(), Vec::new());

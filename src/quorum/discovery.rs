@@ -15,7 +15,8 @@ use tracing::warn;
 
 /// The hint for a node that has only `controller.quorum.bootstrap.servers`.
 pub(super) const NO_FOUNDER: &str = "this node has no metadata yet, and joins the controllers in controller.quorum.bootstrap.servers. If \
-    it is the first controller of a new cluster, run `klamm format --standalone` on an empty data directory";
+    it is the first controller of a new cluster, put only its own address there, or run `klamm format --standalone` on an empty data \
+    directory";
 
 /// Logs why a node is waiting, once for each reason. Short waits are normal when a cluster starts.
 pub(super) struct Waiting {

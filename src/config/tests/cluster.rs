@@ -155,6 +155,23 @@ fn a_standalone_broker_opens_its_controllers_listener_only_where_that_is_safe() 
 }
 
 #[test]
+fn the_only_controller_opens_its_listener_for_a_public_address_unless_that_exposes_a_protected_broker() {
+    let is_open = |for_clients: &str, quorum: &str| {
+        let listeners = format!("listeners=PLAINTEXT://{for_clients},CONTROL://:9093");
+        let lines = ["process.roles=broker,controller", "controller.listener.names=CONTROL", &listeners, quorum];
+        let config = from_overrides(&lines).unwrap();
+        assert!(config.warnings.iter().any(|warning| warning.message.contains("could control the cluster")));
+        config.controller.is_some()
+    };
+    assert!(is_open(":9092", "controller.quorum.voters=1@kafka:9093"));
+    assert!(is_open(":9092", "controller.quorum.bootstrap.servers=kafka:9093"));
+    assert!(!is_open("localhost:9092", "controller.quorum.voters=1@kafka:9093"));
+    for local in ["localhost", "127.0.0.1", "[::1]", "0.0.0.0", ""] {
+        assert!(!is_open(":9092", &format!("controller.quorum.voters=1@{local}:9093")), "{local}");
+    }
+}
+
+#[test]
 fn a_controller_listens_only_for_other_nodes() {
     let own =
         ["process.roles=controller", "controller.listener.names=CONTROLLER", "listeners=CONTROLLER://localhost:9093"];

@@ -212,6 +212,47 @@ fn a_node_with_an_unprotected_listener_founds_no_cluster_beside_its_bootstrap_se
     assert!(!directory.path().join(METADATA).exists());
 }
 
+/// Starts a new node with both roles and one bootstrap address. Returns when its log has this text, and it has founded no cluster.
+fn start_waiting(directory: &TempDir, listener: &str, bootstrap: &str, expected: &str) -> Child {
+    let (bootstrap, log) = (format!("controller.quorum.bootstrap.servers={bootstrap}"), directory.path().join("log"));
+    let settings = ["process.roles=broker,controller", "controller.listener.names=CONTROLLER", &bootstrap, QUICK[2]];
+    let mut command = command(&directory.path().join(DATA), &settings);
+    command.args(["--listen", &format!("CONTROLLER://{listener}")]);
+    let output = std::fs::File::create(&log).unwrap();
+    let node = Child(command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap());
+    wait_until("the node says why it waits", || std::fs::read_to_string(&log).unwrap().contains(expected));
+    assert!(!directory.path().join(METADATA).exists());
+    node
+}
+
+/// A process that is killed when the test ends.
+struct Child(std::process::Child);
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn a_new_node_with_both_roles_waits_for_a_silent_bootstrap_server() {
+    let site = Site::new(27_700);
+    let (open, closed) = (empty(), empty());
+    let _joining = start_waiting(&open, &site.controllers[1], &site.controllers[0], "put only its own address there");
+    let mut refused = start_waiting(&closed, ":0", &site.controllers[0], "the bootstrap address is not this node's");
+    let controller = start_controller(empty(), &site.controllers[0], &[]);
+    let log = |directory: &TempDir| std::fs::read_to_string(directory.path().join("log")).unwrap();
+    wait_until("the node with a listener joins", || log(&open).contains(" ready in "));
+    let cluster_of = |data: &Path| {
+        let properties = std::fs::read_to_string(data.join("meta.properties")).unwrap();
+        properties.lines().find(|line| line.starts_with("cluster.id=")).unwrap().to_owned()
+    };
+    assert_eq!(cluster_of(&open.path().join(DATA)), cluster_of(&controller.data()));
+    wait_until("the node without one exits", || refused.0.try_wait().unwrap().is_some());
+    assert!(log(&closed).contains("this node would found another cluster"), "{}", log(&closed));
+}
+
 #[test]
 fn the_only_controller_advertises_its_address_in_the_voters() {
     let voters = "controller.quorum.voters=100@controller.invalid:9093";

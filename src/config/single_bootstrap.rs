@@ -1,0 +1,30 @@
+//! The only address in `controller.quorum.bootstrap.servers` of a node with the role controller.
+
+use super::listener::Listener;
+use super::outgoing::OutgoingConfig;
+use super::roles::ControllerConfig;
+use super::settings::Settings;
+
+/// An address that may be this node's own, as in Kafka's example files, or that of a cluster to join.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SingleBootstrap {
+    /// `HOST:PORT`.
+    pub(crate) address: String,
+    /// The listeners of this node's controller, whether they are opened or not.
+    pub(crate) listeners: Vec<Listener>,
+    /// The other settings of that controller.
+    pub(crate) controller: ControllerConfig,
+}
+
+impl SingleBootstrap {
+    /// `None` unless the settings have exactly one address.
+    pub(super) fn read(settings: &Settings, listeners: &[Listener], controller: &ControllerConfig) -> Option<Self> {
+        let [address] = <[String; 1]>::try_from(settings.list("controller.quorum.bootstrap.servers")).ok()?;
+        Some(SingleBootstrap { address, listeners: listeners.to_vec(), controller: controller.clone() })
+    }
+
+    /// How to connect to the address.
+    pub(crate) fn outgoing(&self) -> &OutgoingConfig {
+        &self.controller.to_controllers
+    }
+}
