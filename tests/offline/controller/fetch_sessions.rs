@@ -8,8 +8,9 @@ use kafka_protocol::messages::fetch_request::ForgottenTopic;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, DeleteTopicsRequest, FetchRequest, FetchResponse};
 
-use crate::controller::{batch, start_broker, start_controller};
 use crate::support::broker::Broker;
+use crate::support::cluster::{CONTROLLER, Node};
+use crate::support::nodes::{batch, start_broker, write};
 use crate::support::random::Random;
 use crate::support::raw::Client;
 use crate::support::requests::{
@@ -19,7 +20,6 @@ use crate::support::requests::{
 const VERSION: i16 = 12;
 const PARTITIONS: i32 = 12;
 const CONSUMER: i32 = -1;
-const PATIENT: &str = "broker.session.timeout.ms=600000";
 
 /// A partition of a session, as KIP-227 describes the broker's state.
 struct Entry {
@@ -145,9 +145,8 @@ fn delete_records(client: &mut Client, topic: &Topic, index: i32, offset: i64) {
 fn consumers_and_followers_get_the_responses_of_a_read_of_all_partitions() {
     let mut random = Random::seeded();
     // The test takes the place of broker 2, which stays in the ISR.
-    let controller = start_controller(tempfile::tempdir().unwrap(), "127.0.0.1:0", &[PATIENT]);
-    let bootstrap = format!("controller.quorum.bootstrap.servers={}", controller.address());
-    let leader = Broker::start_ours(&["process.roles=broker", &bootstrap, "replica.lag.time.max.ms=600000"]);
+    let controller = Node::controller(CONTROLLER, "127.0.0.1:0").set(["broker.session.timeout.ms=600000"]).start();
+    let leader = Node::broker(1, controller.address()).set(["replica.lag.time.max.ms=600000"]).start();
     let mut follower = start_broker(2, controller.address());
     let mut client = Client::connect(leader.address());
     let name = new_name();
@@ -158,7 +157,7 @@ fn consumers_and_followers_get_the_responses_of_a_read_of_all_partitions() {
     assert_eq!(client.call(&request, 7).topics[0].error_code, 0);
     let topic = Topic { id: wait_until_led(&mut client, &name).topic_id, name };
     // Each partition is open on the leader before the comparison begins.
-    crate::controller::write(&[&leader], &topic, "first");
+    write(&[&leader], &topic, "first");
     follower.kill();
 
     let mut readers = [CONSUMER, 2].map(|replica_id| Reader::new(&leader, &topic, replica_id, PARTITIONS));

@@ -237,11 +237,11 @@ impl Drop for Child {
 
 #[test]
 fn a_new_node_with_both_roles_waits_for_a_silent_bootstrap_server() {
-    let site = Site::new(27_700);
+    let [first, second] = [(); 2].map(|()| reserve_address());
     let (open, closed) = (empty(), empty());
-    let _joining = start_waiting(&open, &site.controllers[1], &site.controllers[0], "put only its own address there");
-    let mut refused = start_waiting(&closed, ":0", &site.controllers[0], "the bootstrap address is not this node's");
-    let controller = start_controller(empty(), &site.controllers[0], &[]);
+    let _joining = start_waiting(&open, &second, &first, "put only its own address there");
+    let mut refused = start_waiting(&closed, ":0", &first, "the bootstrap address is not this node's");
+    let controller = start_controller(empty(), &first, &[]);
     let log = |directory: &TempDir| std::fs::read_to_string(directory.path().join("log")).unwrap();
     wait_until("the node with a listener joins", || log(&open).contains(" ready in "));
     let cluster_of = |data: &Path| {
