@@ -235,13 +235,15 @@ impl Cluster {
     /// # Errors
     /// The topic does not exist.
     pub async fn current_topic(&mut self, name: &str) -> Result<MetadataResponseTopic, Error> {
-        let topic = self.topic_metadata(name, IfMissing::Fail).await?;
-        // The topic itself has this error only while it is being created.
-        if topic.error_code == ErrorCode::LeaderNotAvailable.code() {
-            return self.topic(name, IfMissing::Fail).await;
-        }
-        check(topic.error_code, None, format!("topic {name}"))?;
-        Ok(topic)
+        self.existing_topic(name, IfMissing::Fail).await
+    }
+
+    /// Fetches a topic's metadata, once the topic is created. Partitions may have no leader.
+    ///
+    /// # Errors
+    /// The topic does not exist.
+    pub async fn existing_topic(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
+        self.await_topic(name, if_missing, |topic| topic.error_code).await
     }
 
     async fn topic_metadata(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
@@ -254,11 +256,24 @@ impl Cluster {
     /// # Errors
     /// The topic does not exist, or its partitions have no leaders before the timeout.
     pub async fn topic(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
+        let first_error = |topic: &MetadataResponseTopic| {
+            let codes = topic.partitions.iter().map(|partition| partition.error_code);
+            Some(topic.error_code).into_iter().chain(codes).find(|code| is_unusable(*code)).unwrap_or(0)
+        };
+        self.await_topic(name, if_missing, first_error).await
+    }
+
+    /// Fetches a topic's metadata until `error_of` no longer returns an error that passes.
+    async fn await_topic(
+        &mut self,
+        name: &str,
+        if_missing: IfMissing,
+        error_of: fn(&MetadataResponseTopic) -> i16,
+    ) -> Result<MetadataResponseTopic, Error> {
         let deadline = Instant::now() + self.settings.timeout;
         loop {
             let topic = self.topic_metadata(name, if_missing).await?;
-            let codes = topic.partitions.iter().map(|partition| partition.error_code);
-            let code = Some(topic.error_code).into_iter().chain(codes).find(|code| is_unusable(*code)).unwrap_or(0);
+            let code = error_of(&topic);
             let is_being_created = if_missing == IfMissing::Create && code == ErrorCode::UnknownTopicOrPartition.code();
             let is_pending = is_being_created || code == ErrorCode::LeaderNotAvailable.code();
             if !is_pending || Instant::now() >= deadline {

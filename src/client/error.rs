@@ -108,6 +108,17 @@ impl From<Refused> for Error {
 }
 
 impl Error {
+    /// The error for a partition without a leader.
+    pub fn no_leader(topic: &str, partition: i32) -> Error {
+        Refused { what: format!("{topic}-{partition}"), code: ErrorCode::LeaderNotAvailable.code(), message: None }
+            .into()
+    }
+
+    /// Whether the error says that a partition has no leader.
+    pub fn is_no_leader(&self) -> bool {
+        self.code() == Some(ErrorCode::LeaderNotAvailable.code())
+    }
+
     /// Kafka's error code, if a broker returned one.
     pub fn code(&self) -> Option<i16> {
         match self {
@@ -143,6 +154,7 @@ fn hint(code: i16) -> Option<&'static str> {
     use ErrorCode::*;
     Some(match code.err()? {
         UnknownTopicOrPartition | UnknownTopicId => "To list all topics, run `klamm topic list`",
+        LeaderNotAvailable => "To find the cause, run `klamm cluster health`",
         RequestTimedOut => "The broker or its disk is slow, or too few replicas are in sync",
         MessageTooLarge => "To allow larger records, run `klamm topic alter TOPIC -c max.message.bytes=…`",
         CoordinatorLoadInProgress | CoordinatorNotAvailable | NotCoordinator => {

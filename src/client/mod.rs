@@ -8,6 +8,7 @@
 
 mod cluster;
 mod connection;
+mod epochs;
 mod error;
 mod groups;
 mod library_settings;
@@ -24,6 +25,7 @@ mod tls;
 
 pub use cluster::{Cluster, Destination, IfMissing, address};
 pub use connection::{Connection, Sent};
+pub use epochs::{epoch_end, epoch_end_request};
 pub use error::{DamagedBatch, Error, Refused, check};
 pub use groups::Committer;
 pub use member::{Member, MemberState};

@@ -1,7 +1,6 @@
 //! Start offsets, end offsets and offsets by timestamp (ListOffsets).
 
 use super::{Cluster, Destination, Error, Isolation, Partition, check, topic_name};
-use crate::wire::ErrorCode;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use std::collections::{BTreeMap, HashMap};
@@ -36,7 +35,7 @@ impl Cluster {
         for ((topic, partition), moment) in &places {
             let leader = leaders.get(&(topic.clone(), *partition)).copied().unwrap_or(-1);
             if leader < 0 && leaders.contains_key(&(topic.clone(), *partition)) {
-                check(ErrorCode::LeaderNotAvailable.code(), None, format!("{topic}-{partition}"))?;
+                return Err(Error::no_leader(topic, *partition));
             }
             if leader < 0 {
                 return Err(Error::Usage(format!("partition {partition} of {topic} does not exist")));
@@ -79,7 +78,10 @@ impl Cluster {
     }
 
     /// The leaders of all partitions in the topics of `partitions`; −1 for none.
-    pub(super) async fn leaders(
+    ///
+    /// # Errors
+    /// A topic does not exist.
+    pub async fn leaders(
         &mut self,
         partitions: impl Iterator<Item = &Partition>,
     ) -> Result<HashMap<Partition, i32>, Error> {

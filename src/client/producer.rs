@@ -5,8 +5,8 @@
 //!   twice;
 //! * failed batches are retried until [`Settings::delivery_timeout`](super::Settings);
 //! * at most a few megabytes are buffered;
-//! * a record with a key goes to the same partition as with the Java clients. Records without a key go to one partition, which changes with
-//!   each flush.
+//! * a record with a key goes to the same partition as with the Java clients. Records without a key go to one partition with a leader,
+//!   which changes with each flush.
 
 use super::cluster::IfMissing;
 use super::{Cluster, Destination, Error, check, topic_name};
@@ -135,7 +135,7 @@ impl Producer {
         let partition = match (message.partition, message.key) {
             (Some(partition), _) => partition,
             (None, Some(key)) => partition_of(key, self.leaders.len()).0,
-            (None, None) => (self.keyless % self.leaders.len().max(1)) as i32,
+            (None, None) => self.keyless_partition(),
         };
         if usize::try_from(partition).ok().is_none_or(|at| at >= self.leaders.len()) {
             return Err(Error::Usage(format!(
@@ -168,6 +168,13 @@ impl Producer {
             self.flush(cluster).await?;
         }
         Ok(())
+    }
+
+    /// The next partition with a leader, if there is any.
+    fn keyless_partition(&self) -> i32 {
+        let count = self.leaders.len();
+        let led = (0..count).map(|step| (self.keyless + step) % count).find(|at| self.leaders[*at] >= 0);
+        led.unwrap_or(0) as i32
     }
 
     /// Sends all buffered records and waits until they are acknowledged.
@@ -232,6 +239,7 @@ impl Producer {
             let data = PartitionProduceData::default().with_index(*partition).with_records(Some(batch.build()));
             by_leader.entry(self.leader(*partition)?).or_default().push(data);
         }
+        let offline = by_leader.remove(&-1).and_then(|partitions| partitions.first().map(|data| data.index));
         let mut refused = Ok(());
         for (leader, partitions) in by_leader {
             let indexes: Vec<i32> = partitions.iter().map(|data| data.index).collect();
@@ -265,7 +273,12 @@ impl Producer {
                 }
             }
         }
-        refused
+        match offline {
+            Some(index) if refused.as_ref().err().is_none_or(is_out_of_order) => {
+                Err(Error::no_leader(&self.topic, index))
+            }
+            Some(_) | None => refused,
+        }
     }
 
     /// The ID of a partition's leader.
@@ -282,7 +295,7 @@ impl Producer {
     }
 
     async fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
-        let topic = cluster.topic(&self.topic, IfMissing::Create).await?;
+        let topic = cluster.existing_topic(&self.topic, IfMissing::Create).await?;
         self.leaders = vec![-1; topic.partitions.len()];
         for partition in topic.partitions {
             if let Some(leader) = self.leaders.get_mut(partition.partition_index as usize) {

@@ -5,13 +5,13 @@
 //!   records of aborted transactions;
 //! * the checksum of each batch is verified before any of its records is returned;
 //! * a slow consumer limits fetching, so at most a few responses are buffered;
-//! * if a leader moved or failed, the reader looks for the new one for at most the client's timeout.
+//! * if a leader moved or failed, the reader looks for the new one for at most the client's timeout, and reads the other partitions
+//!   meanwhile.
 
 use super::Partition;
 use super::{Cluster, Connection, DamagedBatch, Error, Isolation, check, topic_name};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed, RecordView, TransactionEnd};
 use crate::types::Offset;
-use crate::wire::ErrorCode;
 use bytes::Bytes;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -22,7 +22,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout_at};
 
 const WAIT_MAX_MS: i32 = 500;
 const PARTITION_BYTES_MAX: i32 = 4 << 20;
@@ -30,6 +30,8 @@ const RESPONSE_BYTES_MAX: i32 = 32 << 20;
 /// The number of chunks that are buffered for the consumer.
 const CHUNKS_MAX: usize = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// A shorter search for a leader is normal, and is not reported.
+const QUIET_TIME: Duration = Duration::from_secs(1);
 
 /// Reads partitions.
 #[derive(Debug)]
@@ -43,7 +45,21 @@ pub struct Reader {
     fetchers: JoinSet<()>,
     /// Partitions that no task fetches, because their leader is unknown.
     without_leader: BTreeSet<Partition>,
+    /// When to look for their leaders again.
+    retry_at: Instant,
+    /// Set while that fails.
+    search: Option<Search>,
+    outlasts_outages: bool,
+    on_wait: fn(&Error),
     isolation: Isolation,
+}
+
+/// A search for leaders that has failed so far.
+#[derive(Debug)]
+struct Search {
+    deadline: Instant,
+    /// `None` after the report.
+    report_at: Option<Instant>,
 }
 
 /// A message from a fetch task.
@@ -73,14 +89,37 @@ impl Reader {
     /// Starts to read partitions from these offsets.
     ///
     /// # Errors
-    /// The leader of a partition is unknown or does not respond.
+    /// A partition does not exist, or may not be read.
     pub async fn new(cluster: &mut Cluster, positions: HashMap<Partition, i64>) -> Result<Reader, Error> {
         let (sender, events) = mpsc::channel(CHUNKS_MAX);
         let without_leader = positions.keys().cloned().collect();
         let isolation = cluster.settings().isolation;
-        let mut reader = Reader { positions, events, sender, fetchers: JoinSet::new(), without_leader, isolation };
+        let mut reader = Reader {
+            positions,
+            events,
+            sender,
+            fetchers: JoinSet::new(),
+            without_leader,
+            retry_at: Instant::now(),
+            search: None,
+            outlasts_outages: false,
+            on_wait: |_| {},
+            isolation,
+        };
         reader.find_leaders(cluster).await?;
         Ok(reader)
+    }
+
+    /// Sets a callback for delays. It is called once for each search for a leader that takes long, with the error that causes retries.
+    #[must_use]
+    pub fn on_wait(mut self, on_wait: fn(&Error)) -> Reader {
+        self.on_wait = on_wait;
+        self
+    }
+
+    /// Waits without a time limit for partitions of which the cluster says that they have no leader.
+    pub fn outlast_outages(&mut self) {
+        self.outlasts_outages = true;
     }
 
     /// Also reads these partitions, from the next call of [`next`](Reader::next) on.
@@ -104,10 +143,16 @@ impl Reader {
     /// A partition cannot be read.
     pub async fn next(&mut self, cluster: &mut Cluster) -> Result<Chunk, Error> {
         loop {
-            if !self.without_leader.is_empty() {
+            if Instant::now() >= self.retry_at {
                 self.find_leaders(cluster).await?;
             }
-            match self.events.recv().await.expect("the reader itself keeps a sender") {
+            let event = if self.without_leader.is_empty() {
+                self.events.recv().await
+            } else {
+                let Ok(event) = timeout_at(self.retry_at, self.events.recv()).await else { continue };
+                event
+            };
+            match event.expect("the reader itself keeps a sender") {
                 Event::Read(chunk) => {
                     self.positions.insert(chunk.partition.clone(), chunk.next_offset);
                     return Ok(chunk);
@@ -115,22 +160,34 @@ impl Reader {
                 Event::LeaderLost(partitions) => {
                     self.without_leader.extend(partitions.into_iter().filter(|lost| self.positions.contains_key(lost)));
                     // The election of a new leader takes a moment.
-                    sleep(RETRY_PAUSE).await;
+                    self.retry_at = Instant::now() + RETRY_PAUSE;
                 }
                 Event::Failed(error) => return Err(error),
             }
         }
     }
 
+    /// Makes one attempt. Fails only if another one cannot succeed, or if the time is up.
     async fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
-        let since = Instant::now();
-        while !self.without_leader.is_empty() {
-            let Err(error) = self.start_fetchers(cluster).await else { continue };
-            if !error.is_retriable() || since.elapsed() > cluster.settings().timeout {
-                return Err(error);
-            }
-            sleep(RETRY_PAUSE).await;
+        let began = Instant::now();
+        let started = if self.without_leader.is_empty() { Ok(()) } else { self.start_fetchers(cluster).await };
+        let Err(error) = started else {
+            self.search = None;
+            return Ok(());
+        };
+        let now = Instant::now();
+        let deadline = began + cluster.settings().timeout;
+        let search = self.search.get_or_insert(Search { deadline, report_at: Some(now + QUIET_TIME) });
+        if self.outlasts_outages && error.is_no_leader() {
+            search.deadline = deadline;
         }
+        if !error.is_retriable() || now > search.deadline {
+            return Err(error);
+        }
+        if search.report_at.take_if(|at| *at <= now).is_some() {
+            (self.on_wait)(&error);
+        }
+        self.retry_at = now + RETRY_PAUSE;
         Ok(())
     }
 
@@ -145,20 +202,25 @@ impl Reader {
             for found in topic.partitions {
                 let partition = (name.clone(), found.partition_index);
                 if self.without_leader.contains(&partition) {
-                    if found.leader_id.0 < 0 {
-                        let code = ErrorCode::LeaderNotAvailable.code();
-                        check(code, None, format!("partition {} of {name}", found.partition_index))?;
-                    }
                     let from = self.positions[&partition];
-                    by_leader.entry(found.leader_id.0).or_default().insert(partition, from);
+                    by_leader.entry(found.leader_id.0.max(-1)).or_default().insert(partition, from);
                 }
             }
         }
+        let offline = by_leader.remove(&-1).unwrap_or_default();
+        let mut started = offline.keys().min().map_or(Ok(()), |(topic, index)| Err(Error::no_leader(topic, *index)));
         for (leader, positions) in by_leader {
-            let connection = cluster.take_connection(leader).await?;
+            let connection = match cluster.take_connection(leader).await {
+                Ok(connection) => connection,
+                Err(error) => {
+                    started = Err(error);
+                    continue;
+                }
+            };
             self.without_leader.retain(|partition| !positions.contains_key(partition));
             self.fetchers.spawn(fetch(connection, positions, self.isolation, self.sender.clone()));
         }
+        started?;
         if let Some((topic, partition)) = self.without_leader.first() {
             return Err(Error::Usage(format!("topic {topic} has no partition {partition}")));
         }

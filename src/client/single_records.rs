@@ -25,6 +25,9 @@ impl Cluster {
             leaders => leaders?.get(partition).copied(),
         };
         let Some(leader) = leader else { return Ok(None) };
+        if leader < 0 {
+            return Err(Error::no_leader(topic, *index));
+        }
         let request = fetch_request([(partition, offset)].into_iter(), FIRST_PARTITION_BYTES);
         let response = self.ask(Destination::Broker(leader), |_| request).await?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
