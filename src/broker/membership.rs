@@ -122,6 +122,12 @@ pub(super) fn connection_settings(config: &BrokerConfig, way: &OutgoingConfig) -
     Settings::of_broker(format!("broker-{}", config.node_id), REQUEST_TIMEOUT, way)
 }
 
+/// Whether the file system of the formatted data directory ignores upper and lower case.
+pub(super) fn ignores_case(config: &BrokerConfig) -> bool {
+    // Every data directory has this file in lower case.
+    config.data_dir.join("META.PROPERTIES").exists()
+}
+
 /// Describes this broker to the controllers, and how its previous process has ended.
 pub(super) fn identity(
     config: &BrokerConfig,
@@ -139,6 +145,7 @@ pub(super) fn identity(
     let is_overwritten = directory.may_be_overwritten();
     let is_intact = !is_overwritten && !directory.lacks_folders();
     Ok(MembershipConfig {
+        ignores_case: ignores_case(config),
         node_id: config.node_id,
         cluster_id: cluster_id.clone(),
         directory_id: directory_id.0,

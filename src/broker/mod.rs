@@ -491,8 +491,7 @@ fn controller(config: &Arc<BrokerConfig>, authority: impl Into<Authority>, clock
     let defaults = Defaults {
         partitions: i32::try_from(config.topics.partitions).unwrap_or(i32::MAX),
         replication_factor: i16::try_from(config.topics.replication_factor).unwrap_or(i16::MAX),
-        // Every data directory has this file in lower case.
-        ignores_case: config.data_dir.join("META.PROPERTIES").exists(),
+        ignores_case: membership::ignores_case(config),
     };
     let (for_lists, for_groups, for_broker) = (config.clone(), config.clone(), config.clone());
     let for_dead_letters = config.clone();

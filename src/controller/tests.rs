@@ -140,6 +140,15 @@ fn names_that_differ_in_case_collide_only_if_the_file_system_ignores_it() {
 }
 
 #[test]
+fn names_that_differ_in_case_collide_if_the_file_system_of_any_broker_ignores_it() {
+    let mut image = image(2);
+    image.brokers.get_mut(&BrokerId(2)).unwrap().features.push(SupportedFeature::from(&crate::metadata::IGNORES_CASE));
+    let names = ["a", "A", "__CLUSTER_METADATA", "__Transaction_state", "__consumer_offsets"];
+    let (_, reply) = decide(&image, &names.map(topic));
+    assert_eq!(reply.iter().map(|(_, result)| result.is_ok()).collect::<Vec<_>>(), [true, false, false, false, true]);
+}
+
+#[test]
 fn a_duplicate_name_has_one_error_and_is_not_created() {
     let (records, reply) = decide(&image(1), &[topic("a"), topic("b"), topic("a")]);
     assert_eq!(reply.len(), 2);

@@ -8,7 +8,7 @@ use super::placement::{led, place};
 use super::{ConfigCheck, Decision, Defaults, TopicError, limits};
 use crate::config::BrokerConfig;
 use crate::metadata::records::RemoveTopicRecord;
-use crate::metadata::{ClusterImage, PartitionRegistration, Topic, topic_records};
+use crate::metadata::{ClusterImage, IGNORES_CASE, PartitionRegistration, Topic, topic_records};
 use crate::quota::MutationQuota;
 use crate::types::{BrokerId, TimestampMs, TopicId, TopicName};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -19,6 +19,8 @@ pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 
 /// The name of Kafka's metadata log, which is not available for topics.
 const METADATA_LOG: &str = "__cluster_metadata";
+/// The names of logs that a broker needs, whether or not they exist yet.
+const RESERVED: [&str; 4] = [METADATA_LOG, "__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// A topic to create. Values of −1 in the request become `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -127,7 +129,7 @@ fn decide_topic(
     new_id: &mut impl FnMut() -> TopicId,
 ) -> Result<Topic, TopicError> {
     let name = check_name(image, &topic.name)?;
-    if rules.defaults.ignores_case {
+    if rules.defaults.ignores_case || image.brokers.values().any(|broker| broker.supports(IGNORES_CASE.name, 1)) {
         check_case(image, &name, taken)?;
     }
     let configs = check_configs(topic, rules.config_check)?;
@@ -146,11 +148,15 @@ fn decide_topic(
 /// `taken` has the collision keys of the request's earlier topics.
 fn check_case(image: &ClusterImage, name: &TopicName, taken: &BTreeSet<String>) -> Result<(), TopicError> {
     let key = name.collision_key();
-    let existing =
-        image.topics().map(|topic| topic.name.as_str()).find(|other| other.eq_ignore_ascii_case(name.as_str()));
+    let reserved = RESERVED.into_iter().filter(|reserved| *reserved != name.as_str());
+    let existing = image
+        .topics()
+        .map(|topic| topic.name.as_str())
+        .chain(reserved)
+        .find(|other| other.eq_ignore_ascii_case(name.as_str()));
     match existing.or_else(|| taken.iter().map(String::as_str).find(|other| other.eq_ignore_ascii_case(&key))) {
         Some(other) => Err(TopicError::InvalidTopic(format!(
-            "Topic '{name}' collides with topic '{other}', because the file system ignores upper and lower case"
+            "Topic '{name}' collides with topic '{other}', because a broker's file system ignores upper and lower case"
         ))),
         None => Ok(()),
     }

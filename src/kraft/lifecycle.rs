@@ -13,7 +13,7 @@ use super::heartbeats::Heartbeats;
 use super::{DiskReport, MembershipConfig, RepeatedErrors, refusal};
 use crate::client::text;
 use crate::metadata::{Broker, Published};
-use crate::metadata::{CLUSTER_FEATURES, LOG_REPORTS, RECORD_SELECTION};
+use crate::metadata::{CLUSTER_FEATURES, IGNORES_CASE, LOG_REPORTS, RECORD_SELECTION};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of, replica_logs};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -247,7 +247,8 @@ impl Lifecycle {
                 .with_port(endpoint.port)
                 .with_security_protocol(endpoint.protocol.code())
         });
-        let features = CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS]).map(|feature| {
+        let case = self.membership.ignores_case.then_some(&IGNORES_CASE);
+        let features = CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS]).chain(case).map(|feature| {
             Feature::default()
                 .with_name(text(feature.name))
                 .with_min_supported_version(*feature.levels.start())

@@ -88,6 +88,8 @@ pub struct MembershipConfig {
     pub endpoints: Vec<Endpoint>,
     /// The name of the listener for connections between brokers.
     pub listener: String,
+    /// Whether the file system of its data directory ignores upper and lower case.
+    pub ignores_case: bool,
     /// Its rack.
     pub rack: Option<String>,
     /// The addresses of controllers, as HOST:PORT. At least one, unless a controller is in this process.
