@@ -1,7 +1,7 @@
 //! The stored start offsets of a share group, and its lag. Asks share coordinators and leaders on other brokers.
 
-use crate::client::topic_name;
-use crate::coordinator::share_state::{ShareKey, StateError};
+use crate::client::{epoch_end, epoch_end_request, topic_name};
+use crate::coordinator::share_state::{ShareKey, ShareState, StateError};
 use crate::handlers::Services;
 use crate::share::PartitionId;
 use crate::types::{GroupId, LeaderEpoch, Offset};
@@ -49,13 +49,53 @@ async fn position(
 ) -> Result<SharePosition, StateError> {
     let key = ShareKey { group: group.clone(), topic: id.0, partition: id.1 };
     let state = services.shares.states().summary(&key).await?;
-    let start = state.as_ref().and_then(|state| state.start).or(first);
-    let finished = state.as_ref().map_or(0, |state| state.finished.max(0));
-    let lag = match start {
-        Some(start) => high_watermark(services, id).await.map(|end| end.0 - start.0 - i64::from(finished)),
-        None => None,
+    let stored_start = state.as_ref().and_then(|state| state.start);
+    let start = stored_start.or(first);
+    let lag = match (stored_start.zip(state.as_ref()), first) {
+        (Some((start, state)), _) => lag(services, &key, start, state).await,
+        (None, Some(first)) => high_watermark(services, id).await.map(|end| end.0 - first.0),
+        (None, None) => None,
     };
     Ok(SharePosition { start, leader_epoch: state.map_or(LeaderEpoch(0), |state| state.leader_epoch), lag })
+}
+
+async fn lag(services: &Services, key: &ShareKey, start: Offset, summary: &ShareState) -> Option<i64> {
+    let id = (key.topic, key.partition);
+    let end = high_watermark(services, id).await?;
+    let current_epoch = services.image().topic_by_id(key.topic)?.partition(key.partition)?.leader_epoch;
+    let stored_lag = end.0 - start.0 - i64::from(summary.finished.max(0));
+    if summary.leader_epoch >= current_epoch {
+        return Some(stored_lag);
+    }
+    // The leader has not read the state yet, so it may describe records that the log has lost. With the stored epoch, reading the state
+    // fences no leader.
+    let state = match services.shares.states().read(key, summary.leader_epoch).await {
+        Ok(state) => state,
+        Err(StateError::FencedLeaderEpoch) => return Some(stored_lag),
+        Err(_) => return None,
+    };
+    let kept_end = end_of_epoch(services, id, state.log_epoch.unwrap_or(current_epoch)).await?;
+    let start = state.start?.min(kept_end);
+    let finished = state.ranges.iter().filter(|(_, delivery)| delivery.state.is_finished());
+    let finished: i64 =
+        finished.map(|(offsets, _)| (offsets.end.min(kept_end).0 - offsets.start.max(start).0).max(0)).sum();
+    Some((end.0 - start.0 - finished).max(0))
+}
+
+/// The offset up to which the leader has the records of an epoch; the largest offset if it does not know the epoch.
+async fn end_of_epoch(services: &Services, (topic, index): PartitionId, epoch: LeaderEpoch) -> Option<Offset> {
+    let topic = services.image().topic_by_id(topic)?.clone();
+    let local = services.partitions.find(topic.name.as_str(), index).ok().filter(|found| found.leadership().is_local);
+    let end = match local {
+        Some(partition) => partition.end_of_epoch(epoch, None).ok()?.map(|found| found.end.0),
+        None => {
+            let request = epoch_end_request(topic.name.as_str(), index.0, epoch.0);
+            let leader = topic.partition(index)?.leader?;
+            let response = services.controller.member()?.send_to_broker(leader, BROKER_TIMEOUT, |_| request).await;
+            epoch_end(&response.ok()?).ok()?
+        }
+    };
+    Some(Offset(end.unwrap_or(i64::MAX)))
 }
 
 async fn high_watermark(services: &Services, (topic, index): PartitionId) -> Option<Offset> {

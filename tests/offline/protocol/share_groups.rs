@@ -12,6 +12,7 @@ use crate::support::broker::{Broker, DATA, command};
 use crate::support::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values, wait_until_led};
+use crate::support::share_requests::describe_offsets;
 use crate::support::share_session::{
     ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request,
 };
@@ -259,6 +260,11 @@ fn new_records_at_the_offsets_of_lost_ones_are_delivered() {
         if is_first {
             fixture.produce(&Batch::of(&["new", "new", "new"]), 2);
         }
+        let request = describe_offsets(&[&GroupId(text(GROUP))], Some(&[&fixture.topic]), &[0]);
+        wait_until("the lag has the new records before any fetch", || {
+            let described = fixture.client.call(&request, 1).groups.remove(0);
+            described.topics.first().is_some_and(|topic| topic.partitions[0].lag == 4)
+        });
         let mut member = fixture.member();
         assert_eq!(member.fetch(9, LONG_MS), [one(0, 1), Acquired { last: 4, ..one(2, 1) }]);
         fixture.broker.kill();
