@@ -77,6 +77,7 @@ pub(super) fn find(visit: &Visit) -> Result<(Description, GroupLag), Problem> {
     }
     let (id, services) = (GroupId::from(visit.param("id")), visit.services());
     visit.authorize(Operation::Describe, Resource::Group(id.as_str()))?;
+    remote::groups::check_coordinator(visit, &id)?;
     let unknown = || Problem::unknown(&format!("group {id}"));
     let (mut group, mut lag) = match remote::groups::coordinator(visit, &id) {
         Some(broker) => {

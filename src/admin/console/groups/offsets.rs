@@ -12,6 +12,7 @@ pub(in crate::admin::console) fn committed(visit: &Visit, id: &GroupId) -> Resul
     if visit.services().image().topic(OFFSETS_TOPIC).is_none() {
         return Ok(Vec::new());
     }
+    remote::groups::check_coordinator(visit, id)?;
     if let Some(broker) = remote::groups::coordinator(visit, id) {
         return remote::groups::committed(visit, broker, id);
     }

@@ -207,16 +207,25 @@ impl<'a> Selection<'a> {
         Ok(Selected::Letter(Letter { topic: topic.to_owned(), partition, content, is_visible }))
     }
 
+    /// Checks that progress can be stored. Otherwise each attempt would send the same dead letters again. Blocks the calling thread.
+    pub(super) fn check_commit(&self, source: &Source) -> Result<(), Problem> {
+        self.store(source).map_err(|error| {
+            Problem::refused(format!("Sent nothing, because group {GROUP} could not store the progress: {error}."))
+        })
+    }
+
+    fn store(&self, Source { partition, progress }: &Source) -> Result<(), String> {
+        let position = Position::new(partition.name.clone(), Some(Offset(progress.next_offset())));
+        groups::commit(self.visit, &GROUP.into(), vec![Position { metadata: progress.metadata(), ..position }])
+    }
+
     /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.
-    pub(super) fn commit(&self, Source { partition, mut progress }: Source, until: i64) -> Result<(), Problem> {
-        progress.add(&self.conditions, until);
-        let position = Position::new(partition.name, Some(Offset(progress.next_offset())));
-        groups::commit(self.visit, &GROUP.into(), vec![Position { metadata: progress.metadata(), ..position }]).map_err(
-            |error| {
-                Problem::refused(format!(
-                    "Could not store which dead letters were sent, so another redrive would repeat them: {error}."
-                ))
-            },
-        )
+    pub(super) fn commit(&self, mut source: Source, until: i64) -> Result<(), Problem> {
+        source.progress.add(&self.conditions, until);
+        self.store(&source).map_err(|error| {
+            Problem::refused(format!(
+                "Could not store which dead letters were sent, so another redrive would repeat them: {error}."
+            ))
+        })
     }
 }

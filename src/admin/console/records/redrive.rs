@@ -190,7 +190,9 @@ fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usiz
     // A second click waits, and then finds nothing to send.
     let _alone = visit.running.redrive.lock();
     let (selection, mut sent) = (Selection::new(visit, topic, query)?, 0);
-    for (source, until) in selection.sources()?.into_iter().zip(until) {
+    let sources = selection.sources()?;
+    sources.first().map_or(Ok(()), |source| selection.check_commit(source))?;
+    for (source, until) in sources.into_iter().zip(until) {
         let (mut next, end) = (0, source.partition.offsets().end.0.min(*until));
         let scanned = selection.scan(&source, (&mut next, end), |offset, selected| {
             if let Some(Selected::Letter(letter)) = selected {

@@ -16,6 +16,7 @@ use crate::wire::messages::DescribeShareGroupOffsetsRequest;
 use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use crate::wire::share_status::{STATUS_TAG, ShareStatus};
 use crate::wire::{NONE, assigned_partitions};
+use axum::http::StatusCode;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
@@ -25,12 +26,26 @@ use kafka_protocol::messages::{
 use std::collections::{BTreeSet, HashMap};
 use tokio::time::timeout;
 
+/// Stands for the missing coordinator among the brokers that a page could not ask.
+const NO_BROKER: BrokerId = BrokerId(-1);
 const KINDS: [GroupKind; 3] = [GroupKind::Classic, GroupKind::Consumer, GroupKind::Share];
 const STATES: [&str; 6] = ["Empty", "Stable", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
 
 /// The coordinator of a group, if that is another broker.
 pub(in crate::admin::console) fn coordinator(visit: &Visit, id: &GroupId) -> Option<BrokerId> {
     leader(visit, OFFSETS_TOPIC, visit.services().groups.partition_of(id)?)
+}
+
+/// Checks that the partition that stores a group has a leader. Without one, it is unknown whether the group exists.
+pub(in crate::admin::console) fn check_coordinator(visit: &Visit, id: &GroupId) -> Result<(), Problem> {
+    let image = visit.services().image();
+    let Some(index) = visit.services().groups.partition_of(id) else { return Ok(()) };
+    let partition = image.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index));
+    if partition.is_none_or(|partition| partition.leader.is_some()) {
+        return Ok(());
+    }
+    let sentence = format!("Group {id} is stored in {OFFSETS_TOPIC}-{}, which has no leader. See Overview.", index.0);
+    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
 }
 
 /// The names of all groups.
@@ -42,6 +57,11 @@ pub(in crate::admin::console) fn names(visit: &Visit) -> Vec<GroupId> {
 
 /// All groups whose names are wanted.
 pub(in crate::admin::console) fn all(visit: &Visit, is_wanted: &dyn Fn(&str) -> bool) -> Vec<Description> {
+    let image = visit.services().image();
+    if image.topic(OFFSETS_TOPIC).is_some_and(|topic| topic.partitions.iter().any(|of| of.leader.is_none())) {
+        let sentence = format!("Groups may be missing, because partitions of {OFFSETS_TOPIC} have no leader.");
+        visit.failed_brokers.lock().insert(NO_BROKER, Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+    }
     collect(visit, coordinators(visit, OFFSETS_TOPIC), async |broker| describe(visit, broker, is_wanted).await)
 }
 
