@@ -157,12 +157,24 @@ fn warnings(name: &str, pattern: i8, user: &str, host: &str) -> Vec<String> {
                 "the name of a certificate has no blanks between its parts, so '{name}' matches no client"
             ));
         }
+        Some(name) if name.starts_with('/') && name.contains('=') => warnings.push(format!(
+            "'{name}' matches no client: write the name as `openssl x509 -noout -subject -nameopt RFC2253` prints it"
+        )),
+        Some(name) if name.contains(',') && !name.contains('=') => {
+            warnings.push(format!("'{name}' is the name of one user: create a rule for each user"));
+        }
+        Some(name) if name.is_empty() || name.trim() != name => {
+            warnings.push(format!("the name '{name}' is empty, or has blanks around it"));
+        }
         Some(_) => {}
     }
     match host.parse::<IpAddr>() {
         Err(_) if host == "*" => {}
         Err(_) => {
             warnings.push(format!("'{host}' matches no client: use one IP address, not a host name or a network"))
+        }
+        Ok(address) if address.is_unspecified() => {
+            warnings.push(format!("'{host}' matches no client: for all addresses, use '*'"));
         }
         Ok(IpAddr::V4(_)) => {}
         Ok(IpAddr::V6(address)) => {
@@ -172,6 +184,28 @@ fn warnings(name: &str, pattern: i8, user: &str, host: &str) -> Vec<String> {
                 warnings.push(format!("'{host}' matches no client: write this address as {written}"));
             }
         }
+    }
+    warnings
+}
+
+/// Why a rule for this type of resource has no use, although it may match.
+fn resource_warnings(kind: &str, resource: &str, operations: &[String]) -> Vec<String> {
+    let unused: &[&str] = match kind {
+        "topic" => &["cluster-action", "idempotent-write"],
+        "group" => &["write", "create", "alter", "cluster-action", "idempotent-write"],
+        "cluster" => &["read", "write"],
+        "transactional-id" => &["read", "create", "delete", "alter", "cluster-action", "idempotent-write"],
+        _ => &[],
+    };
+    let operations = operations.iter().filter_map(|operation| operation_code(operation).ok());
+    let operations = operations.map(|code| name(&OPERATIONS, code)).filter(|operation| unused.contains(operation));
+    let mut warnings: Vec<String> =
+        operations.map(|operation| format!("no request needs the operation {operation} on a {kind}")).collect();
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-*".contains(letter);
+    if kind == "topic" && !resource.chars().all(is_allowed) {
+        warnings.push(format!(
+            "no topic can have the name '{resource}': a rule names one topic, or a prefix with --prefix"
+        ));
     }
     warnings
 }
@@ -211,7 +245,8 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 for result in cluster.ask(Destination::Controller, |_| request).await?.results {
                     check(result.error_code, result.error_message.as_deref(), "could not create the rule")?;
                 }
-                for warning in warnings(name, resource.pattern(), user, host) {
+                let unused = resource_warnings(self::name(&RESOURCE_TYPES, kind), name, operation);
+                for warning in warnings(name, resource.pattern(), user, host).into_iter().chain(unused) {
                     eprintln!("klamm: warning: {}", printable(warning));
                 }
                 let (verb, operations) = (if *deny { "may not" } else { "may" }, operation.join(", "));
@@ -302,6 +337,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_rule_that_no_request_needs_causes_a_warning() {
+        let count = |kind, name, operation: &str| resource_warnings(kind, name, &[operation.to_owned()]).len();
+        assert_eq!([count("topic", "a,b", "read"), count("topic", "a.+", "all"), count("group", "g", "WRITE")], [1; 3]);
+        assert_eq!(
+            [count("topic", "*", "read"), count("group", "a,b", "read"), count("cluster", CLUSTER, "alter")],
+            [0; 3]
+        );
+    }
+
+    #[test]
     fn a_rule_that_cannot_match_causes_a_warning() {
         for (name, pattern, user, host, expected) in [
             ("team-*", LITERAL, "a", "*", "'team-' with --prefix"),
@@ -311,6 +356,10 @@ mod tests {
             ("t", LITERAL, "CN=a, OU=b", "*", "no blanks"),
             ("t", LITERAL, "a", "app.example.com", "host name"),
             ("t", LITERAL, "a", "10.0.0.0/8", "network"),
+            ("t", LITERAL, "a", "0.0.0.0", "for all addresses"),
+            ("t", LITERAL, "a,b", "*", "one user"),
+            ("t", LITERAL, "", "*", "empty"),
+            ("t", LITERAL, "/OU=b/CN=a", "*", "RFC2253"),
             ("t", LITERAL, "a", "::1", "0:0:0:0:0:0:0:1"),
         ] {
             assert!(warnings(name, pattern, user, host).concat().contains(expected), "{expected}");
