@@ -7,10 +7,11 @@
 //! * a batch is built once and sent repeatedly, so that the benchmark measures the cluster and not the client.
 
 use super::create_topic::{NewTopic, create};
+use super::offline::{Offline, partitions_of};
 use super::output::Table;
-use super::{ClusterCommand, Failure, position, usage, with_cluster};
+use super::{ClusterCommand, Failure, position, report_retries, report_wait, usage, with_cluster};
 use crate::client::{
-    Cluster, Connection, Destination, IfMissing, Message, OffsetSpec, Partition, Producer, Reader, Sent, check,
+    Cluster, Connection, Destination, Error, IfMissing, Message, OffsetSpec, Partition, Producer, Reader, Sent, check,
     topic_name,
 };
 use crate::record::BatchBuilder;
@@ -29,6 +30,7 @@ use tokio::time::{sleep_until, timeout_at};
 
 const TIMEOUT_MS: i32 = 30_000;
 const VERSION_TOPIC_STATES: i16 = 6;
+const LEFT_OUT: &str = "measuring only the other partitions";
 
 /// The subcommands of `klamm bench`.
 #[derive(Subcommand, Clone, Debug)]
@@ -82,24 +84,37 @@ pub(in crate::cli) struct Produce {
 
 pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     let output = arguments.output;
-    with_cluster(&arguments.connection, async |cluster| {
-        match &arguments.command {
-            Command::Produce(produce) => {
-                let topic = BenchTopic::new(cluster, produce.topic.as_deref(), produce.partitions).await?;
-                let results = write_all(cluster, &topic.name, produce).await;
-                topic.delete(cluster).await?;
-                output.print(&results?)?;
-            }
-            Command::Consume { topic } => output.print(&read_all(cluster, topic).await?)?,
-            Command::E2e { topic, count, size } => {
-                let topic = BenchTopic::new(cluster, topic.as_deref(), 1).await?;
-                let results = end_to_end(cluster, &topic.name, *count, *size).await;
-                topic.delete(cluster).await?;
-                output.print(&results?)?;
-            }
+    with_cluster(&arguments.connection, async |cluster| match &arguments.command {
+        Command::Produce(produce) => {
+            let topic = BenchTopic::new(cluster, produce.topic.as_deref(), produce.partitions).await?;
+            let results = write_all(cluster, &topic.name, produce).await;
+            topic.delete(cluster).await?;
+            let (table, code) = results?;
+            output.print(&table).map(|()| code)
         }
-        Ok(ExitCode::SUCCESS)
+        Command::Consume { topic } => {
+            let (table, code) = read_all(cluster, topic).await?;
+            output.print(&table).map(|()| code)
+        }
+        Command::E2e { topic, count, size } => {
+            let topic = BenchTopic::new(cluster, topic.as_deref(), 1).await?;
+            let results = end_to_end(cluster, &topic.name, *count, *size).await;
+            topic.delete(cluster).await?;
+            output.print(&results?).map(|()| ExitCode::SUCCESS)
+        }
     })
+}
+
+/// The partitions of a topic that have a leader, at least one, and the exit code for a result without the others.
+async fn usable_partitions(cluster: &mut Cluster, topic: &str) -> Result<(Vec<Partition>, ExitCode), Failure> {
+    let all = partitions_of(cluster, topic).await?;
+    let offline = Offline::among(cluster, &all).await?;
+    let usable = offline.others(&all);
+    if usable.is_empty() {
+        return Err(Error::no_leader(topic, 0).into());
+    }
+    offline.report(LEFT_OUT);
+    Ok((usable, offline.exit_code()))
 }
 
 /// The topic of a benchmark.
@@ -153,7 +168,7 @@ struct Pipeline {
     sent: VecDeque<(Sent<ProduceRequest>, Instant)>,
 }
 
-async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> Result<Table, Failure> {
+async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> Result<(Table, ExitCode), Failure> {
     if arguments.rate.is_some_and(|rate| rate.is_nan() || rate <= 0.0) || arguments.in_flight == 0 {
         return Err(usage("--rate and --in-flight must be greater than zero"));
     }
@@ -165,8 +180,14 @@ async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> R
         count += 1;
     }
     let batch = batch.build();
-    let found = cluster.topic(topic, IfMissing::Create).await?;
-    let leaders: Vec<(i32, i32)> = found.partitions.iter().map(|p| (p.partition_index, p.leader_id.0)).collect();
+    cluster.existing_topic(topic, IfMissing::Create).await?;
+    let (partitions, code) = usable_partitions(cluster, topic).await?;
+    let found = cluster.leaders(partitions.iter()).await?;
+    let with_leader = |partition: &Partition| match found.get(partition) {
+        Some(leader @ 0..) => Ok((partition.1, *leader)),
+        Some(_) | None => Err(Error::no_leader(topic, partition.1)),
+    };
+    let leaders: Vec<(i32, i32)> = partitions.iter().map(with_leader).collect::<Result<_, _>>()?;
     let mut pipelines: HashMap<i32, Pipeline> = HashMap::new();
     for (_, leader) in &leaders {
         if !pipelines.contains_key(leader) {
@@ -201,7 +222,7 @@ async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> R
             latencies.push(receive(pipeline, topic).await?);
         }
     }
-    Ok(summary(count * latencies.len() as u64, arguments.size as u64, began.elapsed(), &mut latencies))
+    Ok((summary(count * latencies.len() as u64, arguments.size as u64, began.elapsed(), &mut latencies), code))
 }
 
 /// The first broker whose response arrives before the deadline.
@@ -267,11 +288,9 @@ fn summary(records: u64, size: u64, time: Duration, latencies: &mut [Duration]) 
     table
 }
 
-async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<Table, Failure> {
-    let found = cluster.topic(topic, IfMissing::Fail).await?;
-    let all = |moment| {
-        found.partitions.iter().map(move |p| ((topic.to_owned(), p.partition_index), moment)).collect::<Vec<_>>()
-    };
+async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<(Table, ExitCode), Failure> {
+    let (partitions, code) = usable_partitions(cluster, topic).await?;
+    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
     let isolation = cluster.settings().isolation;
     let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
     let mut ends = cluster.offsets(all(OffsetSpec::End), isolation).await?;
@@ -279,8 +298,9 @@ async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<Table, Failure> 
     let began = Instant::now();
     let (mut records, mut bytes) = (0_u64, 0_u64);
     if !ends.is_empty() {
-        let mut reader =
-            Reader::new(cluster, starts.into_iter().filter(|(p, _)| ends.contains_key(p)).collect()).await?;
+        let mut reader = Reader::new(cluster, starts.into_iter().filter(|(p, _)| ends.contains_key(p)).collect())
+            .await?
+            .on_wait(report_wait);
         while !ends.is_empty() {
             let chunk = reader.next(cluster).await?;
             chunk.each(|_, _, record| {
@@ -300,20 +320,25 @@ async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<Table, Failure> 
         ((records as f64 / seconds).round() as u64).into(),
         round(bytes as f64 / 1e6 / seconds).into(),
     ]);
-    Ok(table)
+    Ok((table, code))
 }
 
 async fn end_to_end(cluster: &mut Cluster, topic: &str, count: usize, size: usize) -> Result<Table, Failure> {
-    let mut producer = Producer::new(cluster, topic).await?;
-    let partition: Partition = (topic.to_owned(), 0);
+    let mut producer = Producer::new(cluster, topic).await?.on_wait(report_retries);
+    // One partition is enough, so the result is complete without the others.
+    let partition = usable_partitions(cluster, topic).await?.0.swap_remove(0);
     let end = cluster.offsets([(partition.clone(), OffsetSpec::End)], cluster.settings().isolation).await?;
     let mut reader = Reader::new(cluster, end.clone()).await?;
     let (value, mut position, mut latencies) = (payload(size), end[&partition], Vec::with_capacity(count));
     let began = Instant::now();
     for _ in 0..count {
         let from = Instant::now();
-        let message =
-            Message { value: Some(&value), timestamp: position::now(), partition: Some(0), ..Message::default() };
+        let message = Message {
+            value: Some(&value),
+            timestamp: position::now(),
+            partition: Some(partition.1),
+            ..Message::default()
+        };
         producer.write(cluster, &message).await?;
         producer.flush(cluster).await?;
         while position < end[&partition] + producer.sent() as i64 {

@@ -5,10 +5,13 @@
 //! * with `--exit`, each partition is read up to the end that it had at the start.
 
 use super::encoding::RegistryOption;
-use super::position::{Position, offsets_at};
+use super::offline::{Offline, check_coordinator};
+use super::position::Position;
 use super::renderer::{Renderer, Schemas};
+use super::starts::Starts;
 use super::subscription::{Subscription, Syntax};
-use super::{ConnectionOptions, Failure, Format, PrintedRecord, last_records, usage, with_cluster};
+use super::{ConnectionOptions, Failure, Format, PrintedRecord, last_records, report_wait, usage, with_cluster};
+use crate::cli::FAILED;
 use crate::client::{Chunk, Cluster, Error, Member, MemberState, OffsetSpec, Partition, Reader, Settings, check};
 use crate::filter::Filter;
 use crate::wire::ErrorCode;
@@ -22,6 +25,7 @@ use tokio::time::{Instant, sleep_until};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+const LEFT_OUT: &str = "the records there are left out";
 
 /// Arguments of `klamm consume`.
 #[derive(Args, Clone, Debug)]
@@ -42,6 +46,9 @@ conditions apply to that. Topics that match a pattern later are read from their 
 
 The command verifies the checksum of each record batch. At a damaged one it stops with exit code 1
 and prints its partition and offset.
+
+It names partitions without a leader, and reads the others. With --exit or --last it then exits with 1.
+Otherwise it waits, and starts in such a partition when that has a leader.
 
 Examples:
   klamm consume orders  # all records, then new ones as they arrive
@@ -126,15 +133,18 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             eprintln!("klamm: no topic matches yet");
         }
         match (&arguments.group, arguments.last) {
-            (Some(group), _) => read_as_member(cluster, group, source, from, &mut printer).await?,
-            (None, None) => read_all(cluster, source, from, &mut printer).await?,
+            (Some(group), _) => read_as_member(cluster, group, source, from, &mut printer).await,
+            (None, None) => read_all(cluster, source, from, &mut printer).await,
             (None, Some(count)) => {
-                let outputs = last_records::read(cluster, source.partitions(), count, &mut printer.renderer).await?;
+                let offline = Offline::among(cluster, source.partitions()).await?;
+                offline.report(LEFT_OUT);
+                let partitions = offline.others(source.partitions());
+                let outputs = last_records::read(cluster, &partitions, count, &mut printer.renderer).await?;
                 outputs.iter().try_for_each(|output| printer.out.write_all(output))?;
                 printer.out.flush()?;
+                Ok(offline.exit_code())
             }
         }
-        Ok(ExitCode::SUCCESS)
     })
 }
 
@@ -209,15 +219,34 @@ impl Printer {
         self.left == Some(0) || self.ends.as_ref().is_some_and(|ends| ends.iter().all(is_at_end))
     }
 
-    /// Sets the start positions, and with `--exit` also the current ends as stop positions.
-    async fn begin(&mut self, cluster: &mut Cluster, positions: BTreeMap<Partition, i64>) -> Result<(), Failure> {
+    /// Starts to read those partitions that have a leader. With `--exit`, their current ends are the stop positions.
+    async fn begin(
+        &mut self,
+        cluster: &mut Cluster,
+        starts: &mut Starts,
+        partitions: &[Partition],
+    ) -> Result<Reader, Failure> {
+        self.positions = starts.find(cluster, partitions, self.if_offline()).await?;
         if self.stops_at_end {
-            let ends = positions.keys().map(|partition| (partition.clone(), OffsetSpec::End));
+            let ends = self.positions.keys().map(|partition| (partition.clone(), OffsetSpec::End));
             let isolation = cluster.settings().isolation;
             self.ends = Some(cluster.offsets(ends, isolation).await?);
         }
-        self.positions = positions;
-        Ok(())
+        let mut reader = Reader::new(cluster, self.positions.clone().into_iter().collect()).await?.on_wait(report_wait);
+        if !self.stops_at_end {
+            reader.outlast_outages();
+        }
+        Ok(reader)
+    }
+
+    /// What happens with a partition without a leader.
+    fn if_offline(&self) -> &'static str {
+        if self.stops_at_end { LEFT_OUT } else { "waiting for the records there" }
+    }
+
+    fn exit_code(&self, starts: &Starts) -> ExitCode {
+        let is_incomplete = self.stops_at_end && self.left != Some(0) && starts.has_pending();
+        if is_incomplete { ExitCode::from(FAILED) } else { ExitCode::SUCCESS }
     }
 }
 
@@ -226,28 +255,28 @@ async fn read_all(
     mut source: Subscription,
     from: Position,
     printer: &mut Printer,
-) -> Result<(), Failure> {
-    let positions = offsets_at(cluster, source.partitions(), from).await?;
-    printer.begin(cluster, positions.clone()).await?;
-    if printer.is_done() {
-        return Ok(());
-    }
-    let mut reader = Reader::new(cluster, positions.into_iter().collect()).await?;
+) -> Result<ExitCode, Failure> {
+    let mut starts = Starts::new(from, &source);
+    let mut reader = printer.begin(cluster, &mut starts, source.partitions()).await?;
     while !printer.is_done() {
-        if !source.has_patterns() || printer.stops_at_end {
+        if printer.stops_at_end {
             printer.write(&reader.next(cluster).await?)?;
             continue;
         }
         tokio::select! {
             chunk = reader.next(cluster) => printer.write(&chunk?)?,
-            () = sleep_until(source.refresh_at()) => {}
+            () = sleep_until(source.refresh_at()), if source.has_patterns() => {}
+            () = sleep_until(starts.check_at()), if starts.has_pending() => {}
         }
         if let Some(new) = source.refresh(cluster).await? {
-            reader.retain(|partition| source.partitions().binary_search(partition).is_ok());
-            reader.add(offsets_at(cluster, &new, Position::Spec(OffsetSpec::Start)).await?);
+            let exists = |partition: &Partition| source.partitions().binary_search(partition).is_ok();
+            reader.retain(exists);
+            starts.retain(exists);
+            reader.add(starts.find(cluster, &new, printer.if_offline()).await?);
         }
+        reader.add(starts.returned(cluster).await?);
     }
-    Ok(())
+    Ok(printer.exit_code(&starts))
 }
 
 async fn read_as_member(
@@ -256,8 +285,10 @@ async fn read_as_member(
     mut source: Subscription,
     from: Position,
     printer: &mut Printer,
-) -> Result<(), Failure> {
-    let first_partitions = source.partitions().to_vec();
+) -> Result<ExitCode, Failure> {
+    check_coordinator(cluster, group).await?;
+    let from = if matches!(from, Position::Committed(_)) { Position::Spec(OffsetSpec::Start) } else { from };
+    let mut starts = Starts::new(from, &source);
     let mut member = Member::new(cluster, group, &source.topics()).await?;
     let mut is_interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     loop {
@@ -266,18 +297,8 @@ async fn read_as_member(
             _ = &mut is_interrupted => break,
         };
         let committed = cluster.committed(group).await?;
-        let (known, new): (Vec<_>, Vec<_>) =
-            partitions.into_iter().partition(|partition| committed.contains_key(partition));
-        let start = Position::Spec(OffsetSpec::Start);
-        let from = if matches!(from, Position::Committed(_)) { start } else { from };
-        let is_first =
-            |partition: &Partition| !source.has_patterns() || first_partitions.binary_search(partition).is_ok();
-        let (first, later): (Vec<_>, Vec<_>) = new.into_iter().partition(is_first);
-        let mut positions = offsets_at(cluster, &first, from).await?;
-        positions.extend(offsets_at(cluster, &later, start).await?);
-        positions.extend(known.into_iter().map(|partition| (partition.clone(), committed[&partition])));
-        printer.begin(cluster, positions.clone()).await?;
-        let mut reader = Reader::new(cluster, positions.into_iter().collect()).await?;
+        starts.rejoin(committed.clone());
+        let mut reader = printer.begin(cluster, &mut starts, &partitions).await?;
         let mut done = committed;
         let (mut heartbeat_at, mut commit_at) = (Instant::now() + HEARTBEAT_INTERVAL, Instant::now() + COMMIT_INTERVAL);
         let mut state = MemberState::Stable;
@@ -308,6 +329,11 @@ async fn read_as_member(
                 member.subscribe(source.topics());
                 state = MemberState::Rebalancing;
             }
+            if !printer.stops_at_end {
+                let returned = starts.returned(cluster).await?;
+                printer.positions.extend(returned.clone());
+                reader.add(returned);
+            }
             if Instant::now() >= commit_at {
                 match commit(cluster, &member, printer, &mut done).await {
                     // The next commit includes these offsets.
@@ -324,7 +350,8 @@ async fn read_as_member(
         }
         // After a rebalance, records whose offsets could not be committed are read again.
     }
-    Ok(member.leave().await?)
+    member.leave().await?;
+    Ok(printer.exit_code(&starts))
 }
 
 /// Commits the positions that changed since the last commit.

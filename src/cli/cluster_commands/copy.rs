@@ -5,14 +5,17 @@
 //! * records that are committed at the start are copied with their keys, headers and timestamps; later ones are not.
 
 use super::create_topic::{NewTopic, create};
+use super::offline::{Offline, partitions_of};
 use super::settings::{ResourceType, Setting, message_bytes_max, settings_of};
-use super::{Failure, report_retries, usage};
+use super::{Failure, report_retries, report_wait, usage};
+use crate::cli::FAILED;
 use crate::cli::units::plural;
-use crate::client::{Cluster, IfMissing, Message, OffsetSpec, Partition, Producer, Reader};
+use crate::client::{Cluster, IfMissing, Isolation, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::wire::ErrorCode;
 use std::collections::HashMap;
 use std::io::{IsTerminal, stderr};
 use std::ops::ControlFlow;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 /// Arguments of `klamm topic copy`.
@@ -21,6 +24,9 @@ use std::time::{Duration, Instant};
     after_help = "Copies the records that exist at the start, with keys, headers and timestamps. Records of one key
 keep their order. The new topic gets the settings of the old one. The command stops with exit code 1
 at a damaged record batch.
+
+It adds to an existing topic, so delete an interrupted copy before you repeat it. If partitions of the
+original have no leader, it copies the others and exits with 1; copy the rest later with --only.
 
 Example:
   klamm topic copy orders orders-v2 -p 24"
@@ -36,15 +42,22 @@ pub(in crate::cli) struct Arguments {
     /// Set the number of partitions of the copy [default: same as the original]
     #[arg(short, long, value_name = "COUNT")]
     partitions: Option<i32>,
+    /// Copy only these partitions of the original, separated by commas.
+    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',')]
+    only: Vec<i32>,
 }
 
-pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<(), Failure> {
-    let Arguments { from, to, changes, partitions } = arguments;
+pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let Arguments { from, to, changes, partitions, only } = arguments;
     if from == to {
         return Err(usage("cannot copy a topic to itself"));
     }
-    let source = cluster.topic(from, IfMissing::Fail).await?;
-    let count = partitions.unwrap_or(source.partitions.len() as i32);
+    let mut sources = partitions_of(cluster, from).await?;
+    let count = partitions.unwrap_or(sources.len() as i32);
+    if let Some(missing) = only.iter().find(|index| !(0..sources.len() as i32).contains(index)) {
+        return Err(usage(format!("topic {from} has no partition {missing}")));
+    }
+    sources.retain(|(_, index)| only.is_empty() || only.contains(index));
     let settings = settings_of(cluster, ResourceType::Topic, from).await?;
     let is_kept = |setting: &&Setting| changes.iter().all(|change| change.split('=').next() != Some(&setting.name));
     let configs: Vec<String> =
@@ -53,19 +66,45 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
         create(cluster, &NewTopic { name: to, partitions: Some(count), replicas: None, configs: &configs }).await;
     match created {
         Err(Failure::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {
-            let existing = cluster.topic(to, IfMissing::Fail).await?.partitions.len();
+            let existing = cluster.current_topic(to).await?.partitions.len();
             if !changes.is_empty() {
                 return Err(usage(format!("topic {to} already exists: change its settings with `klamm topic alter`")));
             }
             if partitions.is_some_and(|wanted| wanted as usize != existing) {
                 return Err(usage(format!("topic {to} already exists with {}", plural(existing, "partition"))));
             }
+            let targets = partitions_of(cluster, to).await?;
+            let offline = Offline::among(cluster, &targets).await?;
+            if !offline.is_empty() {
+                offline.report("nothing is copied, because any key can belong there");
+                return Ok(ExitCode::from(FAILED));
+            }
+            if only.is_empty() {
+                warn_of_records(cluster, to, &targets).await?;
+            }
         }
         Ok(_) => {}
         Err(failure) => return Err(failure),
     }
-    let all =
-        |moment| source.partitions.iter().map(move |p| ((from.clone(), p.partition_index), moment)).collect::<Vec<_>>();
+    let offline = Offline::among(cluster, &sources).await?;
+    let left_out: Vec<String> = offline.iter().map(|(_, index)| index.to_string()).collect();
+    offline.report(&format!("copy the records there later, with --only {}", left_out.join(",")));
+    copy(cluster, &offline.others(&sources), to).await?;
+    Ok(offline.exit_code())
+}
+
+/// Warns if an existing topic has records, as after an earlier copy.
+async fn warn_of_records(cluster: &mut Cluster, topic: &str, partitions: &[Partition]) -> Result<(), Failure> {
+    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
+    let starts = cluster.offsets(all(OffsetSpec::Start), Isolation::ReadUncommitted).await?;
+    if cluster.offsets(all(OffsetSpec::End), Isolation::ReadUncommitted).await? != starts {
+        eprintln!("klamm: warning: topic {topic} already has records; those of an earlier copy will be there twice");
+    }
+    Ok(())
+}
+
+async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<(), Failure> {
+    let all = |moment| sources.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
     let isolation = cluster.settings().isolation;
     let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
     let mut ends: HashMap<Partition, i64> = cluster.offsets(all(OffsetSpec::End), isolation).await?;
@@ -75,7 +114,7 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
     let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
     let mut producer = producer.limit_bytes(message_bytes_max(cluster, to).await);
     let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
-    let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?) };
+    let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?.on_wait(report_wait)) };
     while let Some(reader) = reader.as_mut().filter(|_| !ends.is_empty()) {
         let chunk = reader.next(cluster).await?;
         let Some(end) = ends.get(&chunk.partition).copied() else { continue };

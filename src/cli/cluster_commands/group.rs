@@ -2,12 +2,14 @@
 
 use super::group_describe::describe;
 use super::group_lag::{groups, offsets_of};
-use super::group_offsets::{delete_offsets, export, import, seek};
+use super::group_offsets::{ResetOptions, delete_offsets, export, import, seek};
+use super::offline::{check_coordinator, missing_groups};
 use super::output::{Output, Table, named, report_done};
 use super::{ClusterCommand, Confirmation, Failure, with_cluster};
 use crate::cli::printable;
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, check, text};
+use crate::redrive;
 use clap::Subcommand;
 use kafka_protocol::messages::{DeleteGroupsRequest, GroupId};
 use std::path::PathBuf;
@@ -51,7 +53,7 @@ Examples:
         #[arg(short, long = "topic", value_name = "TOPIC")]
         topics: Vec<String>,
         #[command(flatten)]
-        confirmation: Confirmation,
+        options: ResetOptions,
     },
     /// Print the committed offsets of a group, as TOPIC,PARTITION,OFFSET in each line.
     #[command(after_help = "Example:\n  klamm group export billing > billing.csv")]
@@ -76,7 +78,7 @@ Example:
         /// File with the offsets, or - for standard input.
         file: PathBuf,
         #[command(flatten)]
-        confirmation: Confirmation,
+        options: ResetOptions,
     },
     /// Delete groups without members, with their committed offsets.
     #[command(visible_alias = "rm", aliases = ["remove", "del"])]
@@ -100,19 +102,36 @@ Example:
     },
 }
 
+impl Command {
+    /// The groups that the command names.
+    fn groups(&self) -> &[String] {
+        match self {
+            Command::List => &[],
+            Command::Delete { groups, .. } => groups,
+            Command::Describe { group }
+            | Command::Seek { group, .. }
+            | Command::Export { group, .. }
+            | Command::Import { group, .. }
+            | Command::OffsetDelete { group, .. } => std::slice::from_ref(group),
+        }
+    }
+}
+
 pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     let output = arguments.output;
     with_cluster(&arguments.connection, async |cluster| {
+        for group in arguments.command.groups() {
+            check_coordinator(cluster, group).await?;
+        }
         match &arguments.command {
-            Command::List => list(cluster, output).await?,
+            Command::List => {
+                list(cluster, output).await?;
+                return Ok(missing_groups(cluster).await?.exit_code());
+            }
             Command::Describe { group } => describe(cluster, output, group).await?,
-            Command::Seek { group, to, topics, confirmation } => {
-                seek(cluster, output, group, to, topics, *confirmation).await?
-            }
+            Command::Seek { group, to, topics, options } => seek(cluster, output, group, to, topics, *options).await?,
             Command::Export { group, topics } => export(cluster, output, group, topics).await?,
-            Command::Import { group, file, confirmation } => {
-                import(cluster, output, group, file, *confirmation).await?
-            }
+            Command::Import { group, file, options } => import(cluster, output, group, file, *options).await?,
             Command::Delete { groups, confirmation } => delete(cluster, groups, *confirmation).await?,
             Command::OffsetDelete { group, topics, confirmation } => {
                 delete_offsets(cluster, group, topics, *confirmation).await?
@@ -135,6 +154,9 @@ async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirma
     for group in groups {
         let partitions = plural(offsets_of(cluster, group).await?.1.len(), "partition");
         preview += &format!("  {}: offsets of {partitions}\n", printable(group));
+    }
+    if groups.iter().any(|group| group == redrive::GROUP) {
+        preview += "The next redrive then repeats the dead letters that were already sent.\n";
     }
     if !confirmation.confirm(&preview, "Delete these groups?")? {
         return Ok(());

@@ -35,6 +35,16 @@ impl PartitionLag {
         self.share.and_then(|share| share.lag).or_else(|| Some((self.end? - self.position()?).max(0)))
     }
 
+    /// Whether the lag is unknown, because the partition has no leader.
+    pub(super) fn is_offline(&self) -> bool {
+        self.end.is_none() && self.records().is_none()
+    }
+
+    /// Whether a consumer group has committed an offset that the partition does not have.
+    fn is_beyond_end(&self) -> bool {
+        self.share.is_none() && self.committed.zip(self.end).is_some_and(|(committed, end)| committed > end)
+    }
+
     /// A number that grows with each record that the group finishes.
     pub(super) fn finished(&self) -> Option<i64> {
         self.share.and_then(|_| Some(self.end? - self.records()?)).or(self.position())
@@ -160,7 +170,13 @@ pub(super) fn report_gaps(group: &str, lags: &[PartitionLag]) {
             counted(count, "partition")
         );
     }
-    if let count @ 1.. = lags.iter().filter(|lag| lag.end.is_none() && lag.records().is_none()).count() {
+    if let count @ 1.. = lags.iter().filter(|lag| lag.is_beyond_end()).count() {
+        eprintln!(
+            "klamm: group {group} is beyond the end of {}, as after a loss of records; the lag there omits new records",
+            counted(count, "partition")
+        );
+    }
+    if let count @ 1.. = lags.iter().filter(|lag| lag.is_offline()).count() {
         eprintln!("klamm: the lag of group {group} lacks {} without a leader", counted(count, "partition"));
     }
 }

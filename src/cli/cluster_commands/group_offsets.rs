@@ -17,6 +17,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
 
+/// Options of the commands that set offsets.
+#[derive(clap::Args, Clone, Copy, Debug)]
+pub(in crate::cli) struct ResetOptions {
+    /// Create the group as a share group if it does not exist.
+    #[arg(long)]
+    share: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
 /// The partitions that `TOPIC` or `TOPIC:0,2` selects.
 async fn partitions_of(cluster: &mut Cluster, topics: &[String]) -> Result<Vec<Partition>, Failure> {
     let mut partitions = Vec::new();
@@ -45,7 +55,7 @@ pub(super) async fn seek(
     group: &str,
     to: &str,
     topics: &[String],
-    confirmation: Confirmation,
+    options: ResetOptions,
 ) -> Result<(), Failure> {
     let (_, committed) = offsets_of(cluster, group).await?;
     let partitions = match topics {
@@ -75,7 +85,7 @@ pub(super) async fn seek(
         }
         position => offsets_at(cluster, &partitions, position).await?,
     };
-    reset(cluster, output, group, &targets, confirmation).await
+    reset(cluster, output, group, &targets, options).await
 }
 
 pub(super) async fn export(
@@ -106,7 +116,7 @@ pub(super) async fn import(
     output: Output,
     group: &str,
     file: &Path,
-    confirmation: Confirmation,
+    options: ResetOptions,
 ) -> Result<(), Failure> {
     let text = read_text(if file == Path::new("-") { Path::new("/dev/stdin") } else { file });
     let parsed = offsets_file::parse(&text.map_err(|error| usage(error.to_string()))?, group);
@@ -124,7 +134,7 @@ pub(super) async fn import(
             *offset = nearest;
         }
     }
-    reset(cluster, output, group, &targets, confirmation).await
+    reset(cluster, output, group, &targets, options).await
 }
 
 /// Shows the changes, and commits them after a confirmation.
@@ -133,9 +143,10 @@ async fn reset(
     output: Output,
     group: &str,
     targets: &BTreeMap<Partition, i64>,
-    confirmation: Confirmation,
+    options: ResetOptions,
 ) -> Result<(), Failure> {
     let (kind, committed) = offsets_of(cluster, group).await?;
+    let kind = if options.share { GroupKind::Share } else { kind };
     let members = match kind {
         GroupKind::Consumer => group_members::consumers(cluster, group).await?.len(),
         GroupKind::Share => share_group::described(cluster, group).await.map_or(0, |found| found.members.len()),
@@ -153,8 +164,11 @@ async fn reset(
         table.row([topic.clone().into(), (*index).into(), from.into(), (*target).into()]);
     }
     output.print(&table)?;
-    let preview = format!("This resets the committed offsets of group {}.", printable(group));
-    if confirmation.confirm(&preview, "Reset these offsets?")? {
+    let mut preview = format!("This resets the committed offsets of group {}.", printable(group));
+    if kind == GroupKind::Consumer && committed.is_empty() && members == 0 {
+        preview += " It has none yet, and will be a consumer group; for a share group, add --share.";
+    }
+    if options.confirmation.confirm(&preview, "Reset these offsets?")? {
         match kind {
             GroupKind::Consumer => commit(cluster, group, targets).await?,
             GroupKind::Share => share_group::reset(cluster, group, targets).await?,

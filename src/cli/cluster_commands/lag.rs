@@ -4,6 +4,7 @@
 
 use super::group_lag::{PartitionLag, add_seconds, add_seconds_if_allowed, check_exists, groups, lags_of, report_gaps};
 use super::lag_trend::{History, MEASURING_TIME_MAX, Sample};
+use super::offline::{check_coordinator, missing_groups};
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, position, share_group, with_cluster};
 use crate::cli::{FAILED, printable, units};
@@ -28,7 +29,8 @@ const NOTABLE_SECONDS: i64 = 10;
 #[command(
     after_help = "Lag in seconds is the age of the oldest record that a group has not read. It needs the permission to
 read the topic. The lag of a share group is its unfinished records, including delayed ones. A partition
-that is assigned but has no commit counts from its first offset.
+that is assigned but has no commit counts from its first offset. The command exits with 1 if a lag is
+unknown or groups are missing, because a partition has no leader.
 
 The trend is caught up, shrinking, steady, growing or stalled (no commits); measuring it takes two
 commits of the group, and at most 12 seconds.
@@ -157,6 +159,11 @@ impl Trends {
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         let mut trends = Trends { started: Instant::now(), histories: HashMap::new() };
+        if !arguments.watch {
+            for group in &arguments.groups {
+                check_coordinator(cluster, group).await?;
+            }
+        }
         loop {
             let all = read(cluster, arguments).await?;
             all.iter().for_each(|group| trends.add(group));
@@ -169,6 +176,7 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             }
             arguments.output.print(&table(arguments, &all, &trends))?;
             all.iter().for_each(|group| report_gaps(&group.name, &group.partitions));
+            let has_all_groups = !arguments.groups.is_empty() || missing_groups(cluster).await?.is_empty();
             if arguments.watch {
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 continue;
@@ -178,7 +186,9 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             }
             let excesses: Vec<String> = all.iter().filter_map(|group| arguments.max?.excess_of(group)).collect();
             excesses.iter().for_each(|excess| eprintln!("klamm: {}", printable(excess)));
-            return Ok(if excesses.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) });
+            let is_complete =
+                has_all_groups && !all.iter().flat_map(|group| &group.partitions).any(PartitionLag::is_offline);
+            return Ok(if is_complete && excesses.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) });
         }
     })
 }

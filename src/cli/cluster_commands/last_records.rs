@@ -7,7 +7,7 @@
 
 use super::position::{Position, offsets_at};
 use super::renderer::Renderer;
-use super::{Failure, PrintedRecord};
+use super::{Failure, PrintedRecord, report_wait};
 use crate::client::{Cluster, OffsetSpec, Partition, Reader};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
@@ -58,7 +58,7 @@ async fn read_ranges(
     renderer: &mut Renderer,
 ) -> Result<HashMap<Partition, Tail>, Failure> {
     let starts = ranges.iter().map(|(partition, range)| (partition.clone(), range.start)).collect();
-    let mut reader = Reader::new(cluster, starts).await?;
+    let mut reader = Reader::new(cluster, starts).await?.on_wait(report_wait);
     let mut tails: HashMap<Partition, Tail> = HashMap::new();
     while !ranges.is_empty() {
         let chunk = reader.next(cluster).await?;

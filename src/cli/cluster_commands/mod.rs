@@ -32,6 +32,7 @@ mod migration;
 mod moves;
 mod names;
 mod nodes;
+mod offline;
 mod offsets_file;
 mod output;
 mod password_input;
@@ -43,10 +44,13 @@ pub(super) mod quota;
 mod rebalance;
 mod recover;
 pub(super) mod redrive;
+mod redrive_progress;
+mod redrive_targets;
 mod renderer;
 mod secrets;
 pub(super) mod settings;
 mod share_group;
+mod starts;
 mod subscription;
 mod throttle;
 pub(super) mod topic;
@@ -126,6 +130,11 @@ fn run_to_end(done: impl Future<Output = Result<ExitCode, Failure>>) -> ExitCode
 /// Reports that a [`Producer`](crate::client::Producer) is retrying.
 fn report_retries(error: &Error) {
     eprintln!("klamm: {}. Retrying for up to delivery.timeout.ms", printable(error));
+}
+
+/// Reports that a [`Reader`](crate::client::Reader) is waiting for a leader.
+fn report_wait(error: &Error) {
+    eprintln!("klamm: {}. Waiting for a leader", printable(error));
 }
 
 fn explain(failure: &Failure) -> ExitCode {

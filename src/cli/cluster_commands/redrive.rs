@@ -2,16 +2,20 @@
 //!
 //! Invariants:
 //! * the preview reads the same dead letters as the run, and finds a missing target before anything is sent;
-//! * progress is committed after the records were acknowledged, so an interrupted run can repeat a dead letter but never loses one.
+//! * progress is committed after the records were acknowledged, so an interrupted run can repeat a dead letter but never loses one;
+//! * progress is an offset, so a partition of dead letters is sent only up to the first one that needs a partition without a leader.
 
+use super::offline::{Offline, check_coordinator, partitions_of};
 use super::output::{Output, Table, report_done};
 use super::position::{Position, now, offsets_at};
+use super::redrive_targets::Targets;
 use super::settings::message_bytes_max;
-use super::subscription::{Subscription, Syntax};
-use super::{Confirmation, ConnectionOptions, Failure, report_retries, usage, with_cluster};
+use super::{
+    Confirmation, ConnectionOptions, Failure, redrive_progress, report_retries, report_wait, usage, with_cluster,
+};
 use crate::cli::FAILED;
 use crate::cli::units::counted;
-use crate::client::{Chunk, Cluster, Committer, IfMissing, Message, OffsetSpec, Partition, Producer, Reader};
+use crate::client::{Chunk, Cluster, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::filter::Filter;
 use crate::record::RecordView;
 use crate::redrive::{self, GROUP, Header, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
@@ -23,6 +27,8 @@ use std::process::ExitCode;
 
 /// The number of dead letters that cannot be sent which the command names.
 const SKIPPED_SHOWN_MAX: usize = 10;
+/// The number of dead letters after which progress is stored, and which an interrupted run can therefore repeat.
+const STEP_LETTERS: usize = 1000;
 const GONE: &str = "it has no content, and its record no longer exists";
 const NO_ORIGIN: &str = "it has no headers that name its origin; send it with --to and --again";
 
@@ -40,7 +46,10 @@ letter, such as header.__dlq.errors.group=billing.
 
 Later runs skip what was sent, whatever their conditions. The group klamm-redrive stores that in its
 committed offsets. Klamm keeps them; on Apache Kafka they expire after offsets.retention.minutes.
-Run one redrive of a topic at a time.
+Run one redrive of a topic at a time. After an interrupted run, up to 1000 may be sent again.
+
+Dead letters that need a partition without a leader are left for a later run, with those after them in
+their partition. The command sends the others, and exits with 1.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"
@@ -67,6 +76,8 @@ pub(in crate::cli) struct Arguments {
 
 /// A record to send.
 struct Letter {
+    /// The offset of its dead letter.
+    offset: i64,
     topic: String,
     partition: Option<i32>,
     key: Option<Vec<u8>>,
@@ -88,6 +99,9 @@ struct Redrive<'a> {
     origins: Option<Chunk>,
     /// The number of dead letters that cannot be sent, and the first of them with their reasons.
     skipped: (usize, Vec<String>),
+    targets: Targets,
+    /// Whether dead letters are left for a later run.
+    is_incomplete: bool,
 }
 
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
@@ -108,19 +122,21 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             eprintln!("klamm: {} cannot be sent", counted(skipped, "dead letter"));
         }
         for topic in counts.keys() {
-            cluster.topic(topic, IfMissing::Fail).await?;
+            cluster.current_topic(topic).await?;
         }
         let total = counted(counts.values().sum(), "dead letter");
-        if counts.is_empty() {
+        if counts.is_empty() && redrive.is_incomplete {
+            eprintln!("klamm: nothing can be sent now");
+        } else if counts.is_empty() {
             eprintln!("klamm: nothing to send; --again includes dead letters that were sent before");
         } else if arguments
             .confirmation
             .confirm(&format!("This sends {total} of {}.", arguments.topic), "Send them?")?
         {
-            redrive.send(cluster).await?;
-            report_done(format_args!("sent {total}"));
+            let sent = redrive.send(cluster).await?;
+            report_done(format_args!("sent {}", counted(sent, "dead letter")));
         }
-        Ok(if skipped > 0 { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
+        Ok(if skipped > 0 || redrive.is_incomplete { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
     })
 }
 
@@ -131,21 +147,16 @@ impl<'a> Redrive<'a> {
         if arguments.to.as_ref() == Some(&arguments.topic) {
             return Err(usage("cannot send dead letters to their own topic"));
         }
-        let source = Subscription::new(cluster, std::slice::from_ref(&arguments.topic), Syntax::Names, &[]).await?;
-        let starts = offsets_at(cluster, source.partitions(), Position::Spec(OffsetSpec::Start)).await?;
-        let ends = offsets_at(cluster, source.partitions(), Position::Spec(OffsetSpec::End)).await?;
-        let (committed, mut earlier) = (cluster.committed_with_metadata(GROUP).await?, BTreeMap::new());
+        let all = partitions_of(cluster, &arguments.topic).await?;
+        check_coordinator(cluster, GROUP).await?;
+        let offline = Offline::among(cluster, &all).await?;
+        offline.report("the dead letters there are left for a later run");
+        let sources = offline.others(&all);
+        let starts = offsets_at(cluster, &sources, Position::Spec(OffsetSpec::Start)).await?;
+        let ends = offsets_at(cluster, &sources, Position::Spec(OffsetSpec::End)).await?;
+        let earlier = redrive_progress::load(cluster, &starts, &ends).await?;
         for (partition, end) in &ends {
-            let mut progress =
-                committed.get(partition).map(|(offset, text)| Progress::load(*offset, text)).unwrap_or_default();
-            let start = starts.get(partition).copied().unwrap_or(0);
-            let epoch_at = async |offset| {
-                cluster.fetch_at(partition, offset).await.map(|read| read.and_then(|chunk| chunk.leader_epoch()))
-            };
-            progress.fit_to_log(start..*end, epoch_at).await?;
-            // Drops runs whose dead letters were deleted.
-            progress.add(&[], start);
-            earlier.insert(partition.clone(), progress.clone());
+            let mut progress = earlier[partition].clone();
             progress.add(&arguments.conditions, *end);
             if !progress.fits() {
                 return Err(usage("too many different conditions are stored: send the rest without --where"));
@@ -160,15 +171,42 @@ impl<'a> Redrive<'a> {
             limits: BTreeMap::new(),
             origins: None,
             skipped: (0, Vec::new()),
+            targets: Targets::default(),
+            is_incomplete: !offline.is_empty(),
         })
     }
 
-    async fn send(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
-        let (mut producers, mut progress) = (BTreeMap::new(), self.earlier.clone());
+    /// Returns the number of dead letters that were sent.
+    async fn send(&mut self, cluster: &mut Cluster) -> Result<usize, Failure> {
+        // Another run may have finished while this one waited for its confirmation.
+        self.earlier = redrive_progress::load(cluster, &self.starts, &self.ends).await?;
+        // If the commit is refused, each attempt would send the same dead letters again.
+        if let Some((partition, progress)) = self.earlier.first_key_value() {
+            redrive_progress::store(cluster, partition, progress).await?;
+        }
+        let mut producers: BTreeMap<String, Producer> = BTreeMap::new();
+        let mut progress = self.earlier.clone();
         let conditions = &self.arguments.conditions;
         let limits = self.limits.clone();
+        let mut complete = async |cluster: &mut Cluster,
+                                  producers: &mut BTreeMap<String, Producer>,
+                                  source: &Partition,
+                                  until: i64|
+               -> Result<(), Failure> {
+            for producer in producers.values_mut() {
+                producer.flush(cluster).await?;
+            }
+            let progress: &mut Progress = progress.entry(source.clone()).or_default();
+            progress.add(conditions, until);
+            redrive_progress::store(cluster, source, progress).await
+        };
         let send = async |cluster: &mut Cluster, letters: Vec<Letter>, source: &Partition, until| {
-            for Letter { topic, partition, key, value, headers } in letters {
+            for (number, Letter { offset, topic, partition, key, value, headers }) in letters.into_iter().enumerate() {
+                // The first record for a topic goes alone. If that topic refuses it, no other one is sent twice.
+                let is_first = !producers.contains_key(&topic);
+                if number > 0 && (is_first || number % STEP_LETTERS == 0) {
+                    complete(cluster, &mut producers, source, offset).await?;
+                }
                 let producer = match producers.entry(topic.clone()) {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(new) => {
@@ -182,16 +220,14 @@ impl<'a> Redrive<'a> {
                 let message =
                     Message { key: key.as_deref(), value: value.as_deref(), headers: &[], timestamp: now(), partition };
                 producer.write_with_raw_headers(cluster, &message, &headers).await?;
+                if is_first {
+                    complete(cluster, &mut producers, source, offset + 1).await?;
+                }
             }
-            for producer in producers.values_mut() {
-                producer.flush(cluster).await?;
-            }
-            let progress: &mut Progress = progress.entry(source.clone()).or_default();
-            progress.add(conditions, until);
-            let commit = [(source, progress.next_offset(), progress.metadata())];
-            Ok(cluster.commit_with_metadata(GROUP, Committer::ADMINISTRATOR, commit).await?)
+            complete(cluster, &mut producers, source, until).await
         };
-        self.scan(cluster, send).await
+        self.scan(cluster, send).await?;
+        Ok(producers.values().map(|producer| producer.sent() as usize).sum())
     }
 
     /// Calls `handle` with the selected dead letters of each response, their partition, and the offset up to which it was read.
@@ -206,26 +242,45 @@ impl<'a> Redrive<'a> {
         };
         let mut ends = self.ends.clone();
         ends.retain(|partition, end| first(partition) < *end);
-        let mut reader = Reader::new(cluster, ends.keys().map(|key| (key.clone(), first(key))).collect()).await?;
+        let mut reader = Reader::new(cluster, ends.keys().map(|key| (key.clone(), first(key))).collect())
+            .await?
+            .on_wait(report_wait);
         while !ends.is_empty() {
             let chunk = reader.next(cluster).await?;
-            let Some(end) = ends.get(&chunk.partition).copied() else { continue };
+            let Some(mut end) = ends.get(&chunk.partition).copied() else { continue };
+            let mut blocked = None;
             self.find_limits(cluster, &chunk).await?;
             let mut from = 0;
             let mut letters = Vec::new();
             // Reading stops at each dead letter whose origin must be fetched first.
             while let Some((offset, origin)) = self.select(&chunk, from..end, &mut letters)? {
                 let partition = (origin.topic, origin.partition);
-                match cluster.fetch_at(&partition, origin.offset).await? {
-                    Some(found) => {
+                match cluster.fetch_at(&partition, origin.offset).await {
+                    Err(error) if error.is_no_leader() => {
+                        blocked = Some((offset, partition));
+                        break;
+                    }
+                    Err(error) => return Err(error.into()),
+                    Ok(Some(found)) => {
                         self.origins = Some(found);
                         from = offset;
                     }
-                    None => {
+                    Ok(None) => {
                         self.skip(&chunk, offset, GONE);
                         from = offset + 1;
                     }
                 }
+            }
+            if let Some((offset, (topic, index))) = self.first_offline_target(cluster, &letters).await?.or(blocked) {
+                let (source, source_index) = &chunk.partition;
+                eprintln!(
+                    "klamm: no leader for {topic}-{index} (see `klamm cluster health`): the dead letters of \
+                     {source}-{source_index} from offset {offset} on are left for a later run"
+                );
+                letters.retain(|letter| letter.offset < offset);
+                end = offset;
+                self.ends.insert(chunk.partition.clone(), end);
+                self.is_incomplete = true;
             }
             handle(cluster, letters, &chunk.partition, chunk.next_offset.min(end)).await?;
             if chunk.next_offset >= end {
@@ -251,6 +306,20 @@ impl<'a> Redrive<'a> {
         Ok(())
     }
 
+    /// The offset of the first dead letter that would go to a partition without a leader, and that partition.
+    async fn first_offline_target(
+        &mut self,
+        cluster: &mut Cluster,
+        letters: &[Letter],
+    ) -> Result<Option<(i64, Partition)>, Failure> {
+        for Letter { offset, topic, partition, key, .. } in letters {
+            if let Some(target) = self.targets.offline(cluster, topic, *partition, key.as_deref()).await? {
+                return Ok(Some((*offset, target)));
+            }
+        }
+        Ok(None)
+    }
+
     /// Adds the selected dead letters with these offsets to `letters`. Stops at the first one whose origin was not read, and returns it.
     fn select(
         &mut self,
@@ -266,7 +335,8 @@ impl<'a> Redrive<'a> {
                 let whole = RecordView { headers: letter.headers, ..*content };
                 let is_new = self.arguments.again || !self.earlier[&chunk.partition].is_sent(offset, &whole);
                 let selected = if is_new { Filter::all_match(&self.filters, &whole) } else { Ok(false) };
-                match selected.map(|is_selected| is_selected.then(|| self.letter(content, timestamp, origin.as_ref())))
+                match selected
+                    .map(|is_selected| is_selected.then(|| self.letter(offset, content, timestamp, origin.as_ref())))
                 {
                     Ok(Some(Ok(letter))) => letters.push(letter),
                     Ok(Some(Err(reason))) => skipped.push((offset, reason)),
@@ -307,6 +377,7 @@ impl<'a> Redrive<'a> {
     /// The record to send, or why it cannot be sent.
     fn letter(
         &self,
+        offset: i64,
         content: &RecordView<'_>,
         timestamp: i64,
         origin: Option<&Origin>,
@@ -320,7 +391,7 @@ impl<'a> Redrive<'a> {
             return Err(TOO_LARGE);
         }
         let (key, value) = (content.key.map(<[u8]>::to_vec), content.value.map(<[u8]>::to_vec));
-        Ok(Letter { topic, partition, key, value, headers })
+        Ok(Letter { offset, topic, partition, key, value, headers })
     }
 
     fn skip(&mut self, chunk: &Chunk, offset: i64, reason: &str) {

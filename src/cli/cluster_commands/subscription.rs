@@ -3,7 +3,7 @@
 //! Invariant: no pattern matches an internal topic.
 
 use super::{Failure, usage};
-use crate::client::{Cluster, IfMissing, Partition};
+use crate::client::{Cluster, Partition};
 use regex::Regex;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -117,7 +117,7 @@ impl Subscription {
     async fn find(&self, cluster: &mut Cluster) -> Result<Vec<Partition>, Failure> {
         let mut topics = Vec::new();
         for name in &self.names {
-            let topic = cluster.topic(name, IfMissing::Fail).await.inspect_err(|_| {
+            let topic = cluster.current_topic(name).await.inspect_err(|_| {
                 if name.contains(['*', '+', '|', '[']) {
                     eprintln!("klamm: to read all topics that match a regular expression, add --regex");
                 }

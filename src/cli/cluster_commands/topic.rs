@@ -152,7 +152,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
             Command::Trim { topic, before, partition, confirmation } => {
                 trim(cluster, topic, before, partition, *confirmation).await?
             }
-            Command::Copy(arguments) => copy::run(cluster, arguments).await?,
+            Command::Copy(arguments) => return copy::run(cluster, arguments).await,
             Command::Delete { topics, regex, confirmation } => delete(cluster, topics, *regex, *confirmation).await?,
         }
         Ok(ExitCode::SUCCESS)

@@ -4,6 +4,7 @@ mod debug;
 mod everyday;
 mod hints;
 mod lag;
+mod outages;
 mod profiles;
 mod queues;
 mod records;

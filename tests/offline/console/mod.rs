@@ -1,6 +1,6 @@
 //! The console: as programs use it. `interop` has the tests in a browser. `src/broker/tests/console.rs` tests it with damaged logs.
 
-mod cluster;
+pub mod cluster;
 mod guards;
 mod json;
 mod other_brokers;
