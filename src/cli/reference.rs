@@ -121,7 +121,7 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 
 | type | in JSON |
 |---|---|
-| Avro union | the value of its branch. If that alone would select another branch, the output names it, as in `{\"long\": 1}`; input always can |
+| Avro union | the value of its branch. Input takes the first branch that fits without rounding. If the value alone would select another branch, the output names it, as in `{\"long\": 1}`; input always can |
 | Avro decimal | a number, or a string if it has more than 15 digits. Input that would have to be rounded is refused |
 | Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"`; outside of the years 0 to 9999, and optionally in input, a number. Input can have an offset such as `+02:00`; a local timestamp has none |
 | bytes | base64 |
@@ -136,9 +136,24 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 * IDs are looked up with the subject `TOPIC-key` or `TOPIC-value`, so that the registry can find their context. To fix the context, end
   the URL with `/contexts/.NAME`. References may be soft-deleted, and imports below `google/type/` need none.
 * The statuses 429 and 503 are retried three times. After a 403, only the records of that schema stay undecoded.
-* Decoding and encoding again keeps the content. It does not keep the order of Protobuf's maps, fields that a Protobuf schema lacks, or
-  Avro arrays in several blocks; `--raw` keeps every byte.
+* Protobuf schemas with `edition` are not supported, nor is a GUID before the data. Their records stay undecoded.
 * The commands do not register schemas, validate against a JSON Schema, or send a client certificate to the registry.
+
+### Edit decoded records and write them back
+
+`consume -J | produce -J --schema` writes the same bytes if the schema is the same. `consume -J` checks each record by encoding its JSON, and
+adds fields where the JSON is not enough. Keys have the same fields with `key_`.
+
+| field | is added | `produce -J` |
+|---|---|---|
+| `value_schema_message` | for a Protobuf message that is not the first of its schema | encodes that message, even with `--message`, if the schema has it |
+| `value_original_base64` | if encoding can give other bytes, as for a Protobuf map with several entries or an Avro array in several blocks | writes this data, unless you have changed the JSON |
+| `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON, which would lose them. Remove the field to accept that |
+
+**If you remove private data from the JSON, remove `value_original_base64` too.** Output without `-J` has only the JSON.
+
+If `--schema` selects another schema than `value_schema_id`, the command converts the records and warns once. To copy a topic with several
+schemas, use `--raw`. A number that does not fit its field is refused; only floats and doubles are rounded.
 
 ## Output and exit codes
 
