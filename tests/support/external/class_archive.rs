@@ -1,13 +1,14 @@
 //! An archive of the classes that Apache Kafka loads at its start. It saves each virtual machine about a second of CPU time.
 
 use std::fs;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::java::java;
 use super::kept;
+use crate::support::cluster::reserve_port;
 use crate::support::process::run;
 use crate::support::wait_until_within;
 
@@ -32,8 +33,7 @@ pub fn of(version: &str, jars: &Path) -> PathBuf {
 
 /// Formats and starts a node in this folder. Returns the names of the classes that both steps loaded, one in each line.
 fn loaded_classes(class_path: &str, folder: &Path) -> String {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    let [broker, controller] = listeners.map(|listener| listener.local_addr().expect("a listener has an address"));
+    let [broker, controller] = [(); 2].map(|()| format!("127.0.0.1:{}", reserve_port()));
     let settings = format!(
         "node.id=1\nprocess.roles=broker,controller\ncontroller.quorum.voters=1@{controller}\nlog.dirs=data\n\
          listeners=PLAINTEXT://{broker},CONTROLLER://{controller}\ncontroller.listener.names=CONTROLLER\n"
@@ -49,9 +49,9 @@ fn loaded_classes(class_path: &str, folder: &Path) -> String {
     run(listing(tool).args(format), b"", TIMEOUT).expect_success("kafka-storage format");
     let started = listing(server).arg("server.properties").stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     let mut node = started.expect("java can be started");
-    // If the node fails, for example because its port was taken, the archive only has fewer classes.
+    // If the node fails, the archive only has fewer classes.
     wait_until_within(TIMEOUT, "Apache Kafka listens", || {
-        TcpStream::connect(broker).is_ok() || node.try_wait().is_ok_and(|ended| ended.is_some())
+        TcpStream::connect(&broker).is_ok() || node.try_wait().is_ok_and(|ended| ended.is_some())
     });
     let _ = node.kill();
     node.wait().expect("the process can be awaited");
