@@ -1,6 +1,4 @@
 //! Klamm as a broker in a cluster with Apache Kafka, which provides a broker and the controller.
-//!
-//! Tests are skipped, with a notice on standard error, if there is no JDK or Maven.
 
 mod failed_logs;
 mod joining;

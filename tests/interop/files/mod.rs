@@ -1,7 +1,6 @@
 //! Exchange of data files with Apache Kafka: its programs read Klamm's files, and data directories move in both directions.
 //!
-//! * `workload.rs` fills a Klamm broker with everything that a log can contain, and keeps the expected records.
-//! * Tests are skipped, with a notice on standard error, if there is no JDK or Maven.
+//! `workload.rs` fills a Klamm broker with everything that a log can contain, and keeps the expected records.
 
 mod compaction;
 mod dump_log;

@@ -1,7 +1,5 @@
 //! Brokers in a running cluster switch from Apache Kafka to Klamm and back, keeping their data directories. A single broker becomes the
 //! first of a cluster.
-//!
-//! Tests are skipped, with a notice on standard error, if there is no JDK or Maven.
 
 mod growth;
 mod traffic;
