@@ -212,45 +212,31 @@ fn a_node_with_an_unprotected_listener_founds_no_cluster_beside_its_bootstrap_se
     assert!(!directory.path().join(METADATA).exists());
 }
 
-/// Starts a new node with both roles and one bootstrap address. Returns when its log has this text, and it has founded no cluster.
-fn start_waiting(directory: &TempDir, listener: &str, bootstrap: &str, expected: &str) -> Child {
-    let (bootstrap, log) = (format!("controller.quorum.bootstrap.servers={bootstrap}"), directory.path().join("log"));
-    let settings = ["process.roles=broker,controller", "controller.listener.names=CONTROLLER", &bootstrap, QUICK[2]];
-    let mut command = command(&directory.path().join(DATA), &settings);
-    command.args(["--listen", &format!("CONTROLLER://{listener}")]);
-    let output = std::fs::File::create(&log).unwrap();
-    let node = Child(command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap());
-    wait_until("the node says why it waits", || std::fs::read_to_string(&log).unwrap().contains(expected));
-    assert!(!directory.path().join(METADATA).exists());
-    node
-}
-
-/// A process that is killed when the test ends.
-struct Child(std::process::Child);
-
-impl Drop for Child {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn a_new_node_with_both_roles_waits_for_a_silent_bootstrap_server() {
-    let [first, second] = [(); 2].map(|()| reserve_address());
-    let (open, closed) = (empty(), empty());
-    let _joining = start_waiting(&open, &second, &first, "put only its own address there");
-    let mut refused = start_waiting(&closed, ":0", &first, "the bootstrap address is not this node's");
-    let controller = start_controller(empty(), &first, &[]);
-    let log = |directory: &TempDir| std::fs::read_to_string(directory.path().join("log")).unwrap();
-    wait_until("the node with a listener joins", || log(&open).contains(" ready in "));
-    let cluster_of = |data: &Path| {
-        let properties = std::fs::read_to_string(data.join("meta.properties")).unwrap();
+    let address = reserve_address();
+    let start_waiting = |listener: &str, expected: &str| {
+        let node = Node::new(1)
+            .listen(&format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{listener}"))
+            .set(["process.roles=broker,controller", "controller.listener.names=CONTROLLER", QUICK[2]])
+            .set([format!("controller.quorum.bootstrap.servers={address}")])
+            .spawn();
+        wait_until("the node says why it waits", || node.log().contains(expected));
+        assert!(!node.directory().join(METADATA).exists());
+        node
+    };
+    let joining = start_waiting(&reserve_address(), "put only its own address there");
+    // This listener is unprotected, and stays closed.
+    let mut refused = start_waiting(":0", "the bootstrap address is not this node's");
+    let controller = start_controller(empty(), &address, &[]);
+    wait_until("the node with a listener joins", || joining.log().contains("the controllers unfenced this broker"));
+    let cluster_of = |node: &Broker| {
+        let properties = std::fs::read_to_string(node.data().join("meta.properties")).unwrap();
         properties.lines().find(|line| line.starts_with("cluster.id=")).unwrap().to_owned()
     };
-    assert_eq!(cluster_of(&open.path().join(DATA)), cluster_of(&controller.data()));
-    wait_until("the node without one exits", || refused.0.try_wait().unwrap().is_some());
-    assert!(log(&closed).contains("this node would found another cluster"), "{}", log(&closed));
+    assert_eq!(cluster_of(&joining), cluster_of(&controller));
+    wait_until("the node without one exits", || !refused.is_running());
+    assert!(refused.log().contains("this node would found another cluster"), "{}", refused.log());
 }
 
 #[test]
