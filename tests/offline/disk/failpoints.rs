@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DeleteTopicsRequest, ListOffsetsRequest};
 use klamm::runtime::{Change, Disk, DiskWatcher};
 use rustix::process::{Signal, getpid, kill_process};
 
@@ -33,6 +34,7 @@ const SETTINGS: [&str; 4] = [
     "log.retention.bytes=2000000",
 ];
 const SEGMENT: (&str, &str) = ("segment.bytes", "1048576");
+const OFFSET_OUT_OF_RANGE: i16 = 1;
 const UNKNOWN_TOPIC: i16 = 3;
 /// The process must have ended after this many batches.
 const BATCHES_MAX: usize = 3_000;
@@ -169,6 +171,15 @@ fn run_client(address: &str) -> Acknowledged {
     acknowledged
 }
 
+fn log_start(client: &mut Client, topic: &Topic) -> i64 {
+    let earliest = ListOffsetsPartition::default().with_timestamp(-2).with_current_leader_epoch(-1);
+    let of_topic = ListOffsetsTopic::default().with_name(topic.name.clone()).with_partitions(vec![earliest]);
+    let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![of_topic]);
+    let found = client.call(&request, 4).topics.remove(0).partitions.remove(0);
+    assert_eq!(found.error_code, 0);
+    found.offset
+}
+
 fn check(acknowledged: &Acknowledged, broker: &Broker) {
     let mut client = Client::connect(broker.address());
     for (topics, code) in [(&acknowledged.existing, 0), (&acknowledged.deleted, UNKNOWN_TOPIC)] {
@@ -177,9 +188,18 @@ fn check(acknowledged: &Acknowledged, broker: &Broker) {
             assert_eq!(found.error_code, code, "{}", topic.name.as_str());
         }
     }
-    let mut next = fetch(&mut client, 12, &acknowledged.topic, 0, 0).log_start_offset;
+    let mut next = log_start(&mut client, &acknowledged.topic);
     loop {
-        let read = batches(&fetch(&mut client, 12, &acknowledged.topic, 0, next));
+        let fetched = fetch(&mut client, 12, &acknowledged.topic, 0, next);
+        // Retention may delete a segment between two fetches.
+        if fetched.error_code == OFFSET_OUT_OF_RANGE {
+            let start = log_start(&mut client, &acknowledged.topic);
+            assert!(start > next, "offset {next} is out of range, and the log starts at {start}");
+            next = start;
+            continue;
+        }
+        assert_eq!(fetched.error_code, 0);
+        let read = batches(&fetched);
         let Some(last) = read.last() else { break };
         for stored in &read {
             assert_eq!((stored.base_offset, stored.base_sequence), (next, next as i32));
