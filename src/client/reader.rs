@@ -12,6 +12,7 @@ use super::Partition;
 use super::{Cluster, Connection, DamagedBatch, Error, Isolation, check, topic_name};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed, RecordView, TransactionEnd};
 use crate::types::Offset;
+use crate::wire::ErrorCode;
 use bytes::Bytes;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -184,7 +185,9 @@ impl Reader {
         if !error.is_retriable() || now > search.deadline {
             return Err(error);
         }
-        if search.report_at.take_if(|at| *at <= now).is_some() {
+        // A deleted topic has no leader to wait for. The caller may drop it, or gets the error at the deadline.
+        let is_deleted = error.code() == Some(ErrorCode::UnknownTopicOrPartition.code());
+        if !is_deleted && search.report_at.take_if(|at| *at <= now).is_some() {
             (self.on_wait)(&error);
         }
         self.retry_at = now + RETRY_PAUSE;
