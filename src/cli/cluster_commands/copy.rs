@@ -10,7 +10,7 @@ use super::settings::{ResourceType, Setting, message_bytes_max, settings_of};
 use super::{Failure, report_retries, report_wait, usage};
 use crate::cli::FAILED;
 use crate::cli::units::plural;
-use crate::client::{Cluster, IfMissing, Isolation, Message, OffsetSpec, Partition, Producer, Reader};
+use crate::client::{Cluster, Isolation, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::wire::ErrorCode;
 use std::collections::HashMap;
 use std::io::{IsTerminal, stderr};

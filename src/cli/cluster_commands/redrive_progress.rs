@@ -4,6 +4,12 @@ use super::Failure;
 use crate::client::{Cluster, Committer, Error, Partition, Refused};
 use crate::redrive::{GROUP, Progress};
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const NOT_STORED: &str =
+    "could not store which dead letters were sent; this needs Read on the group, and the group must have no members";
 
 /// The progress in the partitions with these start and end offsets. Dead letters that the logs have lost do not count.
 pub(super) async fn load(
@@ -28,13 +34,18 @@ pub(super) async fn load(
     Ok(all)
 }
 
+/// Commits the progress. Waits for a coordinator that is moving, because dead letters without a commit are sent again.
 pub(super) async fn store(cluster: &mut Cluster, partition: &Partition, progress: &Progress) -> Result<(), Failure> {
-    let commit = [(partition, progress.next_offset(), progress.metadata())];
-    match cluster.commit_with_metadata(GROUP, Committer::ADMINISTRATOR, commit).await {
-        Err(Error::Refused(refused)) => {
-            let message = "could not store which dead letters were sent; this needs Read on the group, and the group must have no members";
-            Err(Error::from(Refused { message: Some(message.to_owned()), ..refused }).into())
+    let deadline = Instant::now() + cluster.settings().timeout;
+    loop {
+        let commit = [(partition, progress.next_offset(), progress.metadata())];
+        match cluster.commit_with_metadata(GROUP, Committer::ADMINISTRATOR, commit).await {
+            Err(error) if error.is_retriable() && Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+            Err(Error::Refused(refused)) => {
+                let message = Some(NOT_STORED.to_owned());
+                return Err(Error::from(Refused { message, ..refused }).into());
+            }
+            committed => return Ok(committed?),
         }
-        committed => Ok(committed?),
     }
 }
