@@ -17,7 +17,9 @@ use crate::support::directory::{EARLIEST, offset, records};
 use crate::support::nodes::{partitions, quick_cluster};
 use crate::support::process::run;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request_on, new_name, produce, produce_request, wait_until_led};
+use crate::support::requests::{
+    Topic, batches, create_request_on, fetch, new_name, produce, produce_request, wait_until_led,
+};
 use crate::support::wait_until;
 
 /// A controller, and brokers 1 and 2.
@@ -164,8 +166,14 @@ fn a_replica_that_has_missed_a_tombstone_copies_the_log_again() {
     write(&pair.one, &topic, tombstone);
     wait_until("the tombstone is removed", || {
         write(&pair.one, &topic, Batch::of(&["end"]).with_key("end"));
+        // The files alone can seem to lack the tombstone while the cleaner replaces segments.
+        let next = batches(&fetch(&mut pair.one.client(), 12, &topic, 0, 1));
         let log = cat(&pair.one, &topic, "-0");
-        log.starts_with("0:0=kept ") && log.ends_with("=end ") && !log.contains(":1=") && !log.contains(":2=")
+        next.first().is_some_and(|batch| batch.base_offset > 2)
+            && log.starts_with("0:0=kept ")
+            && log.ends_with("=end ")
+            && !log.contains(":1=")
+            && !log.contains(":2=")
     });
     pair.two.restart();
     wait_for(&pair.one, &topic, 1, 2);
