@@ -7,6 +7,7 @@
 
 use super::{Connection, Error, Settings, check, text, topic_name};
 use crate::wire::ErrorCode;
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
@@ -85,9 +86,7 @@ impl Cluster {
     async fn ask_any<R: Request>(&mut self, make: impl FnOnce(i16) -> R) -> Result<R::Response, Error> {
         let mut connection = self.take_metadata_connection().await?;
         let response = connection.ask(make).await;
-        if !matches!(response, Err(Error::Unreachable { .. })) {
-            self.metadata_connection = Some(connection);
-        }
+        self.put_back(None, connection, response.as_ref().err());
         response
     }
 
@@ -149,15 +148,30 @@ impl Cluster {
         whom: Destination<'_>,
         make: impl FnOnce(i16) -> R,
     ) -> Result<R::Response, Error> {
-        if whom == Destination::AnyBroker {
-            return self.ask_any(make).await;
-        }
-        let broker = self.find(whom).await?;
-        let response = self.connection(broker).await?.ask(make).await;
-        if response.is_err() {
-            self.connections.remove(&broker);
-        }
+        let (broker, mut connection) = self.take_for(whom).await?;
+        let response = connection.ask(make).await;
+        self.put_back(broker, connection, response.as_ref().err());
         response
+    }
+
+    /// Takes out the connection for a request, with the ID of its broker. The metadata connection has none.
+    fn take_for<'a>(&'a mut self, whom: Destination<'a>) -> BoxFuture<'a, Result<(Option<i32>, Connection), Error>> {
+        Box::pin(async move {
+            if whom == Destination::AnyBroker {
+                return Ok((None, self.take_metadata_connection().await?));
+            }
+            let broker = self.find(whom).await?;
+            Ok((Some(broker), self.take_connection(broker).await?))
+        })
+    }
+
+    /// Keeps a connection for later requests, unless the error of its last one rules that out.
+    fn put_back(&mut self, broker: Option<i32>, connection: Connection, error: Option<&Error>) {
+        match (broker, error) {
+            (None, Some(Error::Unreachable { .. })) | (Some(_), Some(_)) => {}
+            (None, _) => self.metadata_connection = Some(connection),
+            (Some(broker), None) => drop(self.connections.insert(broker, connection)),
+        }
     }
 
     /// The ID of the broker that a request goes to.
@@ -207,8 +221,8 @@ impl Cluster {
     ///
     /// # Errors
     /// No broker responds.
-    pub async fn metadata(&mut self, names: Option<Vec<&str>>) -> Result<MetadataResponse, Error> {
-        self.metadata_or_create(names, IfMissing::Fail).await
+    pub fn metadata<'a>(&'a mut self, names: Option<Vec<&'a str>>) -> BoxFuture<'a, Result<MetadataResponse, Error>> {
+        Box::pin(self.metadata_or_create(names, IfMissing::Fail))
     }
 
     async fn metadata_or_create(
@@ -242,8 +256,12 @@ impl Cluster {
     ///
     /// # Errors
     /// The topic does not exist.
-    pub async fn existing_topic(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
-        self.await_topic(name, if_missing, |topic| topic.error_code).await
+    pub fn existing_topic<'a>(
+        &'a mut self,
+        name: &'a str,
+        if_missing: IfMissing,
+    ) -> BoxFuture<'a, Result<MetadataResponseTopic, Error>> {
+        Box::pin(self.await_topic(name, if_missing, |topic| topic.error_code))
     }
 
     async fn topic_metadata(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
@@ -255,12 +273,16 @@ impl Cluster {
     ///
     /// # Errors
     /// The topic does not exist, or its partitions have no leaders before the timeout.
-    pub async fn topic(&mut self, name: &str, if_missing: IfMissing) -> Result<MetadataResponseTopic, Error> {
+    pub fn topic<'a>(
+        &'a mut self,
+        name: &'a str,
+        if_missing: IfMissing,
+    ) -> BoxFuture<'a, Result<MetadataResponseTopic, Error>> {
         let first_error = |topic: &MetadataResponseTopic| {
             let codes = topic.partitions.iter().map(|partition| partition.error_code);
             Some(topic.error_code).into_iter().chain(codes).find(|code| is_unusable(*code)).unwrap_or(0)
         };
-        self.await_topic(name, if_missing, first_error).await
+        Box::pin(self.await_topic(name, if_missing, first_error))
     }
 
     /// Fetches a topic's metadata until `error_of` no longer returns an error that passes.

@@ -5,15 +5,19 @@
 //! * memory for a response is allocated as its bytes arrive, not by its length field;
 //! * if the broker limits the lifetime of a login, the client logs in again before it expires (KIP-368);
 //! * callers drop the connection after an error.
+//!
+//! Generic functions only encode and decode, and the others return boxed futures. The compiler copies an `async fn` with all that it awaits
+//! for each type of request and into each calling module.
 
 use super::settings::Login;
 use super::{Error, Settings, check, scram, text, tls};
 use crate::wire::{ApiKey, ErrorCode};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest};
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes, VersionRange};
 use std::collections::HashMap;
 use std::fmt;
 use std::marker::PhantomData;
@@ -71,7 +75,11 @@ impl Connection {
     ///
     /// # Errors
     /// The broker does not respond, is not a Kafka broker, or refuses the login.
-    pub async fn open(address: &str, settings: &Settings) -> Result<Connection, Error> {
+    pub fn open<'a>(address: &'a str, settings: &'a Settings) -> BoxFuture<'a, Result<Connection, Error>> {
+        Box::pin(Connection::connect(address, settings))
+    }
+
+    async fn connect(address: &str, settings: &Settings) -> Result<Connection, Error> {
         let unreachable = |reason: String| Error::Unreachable { address: address.to_owned(), reason };
         let stream = match timeout(settings.timeout.min(Duration::from_secs(10)), TcpStream::connect(address)).await {
             Err(_) => return Err(unreachable("the connection timed out".into())),
@@ -96,7 +104,7 @@ impl Connection {
     pub async fn over(stream: TcpStream, address: &str, settings: &Settings) -> Result<Connection, Error> {
         let mut settings = settings.clone();
         settings.protocol.has_login = false;
-        Connection::begin(Box::new(stream), address, &settings).await
+        Connection::begin(Box::new(stream), address, &settings).boxed().await
     }
 
     /// Fetches the API versions and logs in.
@@ -159,8 +167,7 @@ impl Connection {
         }
         let (exchange, first) = scram::Exchange::begin(mechanism, user, password);
         let challenge = self.authenticate(first, user).await?;
-        let unreadable = |reason: &str| Error::Unreadable { address: self.address.clone(), reason: reason.into() };
-        let (proof, expected) = exchange.prove(&challenge).map_err(unreadable)?;
+        let (proof, expected) = exchange.prove(&challenge).map_err(|reason| self.unreadable(&reason))?;
         let response = self.authenticate(proof, user).await?;
         match expected.matches(&response) {
             true => Ok(()),
@@ -204,15 +211,30 @@ impl Connection {
     /// # Errors
     /// The broker does not support the API or does not respond.
     pub async fn ask<R: Request>(&mut self, make: impl FnOnce(i16) -> R) -> Result<R::Response, Error> {
-        if self.login_due.is_some_and(|due| due <= Instant::now()) {
-            self.log_in().await?;
+        if let Some(login) = self.renew_login() {
+            login.await?;
         }
         self.exchange(make).await
     }
 
+    /// Another login, if one is due.
+    fn renew_login(&mut self) -> Option<BoxFuture<'_, Result<(), Error>>> {
+        self.login_due.filter(|due| *due <= Instant::now())?;
+        Some(Box::pin(self.log_in()))
+    }
+
     async fn exchange<R: Request>(&mut self, make: impl FnOnce(i16) -> R) -> Result<R::Response, Error> {
-        let sent = self.send(make).await?;
-        self.receive(sent).await
+        let version = self.version(R::KEY, <R as Message>::VERSIONS)?;
+        let (sent, frame) = self.encode(&make(version), version)?;
+        let frame = self.exchange_frames(frame).await?;
+        self.decode(sent, frame)
+    }
+
+    fn exchange_frames(&mut self, frame: BytesMut) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            self.send_frame(frame).await?;
+            self.receive_frame().await
+        })
     }
 
     /// Sends a request without waiting for its response, so that several can be in flight.
@@ -220,7 +242,14 @@ impl Connection {
     /// # Errors
     /// The broker does not support the API, or the connection failed.
     pub async fn send<R: Request>(&mut self, make: impl FnOnce(i16) -> R) -> Result<Sent<R>, Error> {
-        let version = self.version::<R>()?;
+        let version = self.version(R::KEY, <R as Message>::VERSIONS)?;
+        let (sent, frame) = self.encode(&make(version), version)?;
+        self.send_frame(frame).await?;
+        Ok(sent)
+    }
+
+    /// The frame of the next request. It begins with room for its length.
+    fn encode<R: Request>(&mut self, request: &R, version: i16) -> Result<(Sent<R>, BytesMut), Error> {
         let id = self.next_id;
         self.next_id = id.wrapping_add(1);
         let header = RequestHeader::default()
@@ -230,18 +259,23 @@ impl Connection {
             .with_client_id(Some(self.client_id.clone()));
         let mut frame = BytesMut::new();
         frame.put_i32(0);
-        let encoded = header
-            .encode(&mut frame, R::header_version(version))
-            .and_then(|()| make(version).encode(&mut frame, version));
+        let encoded =
+            header.encode(&mut frame, R::header_version(version)).and_then(|()| request.encode(&mut frame, version));
         encoded.map_err(|error| Error::Usage(format!("could not encode the request in version {version}: {error}")))?;
-        let length = i32::try_from(frame.len() - 4).map_err(|_| Error::Usage("the request is too large".into()))?;
-        frame[..4].copy_from_slice(&length.to_be_bytes());
-        match timeout(self.timeout, self.stream.write_all(&frame)).await {
-            Ok(Ok(())) if self.stream.flush().await.is_err() => Err(self.unreachable("the connection was closed")),
-            Ok(Ok(())) => Ok(Sent { id, version, request: PhantomData }),
-            Ok(Err(error)) => Err(self.unreachable(&tls::explain(&error))),
-            Err(_) => Err(self.unreachable("sending a request timed out")),
-        }
+        Ok((Sent { id, version, request: PhantomData }, frame))
+    }
+
+    fn send_frame(&mut self, mut frame: BytesMut) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let length = i32::try_from(frame.len() - 4).map_err(|_| Error::Usage("the request is too large".into()))?;
+            frame[..4].copy_from_slice(&length.to_be_bytes());
+            match timeout(self.timeout, self.stream.write_all(&frame)).await {
+                Ok(Ok(())) if self.stream.flush().await.is_err() => Err(self.unreachable("the connection was closed")),
+                Ok(Ok(())) => Ok(()),
+                Ok(Err(error)) => Err(self.unreachable(&tls::explain(&error))),
+                Err(_) => Err(self.unreachable("sending a request timed out")),
+            }
+        })
     }
 
     /// Waits until a response starts to arrive or the connection fails. Cancel-safe.
@@ -260,29 +294,44 @@ impl Connection {
     /// # Errors
     /// No response arrives before the timeout, or it is malformed.
     pub async fn receive<R: Request>(&mut self, sent: Sent<R>) -> Result<R::Response, Error> {
-        let mut frame = match timeout(self.timeout, self.read_frame()).await {
-            Err(_) => return Err(self.unreachable("there was no response before the timeout")),
-            Ok(Err(error)) => return Err(self.unreachable(&tls::explain(&error))),
-            Ok(Ok(frame)) => frame,
-        };
-        let unreadable = |reason: String| Error::Unreadable { address: self.address.clone(), reason };
-        let id = frame.try_get_i32().map_err(|error| unreadable(error.to_string()))?;
-        if id != sent.id {
-            return Err(unreadable("it belongs to another request".into()));
-        }
-        if R::Response::header_version(sent.version) > 0 && frame.try_get_u8() != Ok(0) {
-            return Err(unreadable("its header has unknown fields".into()));
-        }
-        R::Response::decode(&mut frame, sent.version).map_err(|error| unreadable(error.to_string()))
+        let frame = self.receive_frame().await?;
+        self.decode(sent, frame)
     }
 
-    fn version<R: Request>(&self) -> Result<i16, Error> {
-        let unsupported = || Error::Unsupported { address: self.address.clone(), api: api_name(R::KEY) };
-        let theirs = self.versions.get(&R::KEY).ok_or_else(unsupported)?;
-        let by_name = BY_NAME.iter().find(|(api, _)| api.code() == R::KEY && self.topics_by == TopicsBy::Name);
+    fn receive_frame(&mut self) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            match timeout(self.timeout, self.read_frame()).await {
+                Err(_) => Err(self.unreachable("there was no response before the timeout")),
+                Ok(Err(error)) => Err(self.unreachable(&tls::explain(&error))),
+                Ok(Ok(frame)) => Ok(frame),
+            }
+        })
+    }
+
+    fn decode<R: Request>(&self, sent: Sent<R>, frame: Bytes) -> Result<R::Response, Error> {
+        let mut body = self.response_body(frame, sent.id, R::Response::header_version(sent.version))?;
+        R::Response::decode(&mut body, sent.version).map_err(|error| self.unreadable(&error))
+    }
+
+    /// Checks and removes the header of the response to request `id`.
+    fn response_body(&self, mut frame: Bytes, id: i32, header_version: i16) -> Result<Bytes, Error> {
+        if frame.try_get_i32().map_err(|error| self.unreadable(&error))? != id {
+            return Err(self.unreadable(&"it belongs to another request"));
+        }
+        if header_version > 0 && frame.try_get_u8() != Ok(0) {
+            return Err(self.unreadable(&"its header has unknown fields"));
+        }
+        Ok(frame)
+    }
+
+    /// The highest version of an API that both sides support.
+    fn version(&self, key: i16, ours: VersionRange) -> Result<i16, Error> {
+        let unsupported = || Error::Unsupported { address: self.address.clone(), api: api_name(key) };
+        let theirs = self.versions.get(&key).ok_or_else(unsupported)?;
+        let by_name = BY_NAME.iter().find(|(api, _)| api.code() == key && self.topics_by == TopicsBy::Name);
         let by_name = by_name.map_or(i16::MAX, |(_, version)| *version);
-        let version = <R as Message>::VERSIONS.max.min(by_name).min(*theirs.end());
-        let is_common = version >= *theirs.start() && version >= <R as Message>::VERSIONS.min;
+        let version = ours.max.min(by_name).min(*theirs.end());
+        let is_common = version >= *theirs.start() && version >= ours.min;
         if is_common { Ok(version) } else { Err(unsupported()) }
     }
 
@@ -304,6 +353,10 @@ impl Connection {
             return Err(std::io::ErrorKind::UnexpectedEof.into());
         }
         Ok(frame.into())
+    }
+
+    fn unreadable(&self, reason: &dyn fmt::Display) -> Error {
+        Error::Unreadable { address: self.address.clone(), reason: reason.to_string() }
     }
 
     fn unreachable(&self, reason: &str) -> Error {

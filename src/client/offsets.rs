@@ -1,6 +1,7 @@
 //! Start offsets, end offsets and offsets by timestamp (ListOffsets).
 
 use super::{Cluster, Destination, Error, Isolation, Partition, check, topic_name};
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use std::collections::{BTreeMap, HashMap};
@@ -29,8 +30,24 @@ impl Cluster {
         places: impl IntoIterator<Item = (Partition, OffsetSpec)>,
         isolation: Isolation,
     ) -> Result<HashMap<Partition, i64>, Error> {
-        let places: Vec<(Partition, OffsetSpec)> = places.into_iter().collect();
-        let leaders = self.leaders(places.iter().map(|(partition, _)| partition)).await?;
+        self.list_offsets(places.into_iter().collect(), isolation).await
+    }
+
+    fn list_offsets(
+        &mut self,
+        places: Vec<(Partition, OffsetSpec)>,
+        isolation: Isolation,
+    ) -> BoxFuture<'_, Result<HashMap<Partition, i64>, Error>> {
+        Box::pin(self.ask_leaders_for_offsets(places, isolation))
+    }
+
+    async fn ask_leaders_for_offsets(
+        &mut self,
+        places: Vec<(Partition, OffsetSpec)>,
+        isolation: Isolation,
+    ) -> Result<HashMap<Partition, i64>, Error> {
+        let partitions: Vec<&Partition> = places.iter().map(|(partition, _)| partition).collect();
+        let leaders = self.leaders(partitions.into_iter()).await?;
         let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<ListOffsetsPartition>>> = BTreeMap::new();
         for ((topic, partition), moment) in &places {
             let leader = leaders.get(&(topic.clone(), *partition)).copied().unwrap_or(-1);
@@ -50,10 +67,10 @@ impl Cluster {
         }
         let mut found = HashMap::new();
         for (leader, topics) in by_leader {
-            let topics = topics
+            let topics: Vec<_> = topics
                 .into_iter()
-                .map(|(name, parts)| ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(parts));
-            let topics: Vec<_> = topics.collect();
+                .map(|(name, parts)| ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(parts))
+                .collect();
             let request = |version| {
                 let isolation = i8::from(version >= 2 && isolation == Isolation::ReadCommitted);
                 let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics);
@@ -72,7 +89,7 @@ impl Cluster {
             places.into_iter().map(|(key, _)| key).filter(|key| found.get(key) == Some(&-1)).collect();
         if !beyond.is_empty() {
             let ends = beyond.into_iter().map(|key| (key, OffsetSpec::End));
-            found.extend(Box::pin(self.offsets(ends.collect::<Vec<_>>(), isolation)).await?);
+            found.extend(self.list_offsets(ends.collect(), isolation).await?);
         }
         Ok(found)
     }

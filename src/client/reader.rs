@@ -355,6 +355,13 @@ impl Chunk {
         &self,
         mut show: impl FnMut(Offset, &BatchInfo, &RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), Error> {
+        self.show_each(&mut show)
+    }
+
+    fn show_each(
+        &self,
+        show: &mut dyn FnMut(Offset, &BatchInfo, &RecordView<'_>) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
         let mut aborted = self.aborted.clone();
         aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
         let mut undone = HashSet::new();
