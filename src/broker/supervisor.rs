@@ -1,5 +1,6 @@
 //! The background tasks of a node. If one ends before the node stops, the whole node fails.
 
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
@@ -22,7 +23,12 @@ impl Supervisor {
 
     /// Runs a task that ends only with the reason for a failure.
     pub(super) fn fail_with(&self, task: impl Future<Output = String> + Send + 'static) {
-        let task = tokio::spawn(self.stop.clone().run_until_cancelled_owned(Box::pin(task)));
+        self.spawn(Box::pin(task));
+    }
+
+    /// Takes a box, so that tokio's code for tasks is compiled once.
+    fn spawn(&self, task: BoxFuture<'static, String>) {
+        let task = tokio::spawn(self.stop.clone().run_until_cancelled_owned(task));
         let (stop, failure) = (self.stop.clone(), self.failure.clone());
         tokio::spawn(async move {
             let reason = match task.await {

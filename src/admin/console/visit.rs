@@ -146,7 +146,9 @@ impl Visit {
     /// Runs `work` on a thread that may block.
     pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Visit) -> T + Send + 'static) -> T {
         let visit = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(&visit)).await;
+        // With a box, tokio's code for tasks is compiled once for each type of result, and not for each caller.
+        let work: Box<dyn FnOnce() -> T + Send> = Box::new(move || work(&visit));
+        let done = tokio::task::spawn_blocking(work).await;
         done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
     }
 }

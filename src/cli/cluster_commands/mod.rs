@@ -71,6 +71,7 @@ use crate::schema;
 use clap::{Args, Subcommand};
 use output::Output;
 use std::io::{self, BufRead, ErrorKind, IsTerminal, Write};
+use std::pin::{Pin, pin};
 use std::process::ExitCode;
 
 const UNREACHABLE: u8 = 3;
@@ -120,6 +121,11 @@ pub(super) fn with_cluster(
 
 /// Runs a command, and reports an error. Returns the exit code.
 fn run_to_end(done: impl Future<Output = Result<ExitCode, Failure>>) -> ExitCode {
+    block_on(pin!(done))
+}
+
+/// Takes any future, so that the runtime's code is compiled once for all commands.
+fn block_on(done: Pin<&mut dyn Future<Output = Result<ExitCode, Failure>>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime.map_err(Failure::from).and_then(|runtime| runtime.block_on(done)) {
         Ok(code) => code,
