@@ -27,7 +27,7 @@ pub use loggers::{Loggers, ROOT_LOGGER};
 pub use outgoing::{Mark, Next, Outgoing, Splices};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
-pub use system_calls::{FileLock, lock_file};
+pub use system_calls::{FileLock, lock_file, unlock_file};
 
 /// The processor time of this thread, which other load on the machine hardly changes.
 #[cfg(test)]

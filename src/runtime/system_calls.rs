@@ -68,7 +68,8 @@ pub enum FileLock {
     Exclusive,
 }
 
-/// Locks all bytes that a file could have, without waiting. The lock is released when the last descriptor of this open file is closed.
+/// Locks all bytes that a file could have, without waiting. The lock lasts until [`unlock_file`], or until the last
+/// descriptor of this open file is closed, in any process.
 ///
 /// # Errors
 /// `WouldBlock` or `PermissionDenied` if another open file has a lock; other errors of the system.
@@ -77,6 +78,18 @@ pub fn lock_file(file: &File, lock: FileLock) -> io::Result<()> {
         FileLock::Shared => libc::F_RDLCK,
         FileLock::Exclusive => libc::F_WRLCK,
     };
+    set_lock(file, kind)
+}
+
+/// Releases the lock of this open file, also if a child process has inherited a descriptor of it.
+///
+/// # Errors
+/// Those of the system.
+pub fn unlock_file(file: &File) -> io::Result<()> {
+    set_lock(file, libc::F_UNLCK)
+}
+
+fn set_lock(file: &File, kind: libc::c_int) -> io::Result<()> {
     let all = libc::flock { l_type: kind as libc::c_short, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
     // SAFETY: the descriptor stays open while `file` is borrowed. The kernel reads `all` during the call and keeps no pointer to it.
     match unsafe { libc::fcntl(file.as_raw_fd(), libc::F_OFD_SETLK, &raw const all) } {

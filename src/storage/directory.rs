@@ -61,7 +61,7 @@ pub struct DataDirectory {
     path: PathBuf,
     node_id: BrokerId,
     /// Keeps the lock.
-    _lock: File,
+    _lock: lock::DirectoryLock,
     /// The directory with the metadata log, if it is another one.
     metadata_directory: Option<MetadataDirectory>,
     /// The contents of `meta.properties`; `None` if the file is missing or damaged.

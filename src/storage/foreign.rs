@@ -27,7 +27,7 @@ pub struct KafkaDirectory {
     disk: Disk,
     path: PathBuf,
     meta: MetaProperties,
-    _lock: Option<File>,
+    _lock: Option<lock::DirectoryLock>,
 }
 
 impl KafkaDirectory {

@@ -4,7 +4,7 @@
 //! used `flock` as well, and with other brokers in the same process. A second kind of lock on the same file would conflict with the first
 //! on NFS, where `flock` locks all bytes as the other kinds do. Source: Kafka's `FileLock`; fcntl_locking(2); flock(2), on NFS.
 
-use crate::runtime::{FileLock, lock_file};
+use crate::runtime::{FileLock, lock_file, unlock_file};
 use crate::storage::Error;
 use std::fs::File;
 use std::io;
@@ -12,31 +12,49 @@ use std::path::Path;
 
 const FILE_NAME: &str = ".lock";
 
+/// The lock on a directory. Dropping it releases the lock at once.
+///
+/// Closing the file would not: a child that another thread has forked shares the lock until it executes its program.
+#[derive(Debug)]
+pub(super) struct DirectoryLock {
+    file: File,
+    /// The process that took the lock. A forked child that drops its copy of this value must not release it.
+    process_id: u32,
+}
+
+impl Drop for DirectoryLock {
+    fn drop(&mut self) {
+        if std::process::id() == self.process_id {
+            // If this fails, closing the last descriptor releases the lock.
+            let _ = unlock_file(&self.file);
+        }
+    }
+}
+
 /// Locks a directory for changes, against all other processes of Klamm and Kafka.
-pub(super) fn exclusive(directory: &Path) -> Result<File, Error> {
+pub(super) fn exclusive(directory: &Path) -> Result<DirectoryLock, Error> {
     let path = directory.join(FILE_NAME);
     let file = File::options().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(Error::io("open", &path))?;
-    take(directory, &file, FileLock::Exclusive)?;
-    Ok(file)
+    take(directory, file, FileLock::Exclusive)
 }
 
 /// Locks a directory for reading, so that no process changes it. Returns `None` if it was never locked.
-pub(super) fn shared(directory: &Path) -> Result<Option<File>, Error> {
+pub(super) fn shared(directory: &Path) -> Result<Option<DirectoryLock>, Error> {
     let path = directory.join(FILE_NAME);
     let file = match File::open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(Error::io("open", &path))?,
     };
-    take(directory, &file, FileLock::Shared)?;
-    Ok(Some(file))
+    take(directory, file, FileLock::Shared).map(Some)
 }
 
-fn take(directory: &Path, file: &File, lock: FileLock) -> Result<(), Error> {
-    lock_file(file, lock).map_err(|error| match error.kind() {
+fn take(directory: &Path, file: File, lock: FileLock) -> Result<DirectoryLock, Error> {
+    lock_file(&file, lock).map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::PermissionDenied => Error::Locked { path: directory.into() },
         _ => Error::io("lock", &directory.join(FILE_NAME))(error),
-    })
+    })?;
+    Ok(DirectoryLock { file, process_id: std::process::id() })
 }
 
 #[cfg(test)]
@@ -63,6 +81,27 @@ mod tests {
         assert!(is_refused(exclusive(directory.path())));
         drop(looking);
         exclusive(directory.path()).unwrap();
+    }
+
+    /// A duplicate of a descriptor shares the lock in the same way as the descriptor of a forked child.
+    #[test]
+    fn a_descriptor_that_a_child_has_inherited_does_not_keep_the_lock() {
+        let directory = tempfile::tempdir().unwrap();
+        let changing = exclusive(directory.path()).unwrap();
+        let _inherited = changing.file.try_clone().unwrap();
+        drop(changing);
+        let looking = shared(directory.path()).unwrap().unwrap();
+        let _inherited = looking.file.try_clone().unwrap();
+        drop(looking);
+        exclusive(directory.path()).unwrap();
+    }
+
+    #[test]
+    fn a_forked_child_does_not_release_the_lock_of_its_parent() {
+        let directory = tempfile::tempdir().unwrap();
+        let changing = exclusive(directory.path()).unwrap();
+        drop(DirectoryLock { file: changing.file.try_clone().unwrap(), process_id: changing.process_id + 1 });
+        assert!(is_refused(exclusive(directory.path())));
     }
 
     /// Java's `FileChannel.tryLock`. Earlier Klamm versions took this lock and one of `flock`.

@@ -9,7 +9,6 @@
 use crate::runtime::Disk;
 use crate::storage::partition_folder::{self, CLUSTER_METADATA};
 use crate::storage::{Error, checkpoint, lock};
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// The file in the data directory with the absolute path of the other directory.
@@ -19,7 +18,7 @@ pub(super) const FILE_NAME: &str = "klamm.metadata-directory";
 #[derive(Debug)]
 pub(super) struct MetadataDirectory {
     path: PathBuf,
-    _lock: File,
+    _lock: lock::DirectoryLock,
 }
 
 impl MetadataDirectory {

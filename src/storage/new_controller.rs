@@ -10,7 +10,7 @@ use crate::storage::partition_folder::CLUSTER_METADATA;
 use crate::storage::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::{Error, checkpoint, lock};
 use crate::types::{BrokerId, ClusterId};
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -27,7 +27,7 @@ pub struct NewController {
     quorum: Vec<u8>,
     path: PathBuf,
     beginning: Vec<u8>,
-    _lock: File,
+    _lock: lock::DirectoryLock,
 }
 
 impl NewController {

@@ -18,7 +18,6 @@ use crate::storage::{
     Error, boot, checkpoint, clean_shutdown, lock, metadata_directory, metadata_position, registration, startup_reserve,
 };
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId};
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -29,7 +28,7 @@ pub struct StoppedDirectory {
     path: PathBuf,
     meta: MetaProperties,
     directory_id: TopicId,
-    _lock: File,
+    _lock: lock::DirectoryLock,
 }
 
 impl StoppedDirectory {

@@ -27,14 +27,13 @@ use crate::types::{Offset, TopicId, TopicPartition};
 use context::PartitionContext;
 use findings::{Reporter, reason};
 use std::collections::{BTreeMap, HashMap};
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// A data directory of Klamm or Kafka that is being verified.
 #[derive(Debug)]
 pub struct Verifier {
     path: PathBuf,
-    _lock: Option<File>,
+    _lock: Option<lock::DirectoryLock>,
     last_stop: LastStop,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
     failed: BTreeMap<TopicPartition, LastStop>,

@@ -34,7 +34,7 @@ use crate::types::{
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// 2026-11-24.
 pub(super) const NOW: TimestampMs = TimestampMs(1_795_500_000_000);
@@ -73,14 +73,7 @@ impl Disk {
     }
 
     pub(super) fn open_directory(&self) -> DataDirectory {
-        let deadline = Instant::now() + Duration::from_secs(5);
-        loop {
-            match DataDirectory::open_tuned(self.root.path(), BrokerId(1), self.tuning) {
-                // Another test may have forked a child, which keeps our lock until it executes its program.
-                Err(Error::Locked { .. }) if Instant::now() < deadline => std::thread::yield_now(),
-                opened => return opened.unwrap(),
-            }
-        }
+        DataDirectory::open_tuned(self.root.path(), BrokerId(1), self.tuning).unwrap()
     }
 
     pub(super) fn open(&self) -> (DataDirectory, Arc<Log>) {
