@@ -54,6 +54,7 @@ fn remove_abandoned(at: &Path, abandoned_after: Duration) {
 mod tests {
     use super::*;
     use crate::broker::Broker;
+    use crate::config::{BrokerConfig, Flags};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn directories_of_killed_brokers_are_removed_but_not_those_of_running_ones() {
@@ -66,8 +67,13 @@ mod tests {
         let (left, others, used) = (make("klamm-dev-1"), make("klamm-2"), make("klamm-dev-3"));
         let broker = Broker::builder().ephemeral().start().await.unwrap();
         let own = broker.config().data_dir.clone();
-        let running =
-            Broker::builder().listen("127.0.0.1:0").data_dir(used.display().to_string()).start().await.unwrap();
+        let flags = Flags {
+            listen: vec!["127.0.0.1:0".into()],
+            admin_listen: Some(String::new()),
+            data_dir: Some(used.display().to_string()),
+            ..Flags::default()
+        };
+        let running = Broker::start(BrokerConfig::parse("", "", &flags).unwrap()).await.unwrap();
         remove_abandoned(place.path(), Duration::ZERO);
         assert_eq!((left.exists(), others.exists(), used.exists()), (false, true, true));
         running.shutdown().await.unwrap();

@@ -44,6 +44,7 @@ fn config(data: &tempfile::TempDir) -> BrokerConfig {
     let flags = config::Flags {
         listen: vec!["127.0.0.1:0".into()],
         data_dir: Some(data.path().display().to_string()),
+        admin_listen: Some("127.0.0.1:0".into()),
         ..config::Flags::default()
     };
     BrokerConfig::load(None, &flags).unwrap()
@@ -419,6 +420,7 @@ async fn a_standalone_broker_stays_standalone_if_only_addresses_of_controllers_a
         listen: vec!["127.0.0.1:0".into()],
         data_dir: Some(data.path().display().to_string()),
         overrides: vec!["controller.quorum.bootstrap.servers=127.0.0.1:1".into()],
+        admin_listen: Some("127.0.0.1:0".into()),
         ..config::Flags::default()
     };
     let broker = Broker::start(BrokerConfig::load(None, &flags).unwrap()).await.unwrap();

@@ -95,6 +95,7 @@ impl Counted {
         let flags = Flags {
             listen: vec!["127.0.0.1:0".into()],
             data_dir: Some(data.path().display().to_string()),
+            admin_listen: Some(String::new()),
             ..Flags::default()
         };
         let config = BrokerConfig::parse("klamm.toml", settings, &flags).expect("the configuration is valid");

@@ -1,5 +1,7 @@
 //! The program as users run it: output, exit codes and signals.
 
+use crate::support::broker::Broker;
+use crate::support::readiness;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, Permissions};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -13,6 +15,9 @@ use std::time::{Duration, Instant};
 fn klamm(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_klamm")).args(arguments).output().unwrap()
 }
+
+/// The arguments for a broker that uses no default port. The data directory follows.
+const SERVE: [&str; 6] = ["serve", "--listen", "127.0.0.1:0", "--admin-listen", "", "--data-dir"];
 
 fn errors(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
@@ -165,15 +170,7 @@ fn an_invalid_log_filter_exits_with_2() {
 
 /// Returns the log of a broker that cannot use its data directory, and that warns about a setting first.
 fn log_of_a_failed_start(program: &mut Command) -> String {
-    program.args([
-        "serve",
-        "--listen",
-        "127.0.0.1:0",
-        "--data-dir",
-        "/dev/null/data",
-        "--override",
-        "num.io.threads=16",
-    ]);
+    program.args(SERVE).args(["/dev/null/data", "--override", "num.io.threads=16"]);
     let output = program.output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", errors(&output));
     errors(&output)
@@ -237,8 +234,8 @@ fn a_configuration_file_without_a_command_is_used_or_its_missing_flag_is_reporte
 fn the_advertised_listeners_are_logged() {
     let folder = tempfile::tempdir().unwrap();
     let mut program = Command::new(env!("CARGO_BIN_EXE_klamm"));
-    program.args(["serve", "--listen", "127.0.0.1:0", "--advertise", "kafka.example:19092", "--data-dir"]);
-    program.arg(folder.path()).env_remove("KLAMM_LOG").env_remove("RUST_LOG");
+    program.args(SERVE).arg(folder.path()).args(["--advertise", "kafka.example:19092"]);
+    program.env_remove("KLAMM_LOG").env_remove("RUST_LOG");
     let mut broker = program.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     BufReader::new(broker.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
     kill_process(Pid::from_child(&broker), Signal::TERM).unwrap();
@@ -250,7 +247,7 @@ fn the_advertised_listeners_are_logged() {
 fn serve(folder: &std::path::Path) -> (Child, String) {
     let data = folder.join("data");
     let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
-    command.args(["serve", "--listen", "127.0.0.1:0", "--data-dir", data.to_str().unwrap()]);
+    command.args(SERVE).arg(data);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut ready = String::new();
     BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
@@ -284,7 +281,7 @@ fn a_new_data_directory_gets_the_cluster_id_from_the_environment() {
     let folder = tempfile::tempdir().unwrap();
     let cluster_of = |id: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
-        command.args(["serve", "--listen", "127.0.0.1:0", "--data-dir"]).arg(folder.path()).env("CLUSTER_ID", id);
+        command.args(SERVE).arg(folder.path()).env("CLUSTER_ID", id);
         let mut broker = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(broker.stdout.take().unwrap()).read_line(&mut line).unwrap();
@@ -383,7 +380,7 @@ fn an_error_about_a_data_directory_has_its_path() {
     let folder = tempfile::tempdir().unwrap();
     let (file, missing) = (folder.path().join("file"), folder.path().join("missing"));
     std::fs::write(&file, "").unwrap();
-    let rejected = klamm(&["serve", "--listen", "127.0.0.1:0", "--data-dir", file.to_str().unwrap()]);
+    let rejected = klamm(&[&SERVE[..], &[file.to_str().unwrap()]].concat());
     let expected = format!("could not open {}: ", file.display());
     assert!(errors(&rejected).contains(&expected), "{}", errors(&rejected));
     let unknown = klamm(&["log", "verify", missing.to_str().unwrap()]);
@@ -392,6 +389,17 @@ fn an_error_about_a_data_directory_has_its_path() {
         "{}",
         errors(&unknown)
     );
+}
+
+#[test]
+fn each_broker_of_a_test_has_its_own_console_also_after_a_restart() {
+    let mut brokers = [(); 2].map(|()| Broker::start_ours(&[]));
+    brokers[0].kill_and_restart(&[]);
+    let consoles = brokers.each_ref().map(Broker::console);
+    assert_ne!(consoles[0], consoles[1]);
+    for console in consoles {
+        assert!(!console.ends_with(":9644") && readiness(&console).contains("is ready"), "{console}");
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A broker for one test: the binary under test on a free port, or the broker at `KLAMM_TEST_BOOTSTRAP`.
 //!
 //! * A process started here has its own data directory. Dropping the value kills the process and deletes the directory.
+//! * Its console listens on a free port, never on the default one, unless the command sets `KLAMM_ADMIN_LISTEN` or `--admin-listen`.
 //! * If the test fails, the process's log is printed.
 //! * An external broker (`KLAMM_TEST_BOOTSTRAP`) ignores the settings that tests pass here.
 
@@ -21,6 +22,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The data directory, beside the log.
 pub const DATA: &str = "data";
+const CONSOLE_VARIABLE: &str = "KLAMM_ADMIN_LISTEN";
 const LOG_BYTES_PRINTED: usize = 64 << 10;
 
 /// A running broker.
@@ -256,14 +258,11 @@ impl Broker {
             .into_owned()
     }
 
-    /// `host:port` of the console and the metrics. Only for a process started here.
+    /// `host:port` of the console and the metrics, which changes with each start. Only for a process started here.
     pub fn console(&self) -> String {
         let log = self.log();
-        let address = log
-            .split("address=")
-            .find(|rest| rest.starts_with("127.0.0.1:"))
-            .expect("the log has the console's address");
-        address.split_whitespace().next().expect("the address is not empty").to_owned()
+        let line = log.lines().rfind(|line| line.contains("admin listener ready")).expect("the broker has a console");
+        listener_in(line).expect("the line has the console's address")
     }
 
     /// Whether the process is running. Only for a process started here.
@@ -336,7 +335,15 @@ fn try_launch(directory: &TempDir, command: &mut Command) -> Result<(Child, Stri
 
 fn spawn(directory: &TempDir, command: &mut Command) -> Child {
     let log = File::options().create(true).append(true).open(log_path(directory)).expect("the log can be opened");
+    avoid_default_console(command);
     command.stdin(Stdio::null()).stderr(log).spawn().expect("the broker can be started")
+}
+
+/// Moves the console to a free port, unless the command sets its variable. The default port may belong to any other process.
+fn avoid_default_console(command: &mut Command) {
+    if command.get_envs().all(|(name, _)| name != CONSOLE_VARIABLE) {
+        command.env(CONSOLE_VARIABLE, "127.0.0.1:0");
+    }
 }
 
 /// Klamm's program, or the build that `KLAMM_TEST_BINARY` names, such as a release.
@@ -355,6 +362,7 @@ fn command_at(address: &str, data: &Path, overrides: &[&str]) -> Command {
     for setting in overrides {
         command.args(["--override", setting]);
     }
+    avoid_default_console(&mut command);
     command
 }
 

@@ -31,6 +31,7 @@ fn config_with(data: &tempfile::TempDir, setting: &str) -> BrokerConfig {
         listen: vec!["127.0.0.1:0".into()],
         data_dir: Some(data.path().display().to_string()),
         overrides: vec![setting.into()],
+        admin_listen: Some("127.0.0.1:0".into()),
         ..config::Flags::default()
     };
     let mut config = BrokerConfig::load(None, &flags).unwrap();

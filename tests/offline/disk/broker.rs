@@ -12,6 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 pub fn config(data: &Path, overrides: &[&str]) -> BrokerConfig {
     let flags = Flags {
         listen: vec!["127.0.0.1:0".into()],
+        admin_listen: Some("127.0.0.1:0".into()),
         data_dir: Some(data.display().to_string()),
         overrides: overrides.iter().map(|setting| (*setting).to_owned()).collect(),
         ..Flags::default()

@@ -44,8 +44,7 @@ struct Member {
 impl Fixture {
     fn start(settings: &[(&str, &str)]) -> Fixture {
         let directory = tempfile::tempdir().unwrap();
-        let mut command = command(&directory.path().join(DATA), &SETTINGS);
-        command.args(["--admin-listen", "127.0.0.1:0"]);
+        let command = command(&directory.path().join(DATA), &SETTINGS);
         let (broker, _) = Broker::start_by(directory, command);
         let mut client = Client::connect(broker.address());
         let topic = Topic::create(&mut client, 1, &[]);
