@@ -43,7 +43,9 @@ pub struct Producer {
     /// The buffered batches by partition.
     batches: BTreeMap<i32, BatchBuilder>,
     buffered_bytes: usize,
-    /// The topic's `max.message.bytes`, if it is known.
+    /// The size of the records of a batch that no further record may exceed.
+    batch_bytes_max: usize,
+    /// The size above which a batch is compressed.
     limit_bytes: Option<usize>,
     /// Determines the partition of records without a key.
     keyless: usize,
@@ -80,6 +82,7 @@ impl Producer {
             sequences: Vec::new(),
             batches: BTreeMap::new(),
             buffered_bytes: 0,
+            batch_bytes_max: BATCH_BYTES_MAX,
             limit_bytes: None,
             keyless: 0,
             sent: 0,
@@ -101,6 +104,14 @@ impl Producer {
     #[must_use]
     pub fn limit_bytes(mut self, limit_bytes: Option<usize>) -> Producer {
         self.limit_bytes = limit_bytes;
+        self.limit_batch_bytes(limit_bytes)
+    }
+
+    /// Keeps batches within the topic's `max.message.bytes`. The broker refuses a record that exceeds it alone.
+    #[must_use]
+    pub fn limit_batch_bytes(mut self, limit_bytes: Option<usize>) -> Producer {
+        self.batch_bytes_max =
+            limit_bytes.map_or(BATCH_BYTES_MAX, |limit| limit.saturating_sub(HEADER_BYTES).min(BATCH_BYTES_MAX));
         self
     }
 
@@ -148,9 +159,11 @@ impl Producer {
         let headers_bytes: usize =
             headers.iter().map(|(name, value)| name.as_ref().len() + bytes(*value) + HEADER_OVERHEAD_BYTES).sum();
         let message_bytes = bytes(message.key) + bytes(message.value) + headers_bytes + RECORD_OVERHEAD_BYTES;
-        let bytes_max =
-            self.limit_bytes.map_or(BATCH_BYTES_MAX, |limit| limit.saturating_sub(HEADER_BYTES).min(BATCH_BYTES_MAX));
-        if self.batches.get(&partition).is_some_and(|batch| batch.records_bytes() + message_bytes > bytes_max) {
+        if self
+            .batches
+            .get(&partition)
+            .is_some_and(|batch| batch.records_bytes() + message_bytes > self.batch_bytes_max)
+        {
             self.flush(cluster).await?;
         }
         let compression = cluster.settings().compression;

@@ -8,6 +8,7 @@
 use super::delivery_time::DeliveryOptions;
 use super::encoding::{Encoders, EncodingOptions};
 use super::json_input::{Decoding, JsonRecord};
+use super::settings::message_bytes_max;
 use super::{ConnectionOptions, Failure, position, report_retries, usage, with_cluster};
 use crate::cli::units::plural;
 use crate::client::{Cluster, Error, Message, Producer, compression};
@@ -107,7 +108,8 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
         let headers: Vec<(&str, &str)> = headers.collect::<Result<_, _>>()?;
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
         let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
-        let mut producer = Producer::new(cluster, &arguments.topic).await?.on_wait(report_retries);
+        let producer = Producer::new(cluster, &arguments.topic).await?.on_wait(report_retries);
+        let mut producer = producer.limit_batch_bytes(message_bytes_max(cluster, &arguments.topic).await);
         arguments.delivery.check_retention(cluster, &arguments.topic).await;
         let input = Input { arguments, headers, encoders };
         let produced = input.produce_all(cluster, &mut producer).await;
