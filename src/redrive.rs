@@ -17,6 +17,8 @@ pub const GROUP: &str = header::REDRIVE_GROUP;
 pub const TOO_EXPENSIVE: &str = "a JSONPath takes too much work on it; select it with another condition";
 /// Why a dead letter cannot be sent: it does not fit its target.
 pub const TOO_LARGE: &str = "it exceeds max.message.bytes of its target, even compressed; raise that, then select it with a condition and send it again";
+/// Why a dead letter cannot be sent: `read_committed` consumers would get a record that they must not see.
+pub const ABORTED: &str = "the transaction of its record was aborted";
 /// The default of `offset.metadata.max.bytes`, less room for offsets that grow during a run.
 const METADATA_BYTES_MAX: usize = 4000;
 /// Of the conditions of all runs. Any client of the group can write the metadata.

@@ -19,6 +19,19 @@ impl Cluster {
     /// # Errors
     /// The partition has no leader, or cannot be read.
     pub async fn fetch_at(&mut self, partition: &Partition, offset: i64) -> Result<Option<Chunk>, Error> {
+        self.fetch_isolated_at(partition, offset, Isolation::ReadUncommitted).await
+    }
+
+    /// Like [`fetch_at`](Cluster::fetch_at). With [`Isolation::ReadCommitted`], also `None` from the first open transaction on.
+    ///
+    /// # Errors
+    /// The partition has no leader, or cannot be read.
+    pub async fn fetch_isolated_at(
+        &mut self,
+        partition: &Partition,
+        offset: i64,
+        isolation: Isolation,
+    ) -> Result<Option<Chunk>, Error> {
         let (topic, index) = partition;
         let leader = match self.leaders([partition].into_iter()).await {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition.code()) => return Ok(None),
@@ -28,7 +41,8 @@ impl Cluster {
         if leader < 0 {
             return Err(Error::no_leader(topic, *index));
         }
-        let request = fetch_request([(partition, offset)].into_iter(), FIRST_PARTITION_BYTES);
+        let request = fetch_request([(partition, offset)].into_iter(), FIRST_PARTITION_BYTES)
+            .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted));
         let response = self.ask(Destination::Broker(leader), |_| request).await?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(data) = data.filter(|data| data.error_code != ErrorCode::OffsetOutOfRange.code()) else {
@@ -36,7 +50,8 @@ impl Cluster {
         };
         check(data.error_code, None, format!("could not read {topic}-{index}"))?;
         let batches = data.records.filter(|batches| !batches.is_empty());
-        let chunk = |batches| Chunk::new(partition.clone(), offset, batches, Vec::new(), Isolation::ReadUncommitted);
+        let aborted = data.aborted_transactions.unwrap_or_default();
+        let chunk = |batches| Chunk::new(partition.clone(), offset, batches, aborted, isolation);
         Ok(batches.map(chunk).transpose()?)
     }
 

@@ -46,6 +46,7 @@ mod recover;
 pub(super) mod redrive;
 mod redrive_progress;
 mod redrive_targets;
+mod redrive_transactions;
 mod renderer;
 mod secrets;
 pub(super) mod settings;

@@ -9,6 +9,7 @@ use super::offline::{Offline, check_coordinator, partitions_of};
 use super::output::{Output, Table, report_done};
 use super::position::{Position, now, offsets_at};
 use super::redrive_targets::Targets;
+use super::redrive_transactions::{Candidate, Uncommitted};
 use super::settings::message_bytes_max;
 use super::{
     Confirmation, ConnectionOptions, Failure, redrive_progress, report_retries, report_wait, usage, with_cluster,
@@ -18,7 +19,7 @@ use crate::cli::units::counted;
 use crate::client::{Chunk, Cluster, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::filter::Filter;
 use crate::record::RecordView;
-use crate::redrive::{self, GROUP, Header, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
+use crate::redrive::{self, ABORTED, GROUP, Header, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
 use clap::Args;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,10 @@ __dlq.redrive.timestamp has its first timestamp, and __dlq.redrive.count the num
 letter without content gets it from its origin. If that record is gone, if a record is too large for
 its target, or if a JSONPath takes too much work on it, the command names the dead letter, sends the
 others, and exits with 1.
+
+It does the same if the record's transaction was aborted, unless you add
+-X isolation.level=read_uncommitted. If the transaction is open, the dead letter and those after it in
+its partition are left for a later run. The command can see this only while the record can be read.
 
 CONDITION is as in `klamm consume`, and applies to the stored bytes and to the headers of the dead
 letter, such as header.__dlq.errors.group=billing.
@@ -78,6 +83,7 @@ pub(in crate::cli) struct Arguments {
 struct Letter {
     /// The offset of its dead letter.
     offset: i64,
+    origin: Option<Origin>,
     topic: String,
     partition: Option<i32>,
     key: Option<Vec<u8>>,
@@ -201,7 +207,9 @@ impl<'a> Redrive<'a> {
             redrive_progress::store(cluster, source, progress).await
         };
         let send = async |cluster: &mut Cluster, letters: Vec<Letter>, source: &Partition, until| {
-            for (number, Letter { offset, topic, partition, key, value, headers }) in letters.into_iter().enumerate() {
+            for (number, Letter { offset, topic, partition, key, value, headers, .. }) in
+                letters.into_iter().enumerate()
+            {
                 // The first record for a topic goes alone. If that topic refuses it, no other one is sent twice.
                 let is_first = !producers.contains_key(&topic);
                 if number > 0 && (is_first || number % STEP_LETTERS == 0) {
@@ -282,12 +290,43 @@ impl<'a> Redrive<'a> {
                 self.ends.insert(chunk.partition.clone(), end);
                 self.is_incomplete = true;
             }
+            end = self.remove_uncommitted(cluster, &chunk, &mut letters).await?.unwrap_or(end);
             handle(cluster, letters, &chunk.partition, chunk.next_offset.min(end)).await?;
             if chunk.next_offset >= end {
                 ends.remove(&chunk.partition);
             }
         }
         Ok(())
+    }
+
+    /// Skips the dead letters of aborted records. Returns the offset of the first one that must wait for a transaction, and ends there.
+    async fn remove_uncommitted(
+        &mut self,
+        cluster: &mut Cluster,
+        chunk: &Chunk,
+        letters: &mut Vec<Letter>,
+    ) -> Result<Option<i64>, Failure> {
+        let candidates = letters.iter().filter_map(|Letter { offset, origin, key, value, .. }| {
+            Some(Candidate { offset: *offset, origin: origin.as_ref()?, key: key.as_deref(), value: value.as_deref() })
+        });
+        let Uncommitted { aborted, pending } = Uncommitted::among(cluster, candidates.collect()).await?;
+        let end = pending.first().copied();
+        let is_before_end = |offset: i64| end.is_none_or(|end| offset < end);
+        letters.retain(|letter| is_before_end(letter.offset) && !aborted.contains(&letter.offset));
+        aborted
+            .into_iter()
+            .filter(|offset| is_before_end(*offset))
+            .for_each(|offset| self.skip(chunk, offset, ABORTED));
+        if let Some(end) = end {
+            let (source, index) = &chunk.partition;
+            eprintln!(
+                "klamm: a transaction is open where a record has failed (see `klamm txn list`): the dead letters of \
+                 {source}-{index} from offset {end} on are left for a later run"
+            );
+            self.ends.insert(chunk.partition.clone(), end);
+            self.is_incomplete = true;
+        }
+        Ok(end)
     }
 
     /// Looks up the limits of the targets of these dead letters, once for each topic.
@@ -391,7 +430,7 @@ impl<'a> Redrive<'a> {
             return Err(TOO_LARGE);
         }
         let (key, value) = (content.key.map(<[u8]>::to_vec), content.value.map(<[u8]>::to_vec));
-        Ok(Letter { offset, topic, partition, key, value, headers })
+        Ok(Letter { offset, origin: origin.cloned(), topic, partition, key, value, headers })
     }
 
     fn skip(&mut self, chunk: &Chunk, offset: i64, reason: &str) {

@@ -3,6 +3,8 @@
 //! Invariant: conditions apply to the stored bytes, as in `klamm redrive`, so they are rejected where records are masked or hidden.
 
 use super::conditions::FILTERS_MAX;
+use super::origins::Origins;
+use super::outcomes::Outcome;
 use super::presenter::Presenter;
 use super::read::{each_record, find_partition, with_record};
 use super::record::RecordContent;
@@ -15,10 +17,11 @@ use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::filter::Filter;
 use crate::record::{RecordView, partition_of};
-use crate::redrive::{self, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
+use crate::redrive::{self, ABORTED, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 use futures_util::FutureExt;
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
@@ -31,6 +34,8 @@ pub(super) enum Selected {
     Letter(Letter),
     /// It cannot be sent, for this reason.
     Skipped(&'static str),
+    /// The transaction of its record may be open. It is left for a later redrive, with those after it in its partition.
+    Pending,
 }
 
 /// A record to send.
@@ -56,6 +61,7 @@ pub(super) struct Selection<'a> {
     filters: Vec<Filter>,
     to: Option<&'a str>,
     includes_sent: bool,
+    origins: RefCell<Origins>,
 }
 
 impl<'a> Selection<'a> {
@@ -75,8 +81,15 @@ impl<'a> Selection<'a> {
         }
         to.map(|to| find(visit, to, Operation::Write)).transpose().map_err(|problem| problem.in_field("to"))?;
         let filters = filters.map_err(|error| Problem::bad("where", error))?;
-        let selection =
-            Selection { visit, topic, conditions, filters, to, includes_sent: !fields.get("again").is_empty() };
+        let selection = Selection {
+            visit,
+            topic,
+            conditions,
+            filters,
+            to,
+            includes_sent: !fields.get("again").is_empty(),
+            origins: RefCell::default(),
+        };
         selection.check_masks(topic).map(|_| selection)
     }
 
@@ -137,7 +150,13 @@ impl<'a> Selection<'a> {
         *next = if self.includes_sent { 0 } else { source.progress.next_offset() };
         let (from, mut is_complete) = (Offset(*next), true);
         each_record(&source.partition, from..Offset(end), |offset, batch, letter| {
-            let flow = handle(offset.0, self.select(source, offset.0, letter, letter.timestamp(batch))?)?;
+            let selected = self.select(source, offset.0, letter, letter.timestamp(batch))?;
+            let is_pending = matches!(selected, Some(Selected::Pending));
+            let flow = handle(offset.0, selected)?;
+            if is_pending {
+                (*next, is_complete) = (offset.0, false);
+                return Ok(ControlFlow::Break(()));
+            }
             (*next, is_complete) = (offset.0 + 1, flow.is_continue());
             Ok(flow)
         })?;
@@ -156,12 +175,20 @@ impl<'a> Selection<'a> {
         let origin = Origin::of(letter);
         let is_origin_visible = origin.as_ref().map_or(Ok(true), |origin| self.check_masks(&origin.topic))?;
         let is_visible = self.check_masks(self.topic)? && is_origin_visible;
-        let with_content = |content: &RecordView<'_>, time| {
+        let with_content = |content: &RecordView<'_>, time| -> Result<Option<Selected>, Problem> {
             let whole = RecordView { headers: letter.headers, ..*content };
             let is_new = self.includes_sent || !source.progress.is_sent(offset, &whole);
             let selected = if is_new { Filter::all_match(&self.filters, &whole) } else { Ok(false) };
             let Ok(is_selected) = selected else { return Ok(Some(Selected::Skipped(TOO_EXPENSIVE))) };
-            is_selected.then(|| self.address(content, (time, is_visible), origin.as_ref())).transpose()
+            if !is_selected {
+                return Ok(None);
+            }
+            let outcome = origin.as_ref().map(|origin| self.origins.borrow_mut().outcome(self.visit, origin, content));
+            match outcome.transpose()?.flatten() {
+                Some(Outcome::Aborted) => Ok(Some(Selected::Skipped(ABORTED))),
+                Some(Outcome::Pending) => Ok(Some(Selected::Pending)),
+                Some(Outcome::Committed) | None => self.address(content, (time, is_visible), origin.as_ref()).map(Some),
+            }
         };
         let Some(origin) = origin.as_ref().filter(|_| redrive::lacks_content(letter)) else {
             return with_content(letter, time);

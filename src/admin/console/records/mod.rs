@@ -8,6 +8,7 @@ mod copy;
 mod dead_letters;
 mod download;
 mod list;
+mod origins;
 mod outcomes;
 mod presenter;
 mod query;

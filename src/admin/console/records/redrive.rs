@@ -50,6 +50,8 @@ struct Preview {
     /// For each partition, the offset at which the preview ended.
     until: Vec<i64>,
     is_complete: bool,
+    #[serde(skip)]
+    has_pending: bool,
 }
 
 #[derive(Serialize)]
@@ -93,6 +95,7 @@ fn preview(visit: &Visit, topic: &str) -> Result<Preview, Problem> {
         })?;
         preview.until.push(next.min(end));
     }
+    preview.is_complete &= !preview.has_pending;
     Ok(preview)
 }
 
@@ -107,6 +110,10 @@ impl Preview {
             Selected::Skipped(reason) => {
                 self.skipped += 1;
                 (format!("skipped: {reason}"), None)
+            }
+            Selected::Pending => {
+                self.has_pending = true;
+                ("waits for an open transaction, and so do the later ones of its partition".into(), None)
             }
         };
         self.letters.extend((self.letters.len() < LISTED_MAX).then_some(Listed { partition, offset, outcome, value }));
@@ -144,6 +151,7 @@ impl Page for Preview {
                     } } }))
                 }
                 @if self.skipped > 0 { p.problem { (counted(self.skipped, "dead letter")) " cannot be sent. A redrive passes over them." } }
+                @if self.has_pending { p.note { "Some dead letters wait for an open transaction." } }
                 @if !self.is_complete { p.note { "There may be more. Repeat the redrive, or use " code { "klamm redrive" } "." } }
                 @if total > 0 && visit.services().config.admin.may_write {
                     (confirm.post(&action, html! {

@@ -1,0 +1,108 @@
+//! Finds the dead letters whose records belong to aborted or open transactions. A redrive would make these records committed.
+//!
+//! Invariants:
+//! * a record counts as the origin of a dead letter only if it has its key and value, because a new topic reuses offsets;
+//! * a dead letter whose origin is deleted, offline, damaged or not permitted counts as committed.
+
+use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
+use crate::redrive::Origin;
+use crate::wire::ErrorCode;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+/// A dead letter that is about to be sent.
+pub(super) struct Candidate<'a> {
+    pub(super) offset: i64,
+    pub(super) origin: &'a Origin,
+    pub(super) key: Option<&'a [u8]>,
+    pub(super) value: Option<&'a [u8]>,
+}
+
+/// The offsets of dead letters whose records a `read_committed` consumer does not get.
+#[derive(Default)]
+pub(super) struct Uncommitted {
+    pub(super) aborted: BTreeSet<i64>,
+    /// Their transaction is open, or follows one that is.
+    pub(super) pending: BTreeSet<i64>,
+}
+
+/// The dead letters of one partition's records, by the offsets of these records.
+type ByOrigin<T> = BTreeMap<i64, Vec<T>>;
+
+impl Uncommitted {
+    /// Reads the origins of these dead letters. Finds nothing if the user has asked for `read_uncommitted`.
+    pub(super) async fn among(cluster: &mut Cluster, letters: Vec<Candidate<'_>>) -> Result<Uncommitted, Error> {
+        let mut found = Uncommitted::default();
+        if cluster.settings().isolation == Isolation::ReadUncommitted {
+            return Ok(found);
+        }
+        let mut origins: BTreeMap<Partition, ByOrigin<Candidate<'_>>> = BTreeMap::new();
+        for letter in letters {
+            let of_partition = origins.entry((letter.origin.topic.clone(), letter.origin.partition)).or_default();
+            of_partition.entry(letter.origin.offset).or_default().push(letter);
+        }
+        for (partition, letters) in &origins {
+            match found.add_partition(cluster, partition, letters).await {
+                Err(error) if is_unreadable(&error) => {}
+                added => added?,
+            }
+        }
+        Ok(found)
+    }
+
+    async fn add_partition(
+        &mut self,
+        cluster: &mut Cluster,
+        partition: &Partition,
+        letters: &ByOrigin<Candidate<'_>>,
+    ) -> Result<(), Error> {
+        let starts = cluster.offsets([(partition.clone(), OffsetSpec::Start)], Isolation::ReadUncommitted).await?;
+        let mut next = starts.get(partition).copied().unwrap_or(0);
+        while let Some((&from, _)) = letters.range(next..).next() {
+            let Some(chunk) = cluster.fetch_at(partition, from).await? else {
+                let Some(after) = from.checked_add(1) else { break };
+                next = after;
+                continue;
+            };
+            let mut transactional: ByOrigin<i64> = BTreeMap::new();
+            chunk.each(|offset, batch, record| {
+                for letter in letters.get(&offset.0).into_iter().flatten() {
+                    if batch.attributes.is_transactional() && (letter.key, letter.value) == (record.key, record.value) {
+                        transactional.entry(offset.0).or_default().push(letter.offset);
+                    }
+                }
+                ControlFlow::Continue(())
+            })?;
+            self.add_transactional(cluster, partition, transactional).await?;
+            next = chunk.next_offset;
+        }
+        Ok(())
+    }
+
+    async fn add_transactional(
+        &mut self,
+        cluster: &mut Cluster,
+        partition: &Partition,
+        mut letters: ByOrigin<i64>,
+    ) -> Result<(), Error> {
+        while let Some(from) = letters.keys().next().copied() {
+            let Some(committed) = cluster.fetch_isolated_at(partition, from, Isolation::ReadCommitted).await? else {
+                self.pending.extend(letters.into_values().flatten());
+                break;
+            };
+            committed.each(|offset, _, _| {
+                letters.remove(&offset.0);
+                ControlFlow::Continue(())
+            })?;
+            let later = letters.split_off(&committed.next_offset);
+            self.aborted.extend(std::mem::replace(&mut letters, later).into_values().flatten());
+        }
+        Ok(())
+    }
+}
+
+/// Whether the origin is missing, offline, damaged or not permitted. After other errors, another run can find the outcome.
+fn is_unreadable(error: &Error) -> bool {
+    let is_missing = error.code() == Some(ErrorCode::UnknownTopicOrPartition.code());
+    is_missing || error.is_no_leader() || !error.is_retriable()
+}
