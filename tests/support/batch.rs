@@ -298,3 +298,19 @@ fn get_varint(from: &mut &[u8]) -> i64 {
         shift += 7;
     }
 }
+
+/// A header name that is not UTF-8.
+pub const BINARY_NAME: &[u8] = b"n\xff\xfe\0";
+
+/// A batch of one record whose header has that name.
+pub fn with_binary_header_name() -> Bytes {
+    let mut batch = Batch::of(&["value"]);
+    batch.records[0].headers.push(("name".into(), None));
+    let mut bytes = batch.build().to_vec();
+    // Only the length of the header's value follows its name.
+    let end = bytes.len() - 1;
+    bytes[end - BINARY_NAME.len()..end].copy_from_slice(BINARY_NAME);
+    let checksum = crc32c::crc32c(&bytes[21..]);
+    bytes[17..21].copy_from_slice(&checksum.to_be_bytes());
+    bytes.into()
+}

@@ -6,7 +6,10 @@ use kafka_protocol::messages::{
     TransactionalId,
 };
 
-use super::requests::Topic;
+use super::batch::{Batch, TRANSACTIONAL};
+use super::raw::Client;
+use super::requests::{Topic, produce_request, text};
+use super::wait_until;
 
 /// The first versions of Produce, TxnOffsetCommit and EndTxn that implement part 2 of KIP-890.
 pub const PRODUCE_ADDS: i16 = 12;
@@ -65,4 +68,30 @@ pub fn init(name: &TransactionalId, timeout_ms: i32) -> InitProducerIdRequest {
         .with_transaction_timeout_ms(timeout_ms)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1)
+}
+
+/// Writes the values "aborted", "committed" and "open" to partition 0, each in such a transaction. Returns their producer.
+pub fn abort_commit_and_begin(client: &mut Client, topic: &Topic) -> Transactor {
+    let name = TransactionalId(text("pay"));
+    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+    let mut initialized = None;
+    wait_until("the producer is initialized", || {
+        initialized.insert(client.call(&init(&name, 60_000), 4)).error_code == 0
+    });
+    let initialized = initialized.unwrap();
+    let producer = Transactor { name, id: initialized.producer_id, epoch: initialized.producer_epoch };
+    for (sequence, (value, end)) in (0..).zip([("aborted", Some(false)), ("committed", Some(true)), ("open", None)]) {
+        wait_until("the transaction has begun", || {
+            let added = client.call(&producer.add(3, vec![partitions(topic, &[0])]), 3);
+            added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
+        });
+        let batch = Batch::of(&[value]).by(producer.id.0, producer.epoch, sequence).with_attributes(TRANSACTIONAL);
+        let mut request = produce_request(9, topic, &[(0, batch.build())]);
+        request.transactional_id = Some(producer.name.clone());
+        assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+        if let Some(is_committed) = end {
+            assert_eq!(client.call(&producer.end(is_committed), 3).error_code, 0);
+        }
+    }
+    producer
 }

@@ -6,6 +6,8 @@ use crate::support::console::record;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
 use crate::support::shell::Shell;
+use crate::support::transactions::abort_commit_and_begin;
+use crate::support::wait_until;
 use serde_json::json;
 
 #[test]
@@ -89,4 +91,42 @@ fn a_redrive_reports_a_dead_letter_on_which_a_path_takes_too_much_work() {
     shell.fails(&redrive, 1, "dlq-0 at offset 0: a JSONPath takes too much work");
     shell.output("klamm redrive dlq --to jobs -y");
     assert_eq!(shell.output("klamm consume jobs -e").trim(), deep);
+}
+
+#[test]
+fn a_redrive_skips_aborted_records_and_waits_for_open_transactions() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let producer = abort_commit_and_begin(&mut client, &topic);
+    let name = &*topic.name;
+    shell.output(&format!("klamm topic create dlq retry -p 1; echo plain | klamm produce {name}"));
+    // "other" failed in an earlier topic of this name. An empty value is a dead letter without content.
+    for (value, offset) in [("aborted", 0), ("", 0), ("other", 0), ("", 2), ("plain", 5), ("open", 4), ("committed", 2)]
+    {
+        let origin =
+            format!("-H __dlq.errors.topic={name} -H __dlq.errors.partition=0 -H __dlq.errors.offset={offset}");
+        shell.output(&format!("echo {value} | klamm produce dlq -Z {origin}"));
+    }
+    let sent = || shell.output("klamm consume retry -e -f '%s '");
+    shell.fails("klamm redrive dlq --to retry -y", 1, "dlq-0 at offset 1: the transaction of its record was aborted");
+    shell.fails("klamm redrive dlq --to retry -y", 1, "dlq-0 from offset 5 on are left for a later run");
+    assert_eq!(sent(), "other committed plain ");
+    assert_eq!(client.call(&producer.end(true), 3).error_code, 0);
+    wait_until("the marker is written", || shell.output(&format!("klamm consume {name} -e")).contains("open"));
+    shell.output("klamm redrive dlq --to retry -y");
+    shell.output("klamm redrive dlq --to retry --again --where value=aborted -X isolation.level=read_uncommitted -y");
+    assert_eq!(sent(), "other committed plain open committed aborted aborted ");
+}
+
+#[test]
+fn produce_keeps_its_batches_within_the_limit_of_the_topic() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let lines: String = (0..100).map(|number| format!("{number:0100}\n")).collect();
+    shell.write("lines", &lines);
+    shell.output("klamm topic create small -p 1 max.message.bytes=1000; klamm produce small < lines");
+    assert_eq!(shell.output("klamm consume small -e").trim(), lines.trim());
+    shell.fails("klamm produce small lines", 1, "MESSAGE_TOO_LARGE");
 }

@@ -6,18 +6,15 @@ use crate::support::batch::Batch;
 use crate::support::cluster::CONTROLLER;
 use crate::support::console::{each, query};
 use crate::support::raw::Client;
-use crate::support::requests::{produce, produce_request};
-use crate::support::transactions::{Transactor, find_coordinator, init, partitions};
+use crate::support::requests::produce;
+use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
-use kafka_protocol::messages::TransactionalId;
-use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
 use std::io::Read;
 use std::net::TcpStream;
 use std::time::Duration;
 
 /// The attribute of a batch in a transaction.
-const TRANSACTIONAL: i16 = 0x10;
 
 #[test]
 fn paths_beyond_their_limits_are_refused() {
@@ -57,27 +54,7 @@ fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() 
     let topic = topic_with(&broker, "t", vec![record("k", "plain", &[])]);
     topic_with(&broker, "copy", Vec::new());
     let mut client = Client::connect(broker.address());
-    let name = TransactionalId(StrBytes::from_static_str("pay"));
-    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
-    let mut initialized = None;
-    wait_until("the producer is initialized", || {
-        initialized.insert(client.call(&init(&name, 60_000), 4)).error_code == 0
-    });
-    let initialized = initialized.unwrap();
-    let producer = Transactor { name, id: initialized.producer_id, epoch: initialized.producer_epoch };
-    for (sequence, (value, end)) in (0..).zip([("aborted", Some(false)), ("committed", Some(true)), ("open", None)]) {
-        wait_until("the transaction has begun", || {
-            let added = client.call(&producer.add(3, vec![partitions(&topic, &[0])]), 3);
-            added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
-        });
-        let batch = Batch::of(&[value]).by(producer.id.0, producer.epoch, sequence).with_attributes(TRANSACTIONAL);
-        let mut request = produce_request(9, &topic, &[(0, batch.build())]);
-        request.transactional_id = Some(producer.name.clone());
-        assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
-        if let Some(is_committed) = end {
-            assert_eq!(client.call(&producer.end(is_committed), 3).error_code, 0);
-        }
-    }
+    abort_commit_and_begin(&mut client, &topic);
     assert_eq!(produce(&mut client, 9, &topic, 0, Batch::of(&["late"]).build()).error_code, 0);
     wait_until("all markers are written", || console.json("/topics/t")["partitions"][0]["end_offset"] == 7);
     let listed = console.json("/topics/t/messages?from=oldest");

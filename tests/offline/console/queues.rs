@@ -1,10 +1,13 @@
 //! Share groups and their dead letters.
 
 use crate::console::{record, start, topic_with};
+use crate::support::batch::{BINARY_NAME, with_binary_header_name};
 use crate::support::console::{Console, each, query};
 use crate::support::raw::Client;
-use crate::support::requests::new_group;
+use crate::support::requests::{fetch, new_group, produce_at};
 use crate::support::share_session::{Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
+use crate::support::shell::Shell;
+use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use serde_json::{Value, json};
 
@@ -122,4 +125,46 @@ fn a_redrive_compresses_large_records_and_reports_those_that_it_cannot_send() {
     let preview = redrive(&console, "to=small");
     assert_eq!((&preview["targets"], &preview["skipped"]), (&json!({"small": 2}), &json!(1)));
     assert_eq!(console.json("/topics/small/messages?from=offset&at=0")["records"].as_array().unwrap().len(), 2);
+}
+
+#[test]
+fn a_redrive_skips_aborted_records_and_waits_for_open_transactions() {
+    let (broker, console) = start("");
+    let mut client = Client::connect(broker.address());
+    let producer = abort_commit_and_begin(&mut client, &topic_with(&broker, "t", Vec::new()));
+    let letter = |(value, offset): (&str, &str)| {
+        record(
+            "",
+            value,
+            &[("__dlq.errors.topic", "t"), ("__dlq.errors.partition", "0"), ("__dlq.errors.offset", offset)],
+        )
+    };
+    // "other" failed in an earlier topic of this name.
+    let mut letters = [("aborted", "0"), ("", "0"), ("other", "0"), ("open", "4"), ("committed", "2")].map(letter);
+    letters.iter_mut().for_each(|letter| letter.key = None);
+    letters[1].value = None;
+    topic_with(&broker, "dlq.t", letters.into());
+    topic_with(&broker, "retry", Vec::new());
+    let sent = || each(&console.json("/topics/retry/messages?from=oldest")["records"], "payload");
+    let preview = redrive(&console, "to=retry");
+    assert_eq!(json!([preview["skipped"], preview["until"], preview["is_complete"]]), json!([2, [3], false]));
+    console.change("/topics/dlq.t/redrive", "question=to%3Dretry&until=5");
+    assert_eq!(sent(), json!(["other"]));
+    assert_eq!(client.call(&producer.end(true), 3).error_code, 0);
+    wait_until("the marker is written", || console.json("/topics/t/0/4")["transaction"] == "committed");
+    redrive(&console, "to=retry");
+    assert_eq!(sent(), json!(["other", "open", "committed"]));
+}
+
+#[test]
+fn redrives_and_copies_keep_header_names_that_are_not_utf8() {
+    let (broker, console) = start("");
+    let mut client = Client::connect(broker.address());
+    produce_at(&mut client, &topic_with(&broker, "dlq.t", Vec::new()), 0, with_binary_header_name(), 0);
+    let target = topic_with(&broker, "t", Vec::new());
+    redrive(&console, "to=t");
+    assert_eq!(console.post("/topics/dlq.t/copy", "to=t&most=100").0, 200);
+    Shell::new(broker.address()).output("klamm redrive dlq.t --to t --again -y; klamm topic copy dlq.t t");
+    let stored = fetch(&mut client, 12, &target, 0, 0).records.unwrap();
+    assert_eq!(stored.windows(BINARY_NAME.len()).filter(|bytes| *bytes == BINARY_NAME).count(), 4);
 }
