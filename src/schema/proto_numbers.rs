@@ -8,27 +8,59 @@ use prost_reflect::{Kind, MessageDescriptor};
 #[error("the field cannot hold {0} without a change; write large integers without a point or exponent")]
 pub(super) struct ChangedNumber(String);
 
+/// Puts the floats in quotes that `prost-reflect` would refuse or round wrongly, because it reads a number as a double first. Returns
+/// whether there are any.
+pub(super) fn quote_floats(kind: &Kind, json: &mut Json) -> bool {
+    let mut has_quoted = false;
+    visit(kind, json, &mut |kind, scalar| {
+        if let (Kind::Float, Json::Number(text)) = (kind, &*scalar)
+            && let (Some(float), Some(double)) = (in_range::<f32>(text), in_range::<f64>(text))
+            && (double.abs() > f64::from(f32::MAX) || double as f32 != float)
+        {
+            *scalar = Json::String(text.clone());
+            has_quoted = true;
+        }
+    });
+    has_quoted
+}
+
 /// Checks JSON that `prost-reflect` has accepted for a field of this kind.
-pub(super) fn check(kind: &Kind, json: &Json) -> Result<(), ChangedNumber> {
+pub(super) fn check(kind: &Kind, mut json: Json) -> Result<(), ChangedNumber> {
+    let mut changed = None;
+    visit(kind, &mut json, &mut |kind, scalar| {
+        if let Json::Number(text) | Json::String(text) = scalar
+            && !fits(kind, text)
+        {
+            changed.get_or_insert_with(|| ChangedNumber(text.clone()));
+        }
+    });
+    changed.map_or(Ok(()), Err)
+}
+
+/// Calls `work` for each value whose field is not a message.
+fn visit(kind: &Kind, json: &mut Json, work: &mut dyn FnMut(&Kind, &mut Json)) {
     match (kind, json) {
-        (_, Json::Array(items)) => items.iter().try_for_each(|item| check(kind, item)),
-        (Kind::Message(message), _) => check_message(message, json),
-        (_, Json::Number(text) | Json::String(text)) if !fits(kind, text) => Err(ChangedNumber(text.clone())),
-        _ => Ok(()),
+        (_, Json::Array(items)) => items.iter_mut().for_each(|item| visit(kind, item, work)),
+        (Kind::Message(message), json) => visit_message(message, json, work),
+        (_, json) => work(kind, json),
     }
 }
 
-fn check_message(message: &MessageDescriptor, json: &Json) -> Result<(), ChangedNumber> {
+fn visit_message(message: &MessageDescriptor, json: &mut Json, work: &mut dyn FnMut(&Kind, &mut Json)) {
     let Json::Object(fields) = json else {
         // Wrappers such as Int64Value are written as their value.
-        return message.get_field_by_name("value").map_or(Ok(()), |field| check(&field.kind(), json));
+        if let Some(field) = message.get_field_by_name("value") {
+            work(&field.kind(), json);
+        }
+        return;
     };
     if message.is_map_entry() {
         let kind = message.map_entry_value_field().kind();
-        return fields.iter().try_for_each(|(_, value)| check(&kind, value));
+        fields.iter_mut().for_each(|(_, value)| visit(&kind, value, work));
+        return;
     }
     let packed = match message.full_name() {
-        "google.protobuf.Struct" | "google.protobuf.Value" | "google.protobuf.ListValue" => return Ok(()),
+        "google.protobuf.Struct" | "google.protobuf.Value" | "google.protobuf.ListValue" => return,
         "google.protobuf.Any" => {
             let url = fields.iter().find(|(name, _)| name == "@type").and_then(|(_, url)| url.as_str());
             url.and_then(|url| message.parent_pool().get_message_by_name(url.rsplit('/').next()?))
@@ -36,12 +68,14 @@ fn check_message(message: &MessageDescriptor, json: &Json) -> Result<(), Changed
         _ => None,
     };
     let message = packed.as_ref().unwrap_or(message);
-    fields.iter().try_for_each(|(name, value)| {
+    for (name, value) in fields {
         let field = message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name));
         let kind = field.map(|field| field.kind());
         let kind = kind.or_else(|| message.get_extension_by_json_name(name).map(|extension| extension.kind()));
-        kind.map_or(Ok(()), |kind| check(&kind, value))
-    })
+        if let Some(kind) = kind {
+            visit(&kind, value, work);
+        }
+    }
 }
 
 fn fits(kind: &Kind, text: &str) -> bool {

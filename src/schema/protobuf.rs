@@ -16,8 +16,8 @@ use prost_reflect::prost::Message as _;
 use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use prost_reflect::{
-    Cardinality, DescriptorPool, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, ReflectMessage,
-    SerializeOptions,
+    Cardinality, DescriptorPool, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
+    ReflectMessage, SerializeOptions, Value,
 };
 use protox::Compiler;
 use protox::file::{File, FileResolver, GoogleFileResolver};
@@ -196,6 +196,10 @@ impl Schema {
 
 impl Message {
     pub(super) fn encode(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+        let mut tree = Json::parse(json).map_err(|error| error.to_string())?;
+        let has_quoted = proto_numbers::quote_floats(&Kind::Message(self.descriptor.clone()), &mut tree);
+        let rewritten = has_quoted.then(|| tree.to_string());
+        let json = rewritten.as_ref().map_or(json, String::as_bytes);
         let parse = |descriptor: MessageDescriptor| {
             let mut parser = serde_json::Deserializer::from_slice(json);
             let message = DynamicMessage::deserialize(descriptor, &mut parser);
@@ -204,14 +208,31 @@ impl Message {
         let message = parse(self.descriptor.clone()).or_else(|error| {
             self.opaque.counterpart(&self.descriptor).and_then(|opaque| parse(opaque).ok()).ok_or(error.to_string())
         })?;
-        let tree = Json::parse(json).map_err(|error| error.to_string())?;
-        proto_numbers::check(&Kind::Message(message.descriptor()), &tree).map_err(|error| error.to_string())?;
+        proto_numbers::check(&Kind::Message(message.descriptor()), tree).map_err(|error| error.to_string())?;
+        if let Some(field) = missing_field(&message) {
+            return Err(format!("the required field {} is missing", field.full_name()));
+        }
         let indexes = if self.indexes == [0] { &[] } else { &self.indexes[..] };
         for number in [indexes.len()].iter().chain(indexes) {
             encode_varint(*number as u64 * 2, out);
         }
         message.encode(out).map_err(|error| error.to_string())
     }
+}
+
+/// A required field of proto2 that is not set. Parsers in Java and C++ refuse such a message.
+fn missing_field(message: &DynamicMessage) -> Option<FieldDescriptor> {
+    let is_missing =
+        |field: &FieldDescriptor| field.cardinality() == Cardinality::Required && !message.has_field(field);
+    let within = |value: &Value| missing_field(value.as_message()?);
+    let own = message.descriptor().fields().find(is_missing);
+    own.or_else(|| {
+        message.fields().find_map(|(_, value)| match value {
+            Value::List(items) => items.iter().find_map(within),
+            Value::Map(entries) => entries.values().find_map(within),
+            _ => within(value),
+        })
+    })
 }
 
 /// The texts of a schema and its references, by file name.
