@@ -35,9 +35,10 @@ impl Schema {
 
     pub(super) fn decode(&self, tagged: &Tagged<'_>) -> Result<Decoded, Error> {
         let tag = tagged.tag;
-        let whole = |format, json| Decoded { tag, format, json, has_opaque_parts: false };
+        let whole = |format, json| Decoded { tag, format, json, bare_json: None, has_opaque_parts: false };
         let decoded = match self {
-            Schema::Avro(schema) => avro::decode(schema, &tagged.data).map(|json| whole(Format::Avro, json)),
+            Schema::Avro(schema) => avro::decode(schema, &tagged.data)
+                .map(|content| Decoded { bare_json: content.bare_json, ..whole(Format::Avro, content.json) }),
             Schema::Protobuf(schema) => schema.decode(&tagged.data).map(|content| Decoded {
                 has_opaque_parts: content.has_opaque_parts,
                 ..whole(Format::Protobuf, content.json)
@@ -111,6 +112,7 @@ impl Encoder {
         let message = self.select_message(supplement.message.as_deref());
         let mut bytes = [&[MAGIC][..], &self.id.0.to_be_bytes()].concat();
         let original = supplement.original.as_deref().and_then(Tagged::from_prefix);
+        let original = original.filter(|original| !self.could_hide_an_edit(original, supplement));
         if let Some(original) = original.filter(|original| self.is_same(original, message, json)) {
             bytes.extend_from_slice(&original.data);
         } else if supplement.has_unknown_fields {
@@ -126,6 +128,13 @@ impl Encoder {
         let exists =
             |name: &&str| matches!(&self.schema, Schema::Protobuf(schema) if schema.message(Some(*name)).is_ok());
         own.filter(exists).or(self.message.as_deref()).or(own)
+    }
+
+    /// Whether the original data may have a field that was removed from the JSON, and that the schema of the encoder does not show.
+    fn could_hide_an_edit(&self, original: &Tagged<'_>, supplement: &Supplement) -> bool {
+        let Schema::Protobuf(schema) = &self.schema else { return false };
+        let was_never_shown = supplement.has_unknown_fields && original.tag == Tag::Id(self.id);
+        !was_never_shown && schema.layout(&original.data).is_some_and(|layout| layout.has_unknown_fields)
     }
 
     /// Whether the original data is this message with this JSON, if the schema of the encoder reads it.

@@ -78,6 +78,8 @@ pub struct Decoded {
     pub format: Format,
     /// The content on one line, with fields in the order of the schema.
     pub json: String,
+    /// The same without the names of the branches of unions, if it has any. Conditions and masks apply to this.
+    pub bare_json: Option<String>,
     /// Whether messages within it are shown as bytes, because the schema lacks their type.
     pub has_opaque_parts: bool,
 }

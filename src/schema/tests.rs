@@ -5,6 +5,10 @@ mod round_trips;
 use super::*;
 use proptest::prelude::*;
 
+fn avro_json(schema: &avro::Schema, data: &[u8]) -> Result<String, String> {
+    avro::decode(schema, data).map(|content| content.json)
+}
+
 fn avro_schema(text: &str) -> avro::Schema {
     avro::Schema::parse(text, &[]).unwrap()
 }
@@ -63,10 +67,10 @@ fn avro_values_have_the_bytes_of_the_specification() {
     ] {
         let (schema, json) = (record_of(kind), format!(r#"{{"a":{json}}}"#));
         assert_eq!(avro_bytes(&schema, &json).as_deref(), Ok(bytes), "{kind} {json}");
-        assert_eq!(avro::decode(&avro_schema(&schema), bytes), Ok(json));
+        assert_eq!(avro_json(&avro_schema(&schema), bytes), Ok(json));
     }
     let blocks_with_sizes = b"\x01\x02\x06\x02\x36\0";
-    assert_eq!(avro::decode(&avro_schema(r#"{"type":"array","items":"int"}"#), blocks_with_sizes).unwrap(), "[3,27]");
+    assert_eq!(avro_json(&avro_schema(r#"{"type":"array","items":"int"}"#), blocks_with_sizes).unwrap(), "[3,27]");
     assert_eq!(avro_bytes(r#""bytes""#, r#""/wA=""#).unwrap(), b"\xff\0", "without a length, as Confluent writes it");
 }
 
@@ -116,7 +120,7 @@ fn hostile_avro_is_refused_without_large_allocations() {
         (r#""long""#.to_owned(), vec![0xff; 11], "longer than ten bytes"),
         (r#""long""#.to_owned(), vec![0; 3], "2 bytes are left"),
     ] {
-        let error = avro::decode(&avro_schema(&schema), &bytes).unwrap_err();
+        let error = avro_json(&avro_schema(&schema), &bytes).unwrap_err();
         assert!(error.contains(expected), "{schema}: {error}");
     }
     assert!(avro_bytes(&record_of(r#""R","default":{}"#), "{}").unwrap_err().contains("nested deeper"));
@@ -225,7 +229,7 @@ fn a_union_prefers_a_branch_that_does_not_round() {
     }
     let union = r#"["double","long"]"#;
     for json in ["9007199254740993", r#"{"long":7}"#] {
-        assert_eq!(avro::decode(&avro_schema(union), &avro_bytes(union, json).unwrap()).unwrap(), json);
+        assert_eq!(avro_json(&avro_schema(union), &avro_bytes(union, json).unwrap()).unwrap(), json);
     }
 }
 
@@ -389,7 +393,7 @@ proptest! {
     fn avro_records_survive_a_round_trip((schema, bytes) in avro_union(avro_branch())) {
         let numbered = schema.split_inclusive('#').enumerate().map(|(at, part)| part.replace('#', &at.to_string()));
         let schema: String = numbered.collect();
-        let json = avro::decode(&avro_schema(&schema), &bytes).unwrap();
+        let json = avro_json(&avro_schema(&schema), &bytes).unwrap();
         prop_assert_eq!(avro_bytes(&schema, &json), Ok(bytes), "{}", json);
     }
 
@@ -410,7 +414,7 @@ proptest! {
     #[test]
     fn any_bytes_decode_to_json_or_to_an_error(bytes in prop::collection::vec(prop_oneof![0..6_u8, any::<u8>()], 0..24)) {
         static SCHEMA: std::sync::LazyLock<protobuf::Schema> = std::sync::LazyLock::new(protobuf_schema);
-        for json in [avro::decode(&avro_schema(TREE), &bytes), SCHEMA.decode(&bytes).map(|content| content.json)].into_iter().flatten() {
+        for json in [avro_json(&avro_schema(TREE), &bytes), SCHEMA.decode(&bytes).map(|content| content.json)].into_iter().flatten() {
             prop_assert!(serde_json::from_str::<serde_json::Value>(&json).is_ok(), "{json}");
         }
     }
@@ -420,7 +424,7 @@ proptest! {
         let text = format!("{}{}.{:02}", if cents < 0 { "-" } else { "" }, cents.unsigned_abs() / 100, cents.unsigned_abs() % 100);
         let bytes = avro_bytes(DECIMAL, &format!("\"{text}\"")).unwrap();
         prop_assert!(cents.to_be_bytes().ends_with(&bytes));
-        let json = avro::decode(&avro_schema(DECIMAL), &bytes).unwrap();
+        let json = avro_json(&avro_schema(DECIMAL), &bytes).unwrap();
         prop_assert_eq!(json.trim_matches('"'), text);
         prop_assert_eq!(avro_bytes(DECIMAL, &json).unwrap(), bytes);
     }

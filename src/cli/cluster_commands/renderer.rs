@@ -49,7 +49,12 @@ impl Renderer {
         let (key, value) =
             (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
         let record = RecordView { key, value, ..*original };
-        let is_match = Filter::all_match(&self.filters, &record).map_err(|error| {
+        let searched = RecordView {
+            key: bare_json(decoded.key.as_ref()).or(key),
+            value: bare_json(decoded.value.as_ref()).or(value),
+            ..record
+        };
+        let is_match = Filter::all_match(&self.filters, &searched).map_err(|error| {
             usage(format!("{}-{} at offset {}: {error}", shown.topic, shown.partition, shown.offset))
         })?;
         if !is_match {
@@ -129,6 +134,10 @@ impl Renderer {
         }
         schema::label(bytes).map(|label| format!("({label})"))
     }
+}
+
+fn bare_json(decoded: Option<&Decoded>) -> Option<&[u8]> {
+    decoded?.bare_json.as_deref().map(str::as_bytes)
 }
 
 fn json_or<'a>(decoded: Option<&'a Decoded>, original: Option<&'a [u8]>) -> Option<&'a [u8]> {

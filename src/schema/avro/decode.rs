@@ -11,29 +11,61 @@ use base64::prelude::BASE64_STANDARD;
 
 const TRUNCATED: &str = "it ends too early";
 
-pub(in crate::schema) fn decode(schema: &Schema, data: &[u8]) -> Result<String, String> {
-    let mut decoder = Decoder { schema, rest: data, out: JsonText::for_data(data), trial_steps: 0 };
-    if let Type::Bytes(decimal) = schema.root {
-        // Confluent's serializers write a schema of only bytes without their length.
-        decoder.bytes(data.len(), decimal)?;
-    } else {
-        decoder.value(&schema.root, 0)?;
+/// A decoded record.
+pub(in crate::schema) struct Content {
+    pub(in crate::schema) json: String,
+    /// The same without the names of branches, if it has any.
+    pub(in crate::schema) bare_json: Option<String>,
+}
+
+pub(in crate::schema) fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
+    let mut decoder = Decoder::new(schema, data, Branches::NamedIfAmbiguous);
+    decoder.root()?;
+    let mut bare_json = None;
+    if decoder.has_named_branch {
+        let mut bare = Decoder::new(schema, data, Branches::Bare);
+        bare.root()?;
+        bare_json = Some(bare.out.finish()?);
     }
-    match decoder.rest.len() {
-        0 => decoder.out.finish(),
-        left => Err(format!("{left} bytes are left after the last field")),
-    }
+    Ok(Content { json: decoder.out.finish()?, bare_json })
+}
+
+/// How the branches of unions are written.
+#[derive(PartialEq, Eq)]
+enum Branches {
+    NamedIfAmbiguous,
+    Bare,
 }
 
 struct Decoder<'a> {
     schema: &'a Schema,
     rest: &'a [u8],
     out: JsonText,
+    branches: Branches,
+    has_named_branch: bool,
     /// The work of finding out which unions must name their branch.
     trial_steps: usize,
 }
 
 impl<'a> Decoder<'a> {
+    fn new(schema: &'a Schema, data: &'a [u8], branches: Branches) -> Decoder<'a> {
+        Decoder { schema, rest: data, out: JsonText::for_data(data), branches, has_named_branch: false, trial_steps: 0 }
+    }
+
+    fn root(&mut self) -> Result<(), String> {
+        let schema = self.schema;
+        if let Type::Bytes(decimal) = schema.root {
+            // Confluent's serializers write a schema of only bytes without their length.
+            self.bytes(self.rest.len(), decimal)?;
+        } else {
+            self.value(&schema.root, 0)?;
+        }
+        match self.rest.len() {
+            0 => Ok(()),
+            left => Err(format!("{left} bytes are left after the last field")),
+        }
+    }
+
     fn value(&mut self, kind: &Type, depth: usize) -> Result<(), String> {
         if depth > DEPTH_MAX {
             return Err(too_deep());
@@ -72,9 +104,12 @@ impl<'a> Decoder<'a> {
         let branch = branches.get(index).ok_or_else(|| format!("a union has no branch {index}"))?;
         let start = self.out.bytes().len();
         self.value(branch, depth)?;
-        if selects_branch(self.schema, branches, index, &self.out.bytes()[start..], &mut self.trial_steps)? {
+        if self.branches == Branches::Bare
+            || selects_branch(self.schema, branches, index, &self.out.bytes()[start..], &mut self.trial_steps)?
+        {
             return Ok(());
         }
+        self.has_named_branch = true;
         self.out.wrap_in_object(start, self.schema.name_of(branch))
     }
 

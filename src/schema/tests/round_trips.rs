@@ -86,6 +86,39 @@ fn edited_json_is_encoded_unless_fields_would_be_lost() {
     assert_eq!(PROTO_CODEC.encode(reordered, &unknown).unwrap(), data);
 }
 
+#[test]
+fn a_removed_field_does_not_return_through_a_schema_that_lacks_it() {
+    let text = r#"syntax = "proto3"; message Approved { map<int32, int32> counts = 2; }"#;
+    let source = Source { tag: Tag::Id(SchemaId(2)), format: Format::Protobuf, text: text.into(), references: vec![] };
+    let narrow = Encoder::new(SchemaId(2), &source, None).unwrap();
+    let encode = |data: &[u8]| narrow.encode_again(br#"{"counts":{}}"#, &PROTO_CODEC.decode(data).unwrap().1);
+    assert_eq!(encode(b"\0\x08\x01\x08\x07").unwrap(), b"\0\0\0\0\x02\0");
+    assert_eq!(encode(b"\0\x08\x07\x48\x01"), Err(Error::UnknownFields));
+}
+
+#[test]
+fn protobuf_floats_are_read_as_they_are_printed() {
+    let codec = Codec::new(Format::Protobuf, r#"syntax = "proto3"; message M { float a = 1; M value = 2; }"#);
+    for float in [f32::MAX, f32::MIN, 7.038_531e-26] {
+        let (_, supplement) = codec.decode(&[&b"\0\x12\x05\x0d"[..], &float.to_le_bytes()].concat()).unwrap();
+        assert_eq!(supplement, Supplement::default(), "{float}");
+    }
+    for json in [r#"{"a":3.4028236e38}"#, r#"{"value":1}"#] {
+        assert!(codec.encode(json, &Supplement::default()).is_err(), "{json}");
+    }
+}
+
+#[test]
+fn protobuf_input_needs_its_required_fields() {
+    let codec =
+        Codec::new(Format::Protobuf, r#"syntax = "proto2"; message M { required int32 a = 1; repeated M b = 2; }"#);
+    let encode = |json| codec.encode(json, &Supplement::default());
+    assert_eq!(encode(r#"{"a":0}"#).unwrap(), b"\0\x08\0");
+    for json in ["{}", r#"{"a":1,"b":[{}]}"#] {
+        assert!(encode(json).unwrap_err().to_string().contains("M.a is missing"), "{json}");
+    }
+}
+
 /// Fields of `Approved` in any order, with repetitions, defaults, long varints and one that the schema lacks.
 fn protobuf_data() -> impl Strategy<Value = Vec<u8>> {
     let field = prop_oneof![
