@@ -165,6 +165,35 @@ fn a_download_has_the_bytes_that_its_json_lacks_unless_they_are_masked() {
 }
 
 #[test]
+fn masks_conditions_and_columns_ignore_the_names_of_branches() {
+    let registry = FakeRegistry::start();
+    let event = |name| json!({"type": "record", "name": name, "fields": [{"name": "email", "type": "string"}]});
+    registry.add(1, "s", "AVRO", &json!([event("Created"), event("Updated")]).to_string());
+    let masks = "bare: $.email; named: $.Updated.email; t: $.other";
+    let (broker, console) = start(&format!("schema_registry = {:?}\nmask = {masks:?}", registry.url()));
+    let named = r#"{"Updated":{"email":"ada"}}"#;
+    for (topic, shown) in [("bare", r#"{"email":"***"}"#), ("named", "***"), ("t", named)] {
+        topic_with(&broker, topic, vec![record("k", in_confluent_format(1, b"\x02\x06ada"), &[])]);
+        assert_eq!(console.json(&format!("/topics/{topic}/0/0"))["payload"], shown);
+        let csv = console.get(&format!("/topics/{topic}/download?format=csv&columns=email")).1;
+        assert_eq!(csv.matches("ada").count(), if topic == "t" { 2 } else { 0 }, "{csv}");
+    }
+    let condition = "$.email == ada";
+    assert_eq!(found(&console, &[("where", condition)]), json!([0]));
+    let printed = klamm(&broker, &["consume", "t", "-e", "--where", condition, "--registry", registry.url()], "");
+    assert_eq!(printed.trim(), named);
+}
+
+#[test]
+fn a_value_whose_header_names_a_schema_is_not_plain_text() {
+    let (broker, console) = start("mask = \"$.email\"");
+    let tagged = |value| record("k", value, &[("__value_schema_id", "\0\0\0\0\x01")]);
+    topic_with(&broker, "t", vec![tagged(" ada1@example.com"), tagged(r#"{"email":"ada","id":7}"#)]);
+    let shown = &console.json("/topics/t/messages?from=oldest")["records"];
+    assert_eq!(each(shown, "payload"), json!(["***", r#"{"email":"***","id":7}"#]));
+}
+
+#[test]
 fn the_form_offers_nothing_that_it_would_change() {
     let registry = FakeRegistry::start();
     registry.add(1, "s", "PROTOBUF", r#"syntax = "proto3"; message M { float f = 1; }"#);

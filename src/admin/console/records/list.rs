@@ -125,7 +125,7 @@ fn offered_columns(search: &Search) -> Vec<String> {
     // The last offset may be that of a transaction's marker.
     let read = |back: i64| {
         with_record(partition, Offset(offsets.end.0 - back), |_, stored| {
-            search.presenter.present(stored, |shown| columns::offered(shown.record.value.unwrap_or_default()))
+            search.presenter.present(stored, |shown| columns::offered(shown.searched.value.unwrap_or_default()))
         })
     };
     read(1).or_else(|_| read(2)).unwrap_or_default()

@@ -42,11 +42,28 @@ impl Encoding {
 /// A record as viewers see it.
 pub(super) struct Shown<'a> {
     pub(super) record: RecordView<'a>,
+    /// The same without the names of the branches of unions, for conditions and columns.
+    pub(super) searched: RecordView<'a>,
     pub(super) key_encoding: Option<Encoding>,
     pub(super) value_encoding: Option<Encoding>,
     pub(super) stored: &'a RecordView<'a>,
     /// Whether viewers see nothing but the size.
     pub(super) is_hidden: bool,
+}
+
+/// A key or a value.
+#[derive(Default)]
+struct Field<'a> {
+    bytes: Option<Cow<'a, [u8]>>,
+    /// The bytes without the names of the branches of unions, if they have any.
+    bare_json: Option<String>,
+    encoding: Option<Encoding>,
+}
+
+impl Field<'_> {
+    fn searched(&self) -> Option<&[u8]> {
+        self.bare_json.as_deref().map(str::as_bytes).or(self.bytes.as_deref())
+    }
 }
 
 /// Presents the records of one topic.
@@ -103,20 +120,17 @@ impl Presenter {
 
     /// Calls `work` with the record as viewers see it. May wait for the schema registry.
     pub(super) fn present<T>(&self, stored: &RecordView<'_>, work: impl FnOnce(&Shown<'_>) -> T) -> T {
-        let ((mut key, mut key_encoding), (mut value, mut value_encoding)) =
-            (self.decode(stored, Part::Key, stored.key), self.decode(stored, Part::Value, stored.value));
+        let mut key = self.decode(stored, Part::Key, stored.key);
+        let mut value = self.decode(stored, Part::Value, stored.value);
         if self.masks.contains(&MaskedField::Key) {
-            (key, key_encoding) = (key.and(Some(MASK.as_bytes().into())), None);
+            key = Field { bytes: stored.key.and(Some(MASK.as_bytes().into())), ..Field::default() };
         }
-        let is_opaque =
-            value_encoding.as_ref().is_some_and(|encoding| encoding.has_opaque_parts || !encoding.is_decoded());
-        if is_opaque && self.masks.iter().any(|mask| matches!(mask, MaskedField::Path(_))) {
-            value = Some(MASK.as_bytes().into());
-            value_encoding = None;
-        } else if let Some(masked) = value.as_deref().and_then(|value| self.mask_value(value)) {
-            value = Some(masked.into());
+        if self.paths().next().is_some() && self.escapes_paths(stored, &value) {
+            value = Field { bytes: Some(MASK.as_bytes().into()), ..Field::default() };
+        } else if let Some(masked) = value.searched().and_then(|value| self.mask_value(value)) {
             // The error of a value that could not be decoded may quote it.
-            value_encoding = value_encoding.filter(Encoding::is_decoded);
+            let encoding = value.encoding.filter(Encoding::is_decoded);
+            value = Field { bytes: Some(masked.into()), bare_json: None, encoding };
         }
         let batch = self.mask_headers(stored);
         let records =
@@ -125,8 +139,11 @@ impl Presenter {
         let masked =
             records.as_mut().map(|records| records.next_record().and_then(Result::ok).expect("the batch has a record"));
         let headers = masked.map_or(stored.headers, |masked| masked.headers);
-        let record = RecordView { key: key.as_deref(), value: value.as_deref(), headers, ..*stored };
-        work(&Shown { record, key_encoding, value_encoding, stored, is_hidden: self.hides_records })
+        let key_encoding = key.encoding.take();
+        let value_encoding = value.encoding.take();
+        let record = RecordView { key: key.bytes.as_deref(), value: value.bytes.as_deref(), headers, ..*stored };
+        let searched = RecordView { key: key.searched(), value: value.searched(), ..record };
+        work(&Shown { record, searched, key_encoding, value_encoding, stored, is_hidden: self.hides_records })
     }
 
     /// What `klamm produce` needs beside the JSON of a decoded key or value. The stored bytes of a masked value are left out.
@@ -140,34 +157,53 @@ impl Presenter {
         let registry = self.registry.as_deref()?.as_ref().ok()?;
         let tagged = Tagged::find(part, stored, shown.stored.headers)?;
         let mut supplement = registry.supplement(&tagged, Some(part.subject(&self.topic)), json);
-        if part == Part::Value && self.masks.iter().any(|mask| matches!(mask, MaskedField::Path(_))) {
+        if part == Part::Value && self.paths().next().is_some() {
             supplement.original = None;
         }
         Some(supplement)
     }
 
-    fn decode<'a>(
-        &self,
-        record: &RecordView<'_>,
-        part: Part,
-        stored: Option<&'a [u8]>,
-    ) -> (Option<Cow<'a, [u8]>>, Option<Encoding>) {
+    fn decode<'a>(&self, record: &RecordView<'_>, part: Part, stored: Option<&'a [u8]>) -> Field<'a> {
+        let unchanged = Field { bytes: stored.map(Cow::from), ..Field::default() };
         let tagged = stored.filter(|_| !self.is_internal).and_then(|bytes| Tagged::find(part, bytes, record.headers));
         // With its schema in a header, a value can be readable as it is.
         let has_prefix = stored.and_then(schema::schema_id).is_some();
         let Some(tagged) = tagged.filter(|_| has_prefix || self.registry.is_some()) else {
-            return (stored.map(Cow::from), None);
+            return unchanged;
         };
         let decoded = self.registry.as_deref().map(|registry| {
             registry.as_ref().map_err(Clone::clone)?.decode_tagged(&tagged, Some(part.subject(&self.topic)))
         });
         let has_opaque_parts = matches!(&decoded, Some(Ok(decoded)) if decoded.has_opaque_parts);
-        let (shown, decoded) = match decoded {
-            Some(Ok(decoded)) => (Some(Cow::from(decoded.json.into_bytes())), Some(Ok(decoded.format))),
-            Some(Err(error)) => (stored.map(Cow::from), Some(Err(error))),
-            None => (stored.map(Cow::from), None),
+        let (field, decoded) = match decoded {
+            Some(Ok(schema::Decoded { json, bare_json, format, .. })) => {
+                (Field { bytes: Some(json.into_bytes().into()), bare_json, encoding: None }, Some(Ok(format)))
+            }
+            Some(Err(error)) => (unchanged, Some(Err(error))),
+            None => (unchanged, None),
         };
-        (shown, Some(Encoding { tag: tagged.tag, has_opaque_parts, decoded }))
+        Field { encoding: Some(Encoding { tag: tagged.tag, has_opaque_parts, decoded }), ..field }
+    }
+
+    fn paths(&self) -> impl Iterator<Item = &JsonPath> {
+        self.masks.iter().filter_map(|mask| if let MaskedField::Path(path) = mask { Some(path) } else { None })
+    }
+
+    /// Whether a value with a schema could have fields that the paths mean, but do not select.
+    fn escapes_paths(&self, stored: &RecordView<'_>, value: &Field<'_>) -> bool {
+        let Some(bytes) = value.bytes.as_deref() else { return false };
+        let parse = |json: &[u8]| serde_json::from_slice::<Value>(json).ok();
+        let Some(encoding) = &value.encoding else {
+            // Without an id in front, Avro and Protobuf can look like plain text.
+            return Tagged::find(Part::Value, bytes, stored.headers).is_some() && parse(bytes).is_none();
+        };
+        // A path that was copied from a page can contain the name of a branch.
+        let names_branch = |bare: &str| {
+            parse(bytes)
+                .zip(parse(bare.as_bytes()))
+                .is_none_or(|(named, bare)| self.paths().any(|path| path.query(&named).len() > path.query(&bare).len()))
+        };
+        encoding.has_opaque_parts || !encoding.is_decoded() || value.bare_json.as_deref().is_some_and(names_branch)
     }
 
     /// The masked value; `None` if no rule changes it.
@@ -175,9 +211,7 @@ impl Presenter {
         if self.masks.contains(&MaskedField::Value) {
             return Some(MASK.into());
         }
-        let paths =
-            self.masks.iter().filter_map(|mask| if let MaskedField::Path(path) = mask { Some(path) } else { None });
-        let paths: Vec<&JsonPath> = paths.collect();
+        let paths: Vec<&JsonPath> = self.paths().collect();
         if paths.is_empty() {
             return None;
         }

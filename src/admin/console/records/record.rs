@@ -133,7 +133,7 @@ impl Record {
         paths: &[JsonPath],
         detail: Detail,
     ) -> Result<Record, TooExpensive> {
-        let value = shown.record.value.filter(|_| !shown.is_hidden).unwrap_or_default();
+        let value = shown.searched.value.filter(|_| !shown.is_hidden).unwrap_or_default();
         let bytes_max = if detail == Detail::Preview { PREVIEW_BYTES } else { usize::MAX };
         Ok(Record { cells: columns::cells(paths, value, bytes_max)?, ..self })
     }

@@ -111,7 +111,7 @@ impl Search {
                 }
                 record.with_columns(shown, &self.columns, self.detail)
             };
-            self.conditions.matches(&shown.record)?.then(kept).transpose()
+            self.conditions.matches(&shown.searched)?.then(kept).transpose()
         })
     }
 
