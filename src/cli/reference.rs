@@ -87,6 +87,8 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for such a node |
 
+Conditions apply to decoded records without the names of Avro's branches: `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
+
 Integers of up to 64 bits are compared exactly, other numbers as doubles. A longer integer in a condition is refused. The expression in
 `match()` and `search()` must be a constant. Conditions have [limits](security.md#limits-for-text-from-users).
 
@@ -148,12 +150,13 @@ adds fields where the JSON is not enough. Keys have the same fields with `key_`.
 |---|---|---|
 | `value_schema_message` | for a Protobuf message that is not the first of its schema | encodes that message, even with `--message`, if the schema has it |
 | `value_original_base64` | if encoding can give other bytes, as for a Protobuf map with several entries or an Avro array in several blocks | writes this data, unless you have changed the JSON |
-| `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON, which would lose them. Remove the field to accept that |
+| `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON or another schema, which would lose them. Remove the field to accept that |
 
 **If you remove private data from the JSON, remove `value_original_base64` too.** Output without `-J` has only the JSON.
 
 If `--schema` selects another schema than `value_schema_id`, the command converts the records and warns once. To copy a topic with several
-schemas, use `--raw`. A number that does not fit its field is refused; only floats and doubles are rounded.
+schemas, use `--raw`. A number that does not fit its field is refused; only floats and doubles are rounded. Digits of a time
+beyond its unit are cut off. A Protobuf message without a required field is refused.
 
 ## Output and exit codes
 
