@@ -7,7 +7,7 @@ use crate::cli::units::counted;
 use crate::client::{Cluster, Destination, Error, Isolation, OffsetSpec, Partition, check};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::ListGroupsRequest;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The committed offset of a group in a partition, and the end of the partition.
 #[derive(Clone, Debug)]
@@ -18,6 +18,8 @@ pub(super) struct PartitionLag {
     pub(super) start: Option<i64>,
     /// `None` if the partition no longer exists or has no leader.
     pub(super) end: Option<i64>,
+    /// False also for a partition that was deleted, or that the user may not describe.
+    is_leaderless: bool,
     /// The age of the oldest record that the group has not read, or 0. Only [`add_seconds`] sets it.
     pub(super) seconds: Option<i64>,
     /// Set for a share group, whose start offset is in `committed`.
@@ -37,7 +39,12 @@ impl PartitionLag {
 
     /// Whether the lag is unknown, because the partition has no leader.
     pub(super) fn is_offline(&self) -> bool {
-        self.end.is_none() && self.records().is_none()
+        self.is_leaderless && self.records().is_none()
+    }
+
+    /// Whether only the assignment of a member names the partition: it was deleted, or the user may not describe it.
+    pub(super) fn is_only_assigned(&self) -> bool {
+        self.committed.is_none() && self.share.is_none() && self.end.is_none() && !self.is_leaderless
     }
 
     /// Whether a consumer group has committed an offset that the partition does not have.
@@ -138,8 +145,11 @@ pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<Pa
         return Ok(Vec::new());
     }
     let mut existing = Vec::new();
+    let mut leaderless = HashSet::new();
     for topic in cluster.metadata(Some(names)).await?.topics {
         let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
+        let unled = topic.partitions.iter().filter(|partition| partition.leader_id.0 < 0);
+        leaderless.extend(unled.map(|partition| (name.clone(), partition.partition_index)));
         let led = topic.partitions.into_iter().filter(|partition| partition.leader_id.0 >= 0);
         existing.extend(led.map(|partition| (name.clone(), partition.partition_index)));
     }
@@ -153,6 +163,7 @@ pub(super) async fn lags_of(cluster: &mut Cluster, group: &str) -> Result<Vec<Pa
     let lag = |(partition, (committed, share))| PartitionLag {
         start: starts.get(&partition).copied(),
         end: ends.get(&partition).copied(),
+        is_leaderless: leaderless.contains(&partition),
         partition,
         committed,
         seconds: None,

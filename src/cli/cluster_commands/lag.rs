@@ -208,6 +208,7 @@ async fn read(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<GroupL
     let mut all = Vec::new();
     for name in names {
         let mut partitions = lags_of(cluster, &name).await?;
+        partitions.retain(|partition| !partition.is_only_assigned());
         if partitions.is_empty() && !arguments.groups.is_empty() {
             check_exists(cluster, &name).await?;
         }

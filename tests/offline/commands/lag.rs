@@ -3,11 +3,14 @@
 use crate::support::broker::Broker;
 use crate::support::group_member::GroupMember;
 use crate::support::raw::Client;
-use crate::support::requests::{text, topic_name};
+use crate::support::requests::{new_group, subscription, text, topic_name};
 use crate::support::shell::Shell;
 use crate::support::tasks::{QUICK_GROUPS, check_seconds, export_and_import};
 use crate::support::wait_until;
-use kafka_protocol::messages::GroupId;
+use bytes::Bytes;
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
+use kafka_protocol::messages::{GroupId, JoinGroupRequest, SyncGroupRequest};
 use serde_json::json;
 
 #[test]
@@ -48,6 +51,38 @@ fn a_member_that_has_not_committed_has_a_lag_and_prevents_a_reset() {
     shell.fails("klamm lag --max 7", 1, "group stuck has no commit in 1 partition");
     let preview = shell.output("klamm group reset stuck --to start --dry-run 2>&1");
     assert!(preview.starts_with("klamm: group stuck has 1 member;"), "{preview}");
+}
+
+#[test]
+fn an_assigned_topic_that_was_deleted_is_not_taken_for_offline() {
+    let broker = Broker::start_ours(&[QUICK_GROUPS]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 1");
+    let mut client = Client::connect(broker.address());
+    let group = new_group(&mut client);
+    let protocol =
+        JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(subscription(&topic_name("t")));
+    let join = JoinGroupRequest::default()
+        .with_group_id(group.clone())
+        .with_session_timeout_ms(60_000)
+        .with_rebalance_timeout_ms(60_000)
+        .with_protocol_type(text("consumer"))
+        .with_protocols(vec![protocol]);
+    let joined = client.call(&join, 3);
+    // ConsumerProtocolAssignment, version 0, with partition 0 of `t`.
+    let assignment = SyncGroupRequestAssignment::default()
+        .with_member_id(joined.member_id.clone())
+        .with_assignment(Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0\xff\xff\xff\xff"));
+    let sync = SyncGroupRequest::default()
+        .with_group_id(group.clone())
+        .with_generation_id(joined.generation_id)
+        .with_member_id(joined.member_id)
+        .with_assignments(vec![assignment]);
+    assert_eq!(client.call(&sync, 3).error_code, 0);
+    let lag = format!("klamm lag {} --max 0", group.as_str());
+    assert_eq!(shell.json(&lag)[0]["topic"], "t");
+    shell.output("klamm topic delete t -y");
+    assert_eq!(shell.json(&lag), json!([]));
 }
 
 #[test]
