@@ -35,6 +35,8 @@ impl Position {
             "start" | "beginning" | "earliest" => Position::Spec(OffsetSpec::Start),
             "end" | "latest" => Position::Spec(OffsetSpec::End),
             "stored" | "committed" => Position::Committed(0),
+            // The time that stands for the end in the protocol, and in Kafka's tools.
+            _ if time.is_some_and(|time| time.trim() == "-1") => Position::Spec(OffsetSpec::End),
             _ if time.is_some() => Position::Spec(OffsetSpec::At(parse_time(time.unwrap_or_default())?)),
             number => match number.parse::<i64>() {
                 Ok(back) if back < 0 => Position::BeforeEnd(back.saturating_neg()),
@@ -89,7 +91,7 @@ fn parse_time(text: &str) -> Result<i64, String> {
                 "time '{text}' looks like {meaning}: use milliseconds since 1970, or a time such as 2026-12-24T18:30"
             ));
         }
-        // In the protocol, -1 is the end of a partition.
+        // Negative times have other meanings in the protocol.
         return Ok(milliseconds.max(0));
     }
     let read = moment(text, TimestampMs(now())).map(|at| at.0);
@@ -135,7 +137,8 @@ mod tests {
             ("@1798137000000", Position::Spec(OffsetSpec::At(1_798_137_000_000))),
             ("stored", Position::Committed(0)),
             ("s@1500", Position::Spec(OffsetSpec::At(1500))),
-            ("@-1", Position::Spec(OffsetSpec::At(0))),
+            ("@-1", Position::Spec(OffsetSpec::End)),
+            ("@-3", Position::Spec(OffsetSpec::At(0))),
             ("@1970-01-02", Position::Spec(OffsetSpec::At(86_400_000))),
         ] {
             assert_eq!(Position::parse(text), Ok(position), "{text}");
