@@ -2,13 +2,14 @@
 //!
 //! Invariants:
 //! * a run with conditions neither repeats dead letters of earlier runs, nor hides the others from later ones;
-//! * a dead letter at the offset of a lost one does not count as sent.
+//! * a dead letter at the offset of a lost one does not count as sent, nor does one that was left because its topic is missing.
 
 use crate::filter::Filter;
 use crate::record::{BatchBuilder, RecordView};
 use crate::types::{Offset, TimestampMs};
 use crate::wire::dead_letter_headers as header;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// The consumer group whose committed offsets store the [`Progress`] of each dead-letter partition.
@@ -19,6 +20,9 @@ pub const TOO_EXPENSIVE: &str = "a JSONPath takes too much work on it; select it
 pub const TOO_LARGE: &str = "it exceeds max.message.bytes of its target, even compressed; raise that, then select it with a condition and send it again";
 /// Why a dead letter cannot be sent: `read_committed` consumers would get a record that they must not see.
 pub const ABORTED: &str = "the transaction of its record was aborted";
+/// Why a run cannot leave the dead letters of missing topics for later: its progress would be too large.
+pub const TOO_MANY_MISSING: &str =
+    "too many topics are missing: create them again, or send the dead letters to another topic";
 /// The default of `offset.metadata.max.bytes`, less room for offsets that grow during a run.
 const METADATA_BYTES_MAX: usize = 4000;
 /// Of the conditions of all runs. Any client of the group can write the metadata.
@@ -98,6 +102,12 @@ pub fn fits(record: &RecordView<'_>, headers: &[Header], bytes_max: usize) -> bo
     batch.append_with_raw_headers(TimestampMs(0), record.key, record.value, &headers).compress_to_fit(bytes_max)
 }
 
+/// The conditions to store for a run that leaves the dead letters of these missing topics for a later one.
+pub fn except_topics(conditions: &[String], topics: &BTreeSet<String>) -> Vec<String> {
+    let exceptions = topics.iter().map(|topic| format!("header.{}!={topic}", header::TOPIC));
+    conditions.iter().cloned().chain(exceptions).collect()
+}
+
 fn is_of_failure(name: &[u8]) -> bool {
     name.starts_with(header::PREFIX.as_bytes())
 }
@@ -128,6 +138,12 @@ struct Run {
     epoch: Option<i32>,
     #[serde(skip)]
     filters: Vec<Filter>,
+}
+
+impl Run {
+    fn selects(&self, offset: i64, letter: &RecordView<'_>) -> bool {
+        offset < self.until && self.filters.iter().all(|filter| filter.matches(letter))
+    }
 }
 
 impl Progress {
@@ -193,8 +209,20 @@ impl Progress {
 
     /// Whether the dead letter at this offset was sent.
     pub fn is_sent(&self, offset: i64, letter: &RecordView<'_>) -> bool {
-        let selects = |run: &Run| offset < run.until && run.filters.iter().all(|filter| filter.matches(letter));
-        offset < self.next_offset || self.runs.iter().any(selects)
+        offset < self.next_offset || self.runs.iter().any(|run| run.selects(offset, letter))
+    }
+
+    /// Whether a run has selected this dead letter by its headers alone. Its origin, which may be gone by now, need not be read then.
+    pub fn is_sent_by_headers(&self, offset: i64, letter: &RecordView<'_>) -> bool {
+        let is_on_headers = |run: &&Run| run.conditions.iter().all(|text| text.starts_with("header."));
+        self.runs.iter().filter(is_on_headers).any(|run| run.selects(offset, letter))
+    }
+
+    /// Whether brokers accept the metadata after a run with these conditions.
+    pub fn has_room_for(&self, conditions: &[String], until: i64) -> bool {
+        let mut after = self.clone();
+        after.add(conditions, until);
+        after.fits()
     }
 
     /// Records that all dead letters before `until` that match these conditions were sent.

@@ -19,7 +19,8 @@ use crate::cli::units::counted;
 use crate::client::{Chunk, Cluster, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::filter::Filter;
 use crate::record::RecordView;
-use crate::redrive::{self, ABORTED, GROUP, Header, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
+use crate::redrive::{self, ABORTED, GROUP, Header, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE, TOO_MANY_MISSING};
+use crate::wire::ErrorCode;
 use clap::Args;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +55,8 @@ committed offsets. Klamm keeps them; on Apache Kafka they expire after offsets.r
 Run one redrive of a topic at a time. After an interrupted run, up to 1000 may be sent again.
 
 Dead letters that need a partition without a leader are left for a later run, with those after them in
-their partition. The command sends the others, and exits with 1.
+their partition. So are those of a topic that no longer exists. The command sends the others, and
+exits with 1.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"
@@ -106,6 +108,8 @@ struct Redrive<'a> {
     /// The number of dead letters that cannot be sent, and the first of them with their reasons.
     skipped: (usize, Vec<String>),
     targets: Targets,
+    /// For each partition, the topics that no longer exist. Their dead letters are left for a later run.
+    missing: BTreeMap<Partition, BTreeSet<String>>,
     /// Whether dead letters are left for a later run.
     is_incomplete: bool,
 }
@@ -113,12 +117,7 @@ struct Redrive<'a> {
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         let mut redrive = Redrive::new(cluster, arguments).await?;
-        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        let count = async |_: &mut Cluster, letters: Vec<Letter>, _: &Partition, _| {
-            letters.into_iter().for_each(|letter| *counts.entry(letter.topic).or_default() += 1);
-            Ok(())
-        };
-        redrive.scan(cluster, count).await?;
+        let counts = redrive.preview(cluster).await?;
         let mut table = Table::new(&["to", "records"]);
         counts.iter().for_each(|(topic, count)| table.row([topic.as_str().into(), (*count).into()]));
         arguments.output.print(&table)?;
@@ -162,9 +161,7 @@ impl<'a> Redrive<'a> {
         let ends = offsets_at(cluster, &sources, Position::Spec(OffsetSpec::End)).await?;
         let earlier = redrive_progress::load(cluster, &starts, &ends).await?;
         for (partition, end) in &ends {
-            let mut progress = earlier[partition].clone();
-            progress.add(&arguments.conditions, *end);
-            if !progress.fits() {
+            if !earlier[partition].has_room_for(&arguments.conditions, *end) {
                 return Err(usage("too many different conditions are stored: send the rest without --where"));
             }
         }
@@ -178,8 +175,52 @@ impl<'a> Redrive<'a> {
             origins: None,
             skipped: (0, Vec::new()),
             targets: Targets::default(),
+            missing: BTreeMap::new(),
             is_incomplete: !offline.is_empty(),
         })
+    }
+
+    /// Counts the dead letters for each target, and reports origins that no longer exist.
+    async fn preview(&mut self, cluster: &mut Cluster) -> Result<BTreeMap<String, usize>, Failure> {
+        let mut found: BTreeMap<String, BTreeMap<Partition, usize>> = BTreeMap::new();
+        let count = async |_: &mut Cluster, letters: Vec<Letter>, source: &Partition, _| {
+            for letter in letters {
+                *found.entry(letter.topic).or_default().entry(source.clone()).or_default() += 1;
+            }
+            Ok(())
+        };
+        self.scan(cluster, count).await?;
+        let mut counts = BTreeMap::new();
+        for (topic, sources) in found {
+            let total: usize = sources.values().sum();
+            match cluster.current_topic(&topic).await {
+                Err(error)
+                    if self.arguments.to.is_none()
+                        && error.code() == Some(ErrorCode::UnknownTopicOrPartition.code()) =>
+                {
+                    let left = counted(total, "dead letter");
+                    eprintln!(
+                        "klamm: {}: leaving {left} for a later run; create the topic again, or use --to",
+                        super::printable(&error)
+                    );
+                    for source in sources.into_keys() {
+                        self.missing.entry(source).or_default().insert(topic.clone());
+                    }
+                    self.is_incomplete = true;
+                }
+                // The command reports other errors after the preview.
+                Ok(_) | Err(_) => {
+                    counts.insert(topic, total);
+                }
+            }
+        }
+        for (source, topics) in &self.missing {
+            let conditions = redrive::except_topics(&self.arguments.conditions, topics);
+            if !self.earlier[source].has_room_for(&conditions, self.ends[source]) {
+                return Err(usage(TOO_MANY_MISSING));
+            }
+        }
+        Ok(counts)
     }
 
     /// Returns the number of dead letters that were sent.
@@ -194,6 +235,8 @@ impl<'a> Redrive<'a> {
         let mut progress = self.earlier.clone();
         let conditions = &self.arguments.conditions;
         let limits = self.limits.clone();
+        let missing = self.missing.clone();
+        let missing_in = |source: &Partition| missing.get(source).cloned().unwrap_or_default();
         let mut complete = async |cluster: &mut Cluster,
                                   producers: &mut BTreeMap<String, Producer>,
                                   source: &Partition,
@@ -203,10 +246,12 @@ impl<'a> Redrive<'a> {
                 producer.flush(cluster).await?;
             }
             let progress: &mut Progress = progress.entry(source.clone()).or_default();
-            progress.add(conditions, until);
+            progress.add(&redrive::except_topics(conditions, &missing_in(source)), until);
             redrive_progress::store(cluster, source, progress).await
         };
-        let send = async |cluster: &mut Cluster, letters: Vec<Letter>, source: &Partition, until| {
+        let send = async |cluster: &mut Cluster, mut letters: Vec<Letter>, source: &Partition, until| {
+            let left_out = missing_in(source);
+            letters.retain(|letter| !left_out.contains(&letter.topic));
             for (number, Letter { offset, topic, partition, key, value, headers, .. }) in
                 letters.into_iter().enumerate()
             {
@@ -386,6 +431,8 @@ impl<'a> Redrive<'a> {
             match origin.as_ref().filter(|_| redrive::lacks_content(letter)) {
                 _ if !offsets.contains(&offset) => {}
                 None => add(letter, timestamp),
+                Some(_)
+                    if !self.arguments.again && self.earlier[&chunk.partition].is_sent_by_headers(offset, letter) => {}
                 Some(origin) => {
                     let read =
                         self.origins.as_ref().filter(|read| read.partition == (origin.topic.clone(), origin.partition));

@@ -2,7 +2,7 @@
 
 use crate::support::batch::{Batch, GZIP};
 use crate::support::broker::Broker;
-use crate::support::console::record;
+use crate::support::console::{record, start};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
 use crate::support::shell::Shell;
@@ -59,6 +59,35 @@ fn each_dead_letter_is_sent_once_whatever_the_conditions() {
     shell.fails("klamm redrive dlq -y", 1, "dlq-0 at offset 7: it has no content, and its record no longer exists");
     assert_eq!(sent(), "a1 a2 b1 a3 c1 d2 ");
     shell.fails("klamm redrive dlq --to dlq", 2, "their own topic");
+}
+
+#[test]
+fn dead_letters_of_a_deleted_topic_wait_for_it_and_block_no_others() {
+    let (broker, console) = start("");
+    let shell = Shell::new(broker.address());
+    let letter = |value: &str, topic: &str| {
+        let origin = format!("-H __dlq.errors.topic={topic} -H __dlq.errors.partition=0 -H __dlq.errors.offset=0");
+        shell.output(&format!("echo {value} | klamm produce dlq.t -Z {origin}"));
+    };
+    let values = |topic: &str| shell.output(&format!("klamm consume {topic} -e -f '%s '"));
+    shell.output("klamm topic create kept short dlq.t -p 1; echo s | klamm produce short");
+    for (value, topic) in [("a1", "a"), ("k1", "kept"), ("", "short")] {
+        letter(value, topic);
+    }
+    shell.fails("klamm redrive dlq.t -y", 1, "leaving 1 dead letter for a later run");
+    assert_eq!([values("kept"), values("short")], ["k1 ", "s s "]);
+
+    // The origin of a dead letter that was sent is not needed again.
+    shell.output("klamm topic trim short --before end -y");
+    letter("b1", "b");
+    letter("k2", "kept");
+    let preview = console.json("/topics/dlq.t/redrive");
+    console.change("/topics/dlq.t/redrive", "until=5");
+    assert_eq!((&preview["targets"], &preview["skipped"]), (&json!({"kept": 1}), &json!(2)));
+    shell.fails("klamm redrive dlq.t -y", 1, "nothing can be sent now");
+    shell.output("klamm topic create a b -p 1; klamm redrive dlq.t -y; klamm redrive dlq.t -y");
+    assert_eq!([values("kept"), values("a"), values("b")], ["k1 k2 ", "a1 ", "b1 "]);
+    assert_eq!(shell.output("klamm group export klamm-redrive"), "dlq.t,0,5\n");
 }
 
 #[test]

@@ -17,12 +17,13 @@ use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::filter::Filter;
 use crate::record::{RecordView, partition_of};
-use crate::redrive::{self, ABORTED, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE};
+use crate::redrive::{self, ABORTED, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE, TOO_MANY_MISSING};
 use crate::security::{Operation, Resource};
-use crate::types::{Offset, PartitionIndex, TimestampMs};
+use crate::types::{Offset, PartitionIndex, TimestampMs, TopicName};
+use axum::http::StatusCode;
 use futures_util::FutureExt;
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
@@ -36,6 +37,8 @@ pub(super) enum Selected {
     Skipped(&'static str),
     /// The transaction of its record may be open. It is left for a later redrive, with those after it in its partition.
     Pending,
+    /// It is left for a later redrive, because its topic no longer exists.
+    MissingTopic(String),
 }
 
 /// A record to send.
@@ -51,6 +54,8 @@ pub(super) struct Letter {
 pub(super) struct Source {
     pub(super) partition: AnyPartition,
     pub(super) progress: Progress,
+    /// The missing topics that a scan has found.
+    missing: BTreeSet<String>,
 }
 
 /// The dead letters that the fields `where`, `to` and `again` select.
@@ -130,7 +135,7 @@ impl<'a> Selection<'a> {
             after.add(&self.conditions, partition.offsets().end.0);
             weight += after.weight();
             match after.fits() && weight <= WEIGHT_MAX {
-                true => Ok(Source { partition, progress }),
+                true => Ok(Source { partition, progress, missing: BTreeSet::new() }),
                 false => Err(Problem::bad(
                     "where",
                     "Too many different conditions are stored. Send the rest without a condition.",
@@ -143,14 +148,21 @@ impl<'a> Selection<'a> {
     /// Calls `handle` with each selected dead letter before `end`, until it breaks or fails. `next` follows the offsets that are done.
     pub(super) fn scan(
         &self,
-        source: &Source,
+        Source { partition, progress, missing }: &mut Source,
         (next, end): (&mut i64, i64),
         mut handle: impl FnMut(i64, Option<Selected>) -> Result<ControlFlow<()>, Problem>,
     ) -> Result<(), Problem> {
-        *next = if self.includes_sent { 0 } else { source.progress.next_offset() };
+        *next = if self.includes_sent { 0 } else { progress.next_offset() };
         let (from, mut is_complete) = (Offset(*next), true);
-        each_record(&source.partition, from..Offset(end), |offset, batch, letter| {
-            let selected = self.select(source, offset.0, letter, letter.timestamp(batch))?;
+        each_record(partition, from..Offset(end), |offset, batch, letter| {
+            let selected = self.select(progress, offset.0, letter, letter.timestamp(batch))?;
+            if let Some(Selected::MissingTopic(topic)) = &selected
+                && missing.insert(topic.clone())
+                && !progress.has_room_for(&redrive::except_topics(&self.conditions, missing), end)
+            {
+                missing.remove(topic);
+                return Err(Problem::bad("to", format!("Stopped at offset {}, because {TOO_MANY_MISSING}.", offset.0)));
+            }
             let is_pending = matches!(selected, Some(Selected::Pending));
             let flow = handle(offset.0, selected)?;
             if is_pending {
@@ -166,7 +178,7 @@ impl<'a> Selection<'a> {
 
     fn select(
         &self,
-        source: &Source,
+        progress: &Progress,
         offset: i64,
         letter: &RecordView<'_>,
         time: TimestampMs,
@@ -177,7 +189,7 @@ impl<'a> Selection<'a> {
         let is_visible = self.check_masks(self.topic)? && is_origin_visible;
         let with_content = |content: &RecordView<'_>, time| -> Result<Option<Selected>, Problem> {
             let whole = RecordView { headers: letter.headers, ..*content };
-            let is_new = self.includes_sent || !source.progress.is_sent(offset, &whole);
+            let is_new = self.includes_sent || !progress.is_sent(offset, &whole);
             let selected = if is_new { Filter::all_match(&self.filters, &whole) } else { Ok(false) };
             let Ok(is_selected) = selected else { return Ok(Some(Selected::Skipped(TOO_EXPENSIVE))) };
             if !is_selected {
@@ -193,6 +205,9 @@ impl<'a> Selection<'a> {
         let Some(origin) = origin.as_ref().filter(|_| redrive::lacks_content(letter)) else {
             return with_content(letter, time);
         };
+        if !self.includes_sent && progress.is_sent_by_headers(offset, letter) {
+            return Ok(None);
+        }
         self.visit.authorize(Operation::Read, Resource::Topic(&origin.topic))?;
         let found = find_partition(self.visit, &origin.topic, origin.partition).and_then(|partition| {
             with_record(&partition, Offset(origin.offset), |batch, record| {
@@ -218,7 +233,14 @@ impl<'a> Selection<'a> {
         let Some(topic) = self.to.or(origin.map(|origin| origin.topic.as_str())) else {
             return Ok(Selected::Skipped("it has no headers that name its origin"));
         };
-        let partitions = find(self.visit, topic, Operation::Write)?.partitions.len();
+        let partitions = match find(self.visit, topic, Operation::Write) {
+            Err(problem)
+                if problem.status == StatusCode::NOT_FOUND && self.to.is_none() && TopicName::new(topic).is_ok() =>
+            {
+                return Ok(Selected::MissingTopic(topic.to_owned()));
+            }
+            found => found?.partitions.len(),
+        };
         let (index, count) =
             (origin.map_or(0, |origin| origin.partition), i32::try_from(partitions).unwrap_or(i32::MAX));
         let partition = match record.key {
@@ -241,14 +263,14 @@ impl<'a> Selection<'a> {
         })
     }
 
-    fn store(&self, Source { partition, progress }: &Source) -> Result<(), String> {
+    fn store(&self, Source { partition, progress, .. }: &Source) -> Result<(), String> {
         let position = Position::new(partition.name.clone(), Some(Offset(progress.next_offset())));
         groups::commit(self.visit, &GROUP.into(), vec![Position { metadata: progress.metadata(), ..position }])
     }
 
     /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.
     pub(super) fn commit(&self, mut source: Source, until: i64) -> Result<(), Problem> {
-        source.progress.add(&self.conditions, until);
+        source.progress.add(&redrive::except_topics(&self.conditions, &source.missing), until);
         self.store(&source).map_err(|error| {
             Problem::refused(format!(
                 "Could not store which dead letters were sent, so another redrive would repeat them: {error}."

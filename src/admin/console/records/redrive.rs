@@ -85,10 +85,11 @@ fn preview(visit: &Visit, topic: &str) -> Result<Preview, Problem> {
     let _slot = SearchSlot::take(visit)?;
     let (selection, began, mut selected) = (Selection::new(visit, topic, &visit.address.query)?, Instant::now(), 0);
     let mut preview = Preview { topic: topic.into(), is_complete: true, ..Preview::default() };
-    for (partition, source) in (0..).zip(selection.sources()?) {
+    for (partition, mut source) in (0..).zip(selection.sources()?) {
         let (mut next, end) = (0, if preview.is_complete { source.partition.offsets().end.0 } else { 0 });
-        selection.scan(&source, (&mut next, end), |offset, found| {
-            selected += usize::from(found.is_some());
+        selection.scan(&mut source, (&mut next, end), |offset, found| {
+            // Those of missing topics are found again by each preview, and must not use up its limit.
+            selected += usize::from(matches!(found, Some(Selected::Letter(_) | Selected::Skipped(_))));
             found.into_iter().for_each(|found| preview.add(partition, offset, found));
             preview.is_complete = selected < LETTERS_MAX && began.elapsed() < TIME_MAX;
             Ok(if preview.is_complete { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
@@ -114,6 +115,10 @@ impl Preview {
             Selected::Pending => {
                 self.has_pending = true;
                 ("waits for an open transaction, and so do the later ones of its partition".into(), None)
+            }
+            Selected::MissingTopic(topic) => {
+                self.skipped += 1;
+                (format!("left for a later redrive: there is no topic {topic}"), None)
             }
         };
         self.letters.extend((self.letters.len() < LISTED_MAX).then_some(Listed { partition, offset, outcome, value }));
@@ -200,9 +205,9 @@ fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usiz
     let (selection, mut sent) = (Selection::new(visit, topic, query)?, 0);
     let sources = selection.sources()?;
     sources.first().map_or(Ok(()), |source| selection.check_commit(source))?;
-    for (source, until) in sources.into_iter().zip(until) {
+    for (mut source, until) in sources.into_iter().zip(until) {
         let (mut next, end) = (0, source.partition.offsets().end.0.min(*until));
-        let scanned = selection.scan(&source, (&mut next, end), |offset, selected| {
+        let scanned = selection.scan(&mut source, (&mut next, end), |offset, selected| {
             if let Some(Selected::Letter(letter)) = selected {
                 append(visit, &letter.topic, &letter.content, letter.partition, visit.services().clock.now()).map_err(
                     |error| {
