@@ -48,8 +48,10 @@ impl Partition {
             if !self.handle_fetch(fetcher, log_start.max(Offset::ZERO)..read.from, log_end, Instant::now()) {
                 return Err(ReadError::UnknownEpoch);
             }
-            // This fetch may have advanced the high watermark.
-            records.positions.high_watermark = self.positions().high_watermark;
+            // This fetch may have advanced the high watermark, and with it the last stable offset.
+            let after = self.positions();
+            records.positions.high_watermark = after.high_watermark;
+            records.positions.last_stable = after.last_stable;
         }
         Ok(found)
     }
@@ -335,6 +337,14 @@ mod tests {
         fetch(&partition, 2, 2).unwrap();
         assert_eq!(high_watermark(&partition), 2);
         assert!(matches!(fetch(&partition, 9, 0), Err(ReadError::UnknownEpoch)), "broker 9 is not a replica");
+    }
+
+    #[test]
+    fn a_follower_gets_the_high_watermark_and_the_last_stable_offset_that_its_fetch_has_advanced() {
+        let (_root, _directory, partition) = led(&[1, 2]);
+        append(&partition, Acks::All).unwrap();
+        let Ok(ReadOutcome::Records(read)) = fetch(&partition, 2, 1) else { panic!("the fetch succeeds") };
+        assert_eq!((read.positions.high_watermark.offset, read.positions.last_stable.offset), (Offset(1), Offset(1)));
     }
 
     #[test]

@@ -106,7 +106,7 @@ impl<'a> Reader<'a> {
         let limited = |request: FetchRequest| request.with_max_bytes(bytes_max).with_isolation_level(isolation_level);
         let request = limited(self.next());
         self.client.send(&request, VERSION);
-        let mut received = self.receive();
+        let received = self.receive();
         let (front, back) = self.entries.split_at(self.start);
         let all = limited(self.request(back.iter().chain(front)));
         let mut expected = partitions_in(self.client.call(&all, VERSION));
@@ -120,10 +120,6 @@ impl<'a> Reader<'a> {
             }
             has_records || positions.is_none() || positions != before
         });
-        if self.replica_id != CONSUMER {
-            // Followers ignore it, and get its value from before their fetch has advanced the high watermark.
-            received.iter_mut().chain(&mut expected).for_each(|found| found.last_stable_offset = -1);
-        }
         assert_eq!(received, expected, "replica {}, epoch {}", self.replica_id, self.epoch);
         received
     }
