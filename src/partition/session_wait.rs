@@ -18,21 +18,21 @@ use tokio::time::Instant;
 pub struct SessionWait {
     marks: Arc<SessionMarks>,
     /// The marks of the last round. The two lists are swapped, so that a round allocates nothing.
-    taken: Vec<u64>,
+    taken: Vec<usize>,
 }
 
 impl SessionWait {
-    /// Sets how many bytes the fetch needs, and returns the numbers of the partitions that have changed since they were watched.
-    pub fn begin_round(&mut self, bytes: u32) -> &[u64] {
+    /// Sets how many bytes the fetch needs, and returns the positions of the partitions that have changed since they were watched.
+    pub fn begin_round(&mut self, bytes: u32) -> &[usize] {
         self.marks.missing.set(i64::from(bytes.max(1)));
         self.taken.clear();
         std::mem::swap(&mut self.taken, &mut *self.marks.changed.lock());
         &self.taken
     }
 
-    /// Asks for a mark with this number at the next change of a partition. New records count if they are below `bound`.
-    pub fn watch(&self, partition: &Partition, number: u64, bound: Bound) {
-        partition.waits().watch(&self.marks, number, bound);
+    /// Asks for a mark with this position at the next change of a partition. New records count if they are below `bound`.
+    pub fn watch(&self, partition: &Partition, position: usize, bound: Bound) {
+        partition.waits().watch(&self.marks, position, bound);
     }
 
     /// Waits for the missing bytes after the partitions were read and had `found_bytes`, or until the deadline.

@@ -56,16 +56,16 @@ impl MissingBytes {
 #[derive(Debug, Default)]
 pub(super) struct SessionMarks {
     pub(super) missing: MissingBytes,
-    /// The numbers of the partitions that have changed.
-    pub(super) changed: Mutex<Vec<u64>>,
+    /// The positions of the partitions that have changed.
+    pub(super) changed: Mutex<Vec<usize>>,
 }
 
 /// A session that has read a partition.
 #[derive(Debug)]
 struct Watch {
     session: Weak<SessionMarks>,
-    /// The number of the partition in that session, until it is marked there.
-    unmarked: Option<u64>,
+    /// The position of the partition in that session, until it is marked there.
+    unmarked: Option<usize>,
     bound: Bound,
 }
 
@@ -73,8 +73,8 @@ impl Watch {
     /// Marks the partition as changed. Returns the session, unless it has ended.
     fn mark(&mut self) -> Option<Arc<SessionMarks>> {
         let session = self.session.upgrade()?;
-        if let Some(number) = self.unmarked.take() {
-            session.changed.lock().push(number);
+        if let Some(position) = self.unmarked.take() {
+            session.changed.lock().push(position);
         }
         Some(session)
     }
@@ -105,11 +105,11 @@ impl Waits {
         }
     }
 
-    /// Marks the next change in a session, under this number.
-    pub(super) fn watch(&self, session: &Arc<SessionMarks>, number: u64, bound: Bound) {
+    /// Marks the next change in a session, under this position.
+    pub(super) fn watch(&self, session: &Arc<SessionMarks>, position: usize, bound: Bound) {
         let sessions = &mut self.0.lock().sessions;
         if let Some(watch) = sessions.iter_mut().find(|watch| watch.session.as_ptr() == Arc::as_ptr(session)) {
-            watch.unmarked = Some(number);
+            watch.unmarked = Some(position);
             watch.bound = bound;
             return;
         }
@@ -117,7 +117,7 @@ impl Waits {
             // A partition that never changes would otherwise collect sessions that have ended.
             sessions.retain(|watch| watch.session.strong_count() > 0);
         }
-        sessions.push(Watch { session: Arc::downgrade(session), unmarked: Some(number), bound });
+        sessions.push(Watch { session: Arc::downgrade(session), unmarked: Some(position), bound });
     }
 
     /// Counts new bytes. `moved_by` returns by how many bytes a bound has advanced.

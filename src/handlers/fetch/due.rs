@@ -1,8 +1,8 @@
 //! Chooses the partitions of a session that an incremental fetch reads, so that its cost follows what has changed.
 //!
-//! A partition is due until a read finds it idle, and again when it marks itself or a request names it. All partitions are due when the
-//! [`Conditions`] change, and once in a while: that keeps a follower caught up on its idle partitions, and finds what changes with time
-//! alone.
+//! A partition is due until a read finds it idle, and again when it marks itself or a request names or moves it. All partitions are due when
+//! the [`Conditions`] change, and once in a while: that keeps a follower caught up on its idle partitions, and finds what changes with
+//! time alone.
 
 use crate::partition::{Bound, Fetcher, SessionWait};
 use crate::types::Offset;
@@ -61,21 +61,13 @@ impl Due {
         }
     }
 
-    /// Begins a round that needs `bytes`: adds the partitions that have marked themselves, and lets the order begin at `start`.
-    /// `position_of` finds a partition by its number.
-    pub(super) fn begin_round(&mut self, bytes: u32, start: usize, position_of: impl Fn(u64) -> Option<usize>) {
-        self.positions.extend(self.wait.begin_round(bytes).iter().filter_map(|number| position_of(*number)));
+    /// Begins a round that needs `bytes`, in a session of `count` partitions: adds those that have marked themselves, and lets the order
+    /// begin at `start`. After a removal, a position may be beyond the end, or belong to another partition, which is then read needlessly.
+    pub(super) fn begin_round(&mut self, bytes: u32, start: usize, count: usize) {
+        self.positions.extend_from_slice(self.wait.begin_round(bytes));
+        self.positions.retain(|at| *at < count);
         self.positions.sort_unstable_by_key(|at| (*at < start, *at));
         self.positions.dedup();
-    }
-
-    /// Corrects the positions after partitions were removed from the session. `stays` has a flag for each former position.
-    pub(super) fn remove(&mut self, stays: &[bool]) {
-        let removed: Vec<usize> = (0..stays.len()).filter(|at| !stays[*at]).collect();
-        self.positions.retain(|at| stays[*at]);
-        for at in &mut self.positions {
-            *at -= removed.partition_point(|gone| *gone < *at);
-        }
     }
 }
 

@@ -284,7 +284,7 @@ impl<'a> Reader<'a> {
         known: &SessionPartition,
     ) -> Result<FetchedPartition, NotInMemory> {
         if let Some(wait) = self.wait {
-            wait.watch(&partition, known.number, self.limits.bound);
+            wait.watch(&partition, at, self.limits.bound);
         }
         let wanted = &known.wanted;
         let epoch = |epoch: i32, since: i16| (self.limits.version >= since && epoch >= 0).then_some(LeaderEpoch(epoch));

@@ -27,6 +27,8 @@ const REPLACEABLE_AFTER_MS: i64 = 120_000;
 const VERSION_TOPIC_IDS: i16 = 13;
 /// The partitions of all sessions, about 150 MiB. Kafka limits only the number of sessions.
 const PARTITIONS_MAX: usize = 1_000_000;
+/// A session of up to this many partitions keeps the memory of removed ones. Consumers remove and add some with each request.
+const SMALL_SESSION: usize = 64;
 
 /// A partition, by the name or id that the client uses for its topic.
 pub(super) type Key = (TopicKey, i32);
@@ -40,13 +42,11 @@ pub(super) struct SessionPartition {
     pub(super) high_watermark: i64,
     /// The log start offset of the last response.
     pub(super) log_start: i64,
-    /// Identifies it in marks. The numbers of a session ascend, and unlike positions, they never change.
-    pub(super) number: u64,
 }
 
 impl SessionPartition {
     fn new(wanted: fetch::Partition) -> SessionPartition {
-        SessionPartition { wanted, high_watermark: -1, log_start: -1, number: 0 }
+        SessionPartition { wanted, high_watermark: -1, log_start: -1 }
     }
 }
 
@@ -59,7 +59,8 @@ pub(super) struct Session {
     pub(super) partitions: IndexMap<Key, SessionPartition>,
     /// The partition with which the next response begins. It rotates, so that the first partitions do not starve the others.
     pub(super) start: usize,
-    next_number: u64,
+    /// The most partitions that it has had since it last released memory.
+    size_max: usize,
     pub(super) due: Due,
 }
 
@@ -111,7 +112,7 @@ impl Context {
         let Context::Incremental(session) = self else { return };
         let Session { partitions, due, start, .. } = &mut **session;
         due.add_all_if_needed(conditions, partitions.len());
-        due.begin_round(bytes, *start, |number| partitions.binary_search_by(|_, known| known.number.cmp(&number)).ok());
+        due.begin_round(bytes, *start, partitions.len());
     }
 }
 
@@ -151,10 +152,9 @@ impl FetchSessions {
         };
         let mut session = session.lock_owned().await;
         session.advance(&request)?;
-        let may_have_grown = !request.topics.is_empty();
         session.update(request);
-        size.store(session.partitions.len(), Ordering::Relaxed);
-        if may_have_grown && partition_count(&self.slots.lock()) > PARTITIONS_MAX {
+        let size_before = size.swap(session.partitions.len(), Ordering::Relaxed);
+        if session.partitions.len() > size_before && partition_count(&self.slots.lock()) > PARTITIONS_MAX {
             self.slots.lock().remove(&session.id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -178,12 +178,7 @@ impl FetchSessions {
         }
     }
 
-    fn create(
-        &self,
-        mut partitions: IndexMap<Key, SessionPartition>,
-        uses_topic_ids: bool,
-        now: TimestampMs,
-    ) -> Context {
+    fn create(&self, partitions: IndexMap<Key, SessionPartition>, uses_topic_ids: bool, now: TimestampMs) -> Context {
         let mut slots = self.slots.lock();
         let has_slot = slots.len() < self.slots_max || make_room(&mut slots, partitions.len(), now);
         if !has_slot || partition_count(&slots) + partitions.len() > PARTITIONS_MAX {
@@ -197,12 +192,11 @@ impl FetchSessions {
             }
         };
         let size = Arc::new(AtomicUsize::new(partitions.len()));
-        partitions.values_mut().zip(0..).for_each(|(known, number)| known.number = number);
         let session = Session {
             id,
             next_epoch: EPOCH_INITIAL + 1,
             uses_topic_ids,
-            next_number: partitions.len() as u64,
+            size_max: partitions.len(),
             partitions,
             start: 0,
             due: Due::default(),
@@ -252,35 +246,33 @@ impl Session {
         for (key, wanted) in wanted(request) {
             let entry = self.partitions.entry(key);
             self.due.positions.push(entry.index());
-            match entry {
-                indexmap::map::Entry::Occupied(mut known) => known.get_mut().wanted = wanted,
-                indexmap::map::Entry::Vacant(new) => {
-                    new.insert(SessionPartition { number: self.next_number, ..SessionPartition::new(wanted) });
-                    self.next_number += 1;
-                }
-            }
+            entry.and_modify(|known| known.wanted = wanted).or_insert_with(|| SessionPartition::new(wanted));
         }
-        if !forgotten.is_empty() {
-            self.remove(forgotten);
+        self.size_max = self.size_max.max(self.partitions.len());
+        forgotten.into_iter().for_each(|topic| self.remove(topic));
+        if self.size_max > SMALL_SESSION.max(2 * self.partitions.len()) {
+            self.release_memory();
         }
         self.start = if self.partitions.is_empty() { 0 } else { self.start % self.partitions.len() };
     }
 
-    /// Removes partitions in one pass. The others keep their order.
-    fn remove(&mut self, topics: Vec<fetch::ForgottenTopic>) {
-        let mut stays = vec![true; self.partitions.len()];
-        for topic in topics {
-            let mut key = (topic.topic, 0);
-            for index in topic.partitions {
-                key.1 = index;
-                if let Some(place) = self.partitions.get_index_of(&key) {
-                    stays[place] = false;
-                }
+    /// Removes partitions, each in constant time: the last one of the session takes its position.
+    fn remove(&mut self, topic: fetch::ForgottenTopic) {
+        let mut key = (topic.topic, 0);
+        for index in topic.partitions {
+            key.1 = index;
+            if let Some((at, ..)) = self.partitions.swap_remove_full(&key) {
+                // The moved partition marks its former position until it is read again.
+                self.due.positions.push(at);
             }
         }
-        self.due.remove(&stays);
-        let mut stays = stays.into_iter();
-        self.partitions.retain(|_, _| stays.next().expect("there is a flag for each partition"));
+    }
+
+    /// Frees the space of removed partitions, which [`PARTITIONS_MAX`] does not count. The next round reads all others.
+    fn release_memory(&mut self) {
+        self.partitions.shrink_to_fit();
+        self.size_max = self.partitions.len();
+        self.due = Due::default();
     }
 }
 
@@ -318,7 +310,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn forgetting_partitions_costs_about_as_much_as_adding_them_and_keeps_the_order() {
+    async fn forgetting_partitions_costs_about_as_much_as_adding_them_and_frees_their_memory() {
         const COUNT: i32 = 30_000;
         let (sessions, now) = (FetchSessions::new(1), TimestampMs(0));
         let start = thread_time();
@@ -330,7 +322,30 @@ mod tests {
         forgetting.forgotten_topics = vec![fetch::ForgottenTopic { topic, partitions }];
         let context = sessions.open(forgetting, now).await.unwrap();
         assert!(thread_time() - added < 10 * (added - start));
-        assert_eq!(context.partitions().keys().map(|key| key.1).collect::<Vec<_>>(), [7, 10_007, 20_007]);
+        let mut left: Vec<_> = context.partitions().keys().map(|key| key.1).collect();
+        left.sort_unstable();
+        assert_eq!(left, [7, 10_007, 20_007]);
+        assert!(context.partitions().capacity() <= SMALL_SESSION);
+    }
+
+    #[tokio::test]
+    async fn forgetting_a_partition_costs_no_more_in_a_large_session() {
+        const REQUESTS: i32 = 500;
+        let mut costs = Vec::new();
+        for size in [REQUESTS + 1, 100 * REQUESTS] {
+            let (sessions, now) = (FetchSessions::new(1), TimestampMs(0));
+            let id = sessions.open(request(0, EPOCH_INITIAL, 0, size), now).await.unwrap().session_id();
+            let start = thread_time();
+            for index in 0..REQUESTS {
+                let mut forgetting = request(id, 1 + index, 0, 0);
+                let topic = forgetting.topics[0].topic.clone();
+                forgetting.forgotten_topics = vec![fetch::ForgottenTopic { topic, partitions: vec![index] }];
+                let context = sessions.open(forgetting, now).await.unwrap();
+                assert_eq!(context.partitions().len(), (size - 1 - index) as usize);
+            }
+            costs.push(thread_time() - start);
+        }
+        assert!(costs[1] < 20 * costs[0], "{costs:?}");
     }
 
     #[tokio::test]

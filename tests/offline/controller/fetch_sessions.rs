@@ -69,7 +69,10 @@ impl<'a> Reader<'a> {
 
     fn forget(&mut self, index: i32) {
         if self.entries.len() > 1 {
-            self.entries.retain(|entry| entry.index != index);
+            // As in the broker, the last partition takes its place.
+            if let Some(at) = self.entries.iter().position(|entry| entry.index == index) {
+                self.entries.swap_remove(at);
+            }
             self.forgotten.push(index);
         }
     }
