@@ -32,11 +32,13 @@ use super::finish::{Used, finish};
 use super::{Call, RequestError, Services, TopicAccess};
 use crate::quota::QuotaKind;
 use crate::runtime::{Outgoing, polled};
+use crate::security::{Operation, Resource};
 pub use crate::wire::fetch::Request;
 use crate::wire::{ErrorCode, NONE};
 use read::{FetchedPartition, Limits};
 use response::{retain_changed, update_session, write, write_empty};
 pub(super) use session::FetchSessions;
+use session::Owner;
 use std::pin::pin;
 use std::time::Duration;
 use wait::read_enough;
@@ -67,7 +69,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
     let mut limits = Limits::of(services, &request);
     let read = async {
         limits.bound_by_quota(services, call);
-        let mut context = services.sessions.open(request, services.clock.steady()).await?;
+        let mut context = services.sessions.open(request, owner(call, &limits), services.clock.steady()).await?;
         let found = read_enough(services, call, &limits, &mut context).await;
         Ok::<_, ErrorCode>((context, found))
     };
@@ -109,6 +111,12 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
         update_session(context, &found);
     }
     Handled { pause, waited }
+}
+
+/// Any client can send a replica id, so only one with the permission of a broker gets the priority of a follower.
+fn owner(call: &Call<'_>, limits: &Limits) -> Owner {
+    let is_broker = limits.follower.is_some() && call.authorize(Operation::ClusterAction, Resource::Cluster).is_ok();
+    if is_broker { Owner::Follower } else { Owner::Consumer }
 }
 
 /// The size of the response header, which does not count towards quotas, as in Kafka: the correlation id and, from version 12 on, an

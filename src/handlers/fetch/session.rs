@@ -3,7 +3,8 @@
 //! Invariants:
 //! * only one request uses a session at a time;
 //! * there are at most `max.incremental.fetch.session.cache.slots` sessions. If all slots are taken, a new session replaces one that
-//!   was not used for two minutes, or a smaller one that is at least two minutes old; otherwise the client gets no session;
+//!   was not used for two minutes, or a smaller one that is at least two minutes old; otherwise the client gets no session. A follower's
+//!   session replaces any consumer's, and no consumer's replaces one that a follower uses;
 //! * all sessions together store at most a million partitions, whatever clients request. Beyond that, no new session is created, and
 //!   one that grows is removed: the client continues without a session, or with a new one;
 //! * the epoch of a session determines which request is next. A request with another epoch is rejected.
@@ -32,6 +33,14 @@ const SMALL_SESSION: usize = 64;
 
 /// A partition, by the name or id that the client uses for its topic.
 pub(super) type Key = (TopicKey, i32);
+
+/// The kind of client that has a session, in ascending priority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Owner {
+    Consumer,
+    /// Without a session, each of its fetches would read all partitions, and delay `acks=all`.
+    Follower,
+}
 
 /// A partition of a session.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +78,7 @@ pub(super) struct Session {
 struct Slot {
     session: Arc<tokio::sync::Mutex<Session>>,
     size: Arc<AtomicUsize>,
+    owner: Owner,
     created: TimestampMs,
     last_used: TimestampMs,
 }
@@ -132,7 +142,7 @@ impl FetchSessions {
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
-    pub(super) async fn open(&self, request: Request, now: TimestampMs) -> Result<Context, ErrorCode> {
+    pub(super) async fn open(&self, request: Request, owner: Owner, now: TimestampMs) -> Result<Context, ErrorCode> {
         if request.session_epoch == EPOCH_INITIAL || request.session_epoch == EPOCH_FINAL {
             if request.session_id != 0 {
                 self.slots.lock().remove(&request.session_id);
@@ -142,7 +152,7 @@ impl FetchSessions {
             if epoch == EPOCH_FINAL {
                 return Ok(Context::Sessionless(partitions));
             }
-            return Ok(self.create(partitions, uses_topic_ids, now));
+            return Ok(self.create(partitions, uses_topic_ids, owner, now));
         }
         let (session, size) = {
             let mut slots = self.slots.lock();
@@ -178,9 +188,15 @@ impl FetchSessions {
         }
     }
 
-    fn create(&self, partitions: IndexMap<Key, SessionPartition>, uses_topic_ids: bool, now: TimestampMs) -> Context {
+    fn create(
+        &self,
+        partitions: IndexMap<Key, SessionPartition>,
+        uses_topic_ids: bool,
+        owner: Owner,
+        now: TimestampMs,
+    ) -> Context {
         let mut slots = self.slots.lock();
-        let has_slot = slots.len() < self.slots_max || make_room(&mut slots, partitions.len(), now);
+        let has_slot = slots.len() < self.slots_max || make_room(&mut slots, owner, partitions.len(), now);
         if !has_slot || partition_count(&slots) + partitions.len() > PARTITIONS_MAX {
             return Context::Sessionless(partitions);
         }
@@ -203,7 +219,7 @@ impl FetchSessions {
         };
         let session = Arc::new(tokio::sync::Mutex::new(session));
         let opened = session.clone().try_lock_owned().expect("the new session has no other user");
-        slots.insert(id, Slot { session, size, created: now, last_used: now });
+        slots.insert(id, Slot { session, size, owner, created: now, last_used: now });
         Context::Full(opened)
     }
 }
@@ -213,7 +229,7 @@ fn partition_count(slots: &HashMap<i32, Slot>) -> usize {
 }
 
 /// Removes a session to make room for one with `size` partitions. Returns whether one could be removed.
-fn make_room(slots: &mut HashMap<i32, Slot>, size: usize, now: TimestampMs) -> bool {
+fn make_room(slots: &mut HashMap<i32, Slot>, owner: Owner, size: usize, now: TimestampMs) -> bool {
     let oldest = slots.iter().min_by_key(|(id, slot)| (slot.last_used, **id)).map(|(id, slot)| (*id, slot.last_used));
     if let Some((id, last_used)) = oldest
         && now.0 - last_used.0 > REPLACEABLE_AFTER_MS
@@ -221,10 +237,11 @@ fn make_room(slots: &mut HashMap<i32, Slot>, size: usize, now: TimestampMs) -> b
         slots.remove(&id);
         return true;
     }
-    let replaceable = slots.iter().filter(|(_, slot)| now.0 - slot.created.0 > REPLACEABLE_AFTER_MS);
-    let sized = replaceable.map(|(id, slot)| (slot.size.load(Ordering::Relaxed), *id));
-    match sized.min() {
-        Some((smallest, id)) if smallest < size => slots.remove(&id).is_some(),
+    let replaceable =
+        slots.iter().filter(|(_, slot)| slot.owner < owner || now.0 - slot.created.0 > REPLACEABLE_AFTER_MS);
+    let ranked = replaceable.map(|(id, slot)| ((slot.owner, slot.size.load(Ordering::Relaxed)), *id));
+    match ranked.min() {
+        Some((lowest, id)) if lowest < (owner, size) => slots.remove(&id).is_some(),
         _ => false,
     }
 }
@@ -314,13 +331,13 @@ mod tests {
         const COUNT: i32 = 30_000;
         let (sessions, now) = (FetchSessions::new(1), TimestampMs(0));
         let start = thread_time();
-        let id = sessions.open(request(0, EPOCH_INITIAL, 0, COUNT), now).await.unwrap().session_id();
+        let id = sessions.open(request(0, EPOCH_INITIAL, 0, COUNT), Owner::Consumer, now).await.unwrap().session_id();
         let added = thread_time();
         let mut forgetting = request(id, 1, 0, 0);
         let partitions = (0..=COUNT).filter(|index| index % 10_000 != 7).collect();
         let topic = forgetting.topics[0].topic.clone();
         forgetting.forgotten_topics = vec![fetch::ForgottenTopic { topic, partitions }];
-        let context = sessions.open(forgetting, now).await.unwrap();
+        let context = sessions.open(forgetting, Owner::Consumer, now).await.unwrap();
         assert!(thread_time() - added < 10 * (added - start));
         let mut left: Vec<_> = context.partitions().keys().map(|key| key.1).collect();
         left.sort_unstable();
@@ -334,13 +351,14 @@ mod tests {
         let mut costs = Vec::new();
         for size in [REQUESTS + 1, 100 * REQUESTS] {
             let (sessions, now) = (FetchSessions::new(1), TimestampMs(0));
-            let id = sessions.open(request(0, EPOCH_INITIAL, 0, size), now).await.unwrap().session_id();
+            let id =
+                sessions.open(request(0, EPOCH_INITIAL, 0, size), Owner::Consumer, now).await.unwrap().session_id();
             let start = thread_time();
             for index in 0..REQUESTS {
                 let mut forgetting = request(id, 1 + index, 0, 0);
                 let topic = forgetting.topics[0].topic.clone();
                 forgetting.forgotten_topics = vec![fetch::ForgottenTopic { topic, partitions: vec![index] }];
-                let context = sessions.open(forgetting, now).await.unwrap();
+                let context = sessions.open(forgetting, Owner::Consumer, now).await.unwrap();
                 assert_eq!(context.partitions().len(), (size - 1 - index) as usize);
             }
             costs.push(thread_time() - start);
@@ -349,19 +367,41 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn in_a_full_cache_a_follower_replaces_a_consumer_and_keeps_its_session() {
+        let sessions = FetchSessions::new(1);
+        let open = async |request, owner, now| {
+            sessions.open(request, owner, TimestampMs(now)).await.map(|context| context.session_id())
+        };
+        let consumer = open(request(0, EPOCH_INITIAL, 0, 9), Owner::Consumer, 0).await.unwrap();
+        let follower = open(request(0, EPOCH_INITIAL, 0, 1), Owner::Follower, 0).await.unwrap();
+        assert_ne!(follower, 0);
+        assert_eq!(open(request(consumer, 1, 0, 0), Owner::Consumer, 0).await, Err(ErrorCode::FetchSessionIdNotFound));
+        let later = REPLACEABLE_AFTER_MS + 1;
+        assert_eq!(open(request(follower, 1, 0, 0), Owner::Follower, later).await, Ok(follower));
+        assert_eq!(open(request(0, EPOCH_INITIAL, 0, 9), Owner::Consumer, later).await, Ok(0));
+        assert_ne!(open(request(0, EPOCH_INITIAL, 0, 9), Owner::Consumer, 2 * later).await, Ok(0), "it is unused");
+    }
+
+    #[tokio::test]
     async fn sessions_store_at_most_a_million_partitions() {
         let (sessions, now, share) = (FetchSessions::new(1000), TimestampMs(0), 100_000);
         let mut ids = Vec::new();
         for _ in 0..PARTITIONS_MAX / share {
-            ids.push(sessions.open(request(0, EPOCH_INITIAL, 0, share as i32), now).await.unwrap().session_id());
+            ids.push(
+                sessions
+                    .open(request(0, EPOCH_INITIAL, 0, share as i32), Owner::Consumer, now)
+                    .await
+                    .unwrap()
+                    .session_id(),
+            );
         }
         assert!(ids.iter().all(|id| *id != 0));
-        let without = sessions.open(request(0, EPOCH_INITIAL, 0, 1), now).await.unwrap();
+        let without = sessions.open(request(0, EPOCH_INITIAL, 0, 1), Owner::Consumer, now).await.unwrap();
         assert_eq!((without.session_id(), without.partitions().len()), (0, 1));
         // A session may change its partitions. One more partition removes the session, which makes room for others.
-        assert!(sessions.open(request(ids[0], 1, 5, 1), now).await.is_ok());
-        let grown = sessions.open(request(ids[0], 2, share as i32, 1), now).await;
+        assert!(sessions.open(request(ids[0], 1, 5, 1), Owner::Consumer, now).await.is_ok());
+        let grown = sessions.open(request(ids[0], 2, share as i32, 1), Owner::Consumer, now).await;
         assert!(matches!(grown, Err(ErrorCode::FetchSessionIdNotFound)));
-        assert_ne!(sessions.open(request(0, EPOCH_INITIAL, 0, 1), now).await.unwrap().session_id(), 0);
+        assert_ne!(sessions.open(request(0, EPOCH_INITIAL, 0, 1), Owner::Consumer, now).await.unwrap().session_id(), 0);
     }
 }
