@@ -19,6 +19,8 @@ pub struct Leadership {
     pub(super) maximal_isr: Vec<BrokerId>,
     /// All replicas, the preferred leader first.
     pub replicas: Arc<[BrokerId]>,
+    /// The replicas that a reassignment adds.
+    pub(super) adding: Vec<BrokerId>,
     /// Whether this broker is the leader.
     pub is_local: bool,
 }
@@ -33,6 +35,7 @@ impl Leadership {
             isr: Vec::new(),
             maximal_isr: Vec::new(),
             replicas: Arc::default(),
+            adding: Vec::new(),
             is_local: false,
         }
     }
@@ -50,15 +53,16 @@ impl Leadership {
             isr: partition.isr.to_vec(),
             maximal_isr: partition.isr.to_vec(),
             replicas: partition.replicas.clone(),
+            adding: partition.placement.adding.to_vec(),
             is_local: partition.leader == Some(local),
         }
     }
 
     /// Whether both come from the same metadata. The maximal ISR is not part of it.
     pub(super) fn is_same(&self, other: &Leadership) -> bool {
-        let Leadership { leader, epoch, partition_epoch, isr, maximal_isr: _, replicas, is_local } = self;
+        let Leadership { leader, epoch, partition_epoch, isr, maximal_isr: _, replicas, adding, is_local } = self;
         (leader, epoch, partition_epoch, is_local)
             == (&other.leader, &other.epoch, &other.partition_epoch, &other.is_local)
-            && (isr, replicas) == (&other.isr, &other.replicas)
+            && (isr, replicas, adding) == (&other.isr, &other.replicas, &other.adding)
     }
 }

@@ -49,14 +49,17 @@ impl Partition {
 /// Whether no unclean election lies between two states of a partition.
 fn is_clean_change(before: &Leadership, after: &PartitionRegistration) -> bool {
     let Some((old_leader, new_leader)) = before.leader.zip(after.leader) else { return false };
-    // That takes a leader epoch, and a leader from the ISR.
-    let has_moved = before.replicas.iter().any(|id| !after.replicas.contains(id));
+    let mut removed = before.replicas.iter().filter(|id| !after.replicas.contains(id));
+    // That takes a leader epoch.
+    let has_removed = removed.clone().next().is_some();
+    // A move ends with a leader from the ISR. A cancellation, which removes only new replicas, may elect any other one.
+    let has_moved = removed.any(|id| !before.adding.contains(id));
     match after.leader_epoch.0.saturating_sub(before.epoch.0) {
         0 => true,
         _ if after.placement.is_recovering => false,
         1 => has_moved || before.isr.contains(&new_leader),
         // An election of the preferred leader often follows a move at once.
-        2 => has_moved && after.isr.contains(&old_leader),
+        2 => has_removed && after.isr.contains(&old_leader),
         _ => false,
     }
 }
@@ -125,6 +128,15 @@ mod tests {
         assert!(!partition.matches_after(&state(5, &[3], &[])));
         let placement = Arc::new(Placement { is_recovering: true, ..Placement::default() });
         assert!(!partition.matches_after(&PartitionRegistration { placement, ..state(5, &[3], &[3]) }));
+    }
+
+    #[test]
+    fn a_new_replica_matches_after_a_cancelled_move_only_if_the_leader_was_in_the_isr() {
+        let placement = Arc::new(Placement { adding: vec![LOCAL, BrokerId(2)], ..Placement::default() });
+        let moving = |isr| PartitionRegistration { placement: placement.clone(), ..state(4, &[1, 2, 3], isr) };
+        let cancelled = state(5, &[3], &[3]);
+        assert!(replica(&moving(&[1, 3])).1.matches_after(&cancelled));
+        assert!(!replica(&moving(&[1])).1.matches_after(&cancelled));
     }
 
     #[test]

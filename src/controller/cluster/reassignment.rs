@@ -11,6 +11,7 @@ use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
 use crate::client::topic_name;
 use crate::controller::{Decision, check_assignment};
+use crate::metadata::records::LeaderRecoveryState;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::types::{BrokerId, PartitionIndex};
 use crate::wire::{ErrorCode, NONE};
@@ -97,6 +98,8 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
     let replicas: Vec<_> = partition.replicas.iter().filter(is_original).copied().collect();
     let mut isr: Vec<_> = partition.isr.iter().filter(is_original).copied().collect();
     let election = changes.election(topic);
+    // The election below takes a member of the new ISR, so it would count as clean.
+    let recovery = isr.is_empty().then_some(LeaderRecoveryState::Recovering);
     if isr.is_empty() {
         // Only new replicas are in sync. An old one would lose records.
         if election != Election::Unclean {
@@ -109,7 +112,7 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
         isr.extend(replicas.first());
     }
     let (isr, replicas, adding, removing) = (Some(isr), Some(replicas), Some(Vec::new()), Some(Vec::new()));
-    let change = PartitionChange { isr, replicas, adding, removing, election, ..PartitionChange::default() };
+    let change = PartitionChange { isr, replicas, adding, removing, recovery, election, ..PartitionChange::default() };
     changes.change(topic, index, &change);
     Ok(())
 }

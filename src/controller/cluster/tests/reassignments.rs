@@ -125,6 +125,7 @@ fn a_cancellation_that_would_lose_records_needs_unclean_elections() {
     cluster.allow_unclean_elections("a");
     assert_eq!(alter(&mut cluster, None, true), 0);
     assert_eq!(cluster.state("a"), (1, vec![1], vec![]));
+    assert!(cluster.partition("a").placement.is_recovering, "the election is unclean");
 }
 
 #[test]
