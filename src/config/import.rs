@@ -52,10 +52,10 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
     let lines = properties::parse(text);
     let pairs = read(file, &lines)?;
     let known: Vec<Assignment> = pairs.iter().filter_map(|pair| pair.as_ref().ok().cloned()).collect();
-    let BrokerConfig { mut warnings, cluster, .. } = resolve(known.clone()).map_err(|error| vec![error])?;
-    let has_effect = |Assignment { setting, text, .. }: &Assignment| {
-        !setting.is_ignored(cluster.is_some()) || setting.changes_nothing(text)
-    };
+    let config = resolve(known.clone()).map_err(|error| vec![error])?;
+    let has_effect =
+        |Assignment { setting, text, .. }: &Assignment| !config.ignores(setting) || setting.changes_nothing(text);
+    let mut warnings = config.warnings.clone();
     warnings.extend(pairs.iter().filter_map(|pair| pair.as_ref().err().cloned()));
 
     let mut out = String::new();

@@ -13,6 +13,7 @@ use super::log::{self, LogConfig};
 use super::native_table::Native;
 use super::node_listeners::{ListenersFor, listeners};
 use super::own_controller;
+use super::setting::Setting;
 use super::settings::Settings;
 use super::single_bootstrap::SingleBootstrap;
 use super::{Warning, broker_table, cluster, roles, security, voters, warnings};
@@ -123,7 +124,7 @@ impl BrokerConfig {
             },
             compressed_batches: native.compressed_batches,
             first_users: native.first_users,
-            warnings: settings.ignored(cluster.is_some() || controller.is_some()),
+            warnings: Vec::new(),
             cluster,
             controller,
             single_bootstrap,
@@ -133,11 +134,18 @@ impl BrokerConfig {
             effective: settings.clone(),
             settings,
         };
+        config.warnings = config.settings.ignored(|setting| config.ignores(setting));
         config.warnings.extend(warnings::about(&config));
         if let (Some(message), Some(given)) = (about_listener, config.settings.assigned("controller.listener.names")) {
             config.warnings.push(Warning { place: given.place.clone(), message });
         }
         Ok(config)
+    }
+
+    /// Whether the values of a setting have no effect on this node.
+    pub(super) fn ignores(&self, setting: &Setting) -> bool {
+        let is_for_bootstrap = self.single_bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.needs(setting.name));
+        setting.is_ignored(self.cluster.is_some() || self.controller.is_some() || is_for_bootstrap)
     }
 }
 

@@ -110,8 +110,8 @@ impl Settings {
     }
 
     /// A warning for each value without effect, sorted by name, unless the value describes what happens anyway.
-    pub(super) fn ignored(&self, in_cluster: bool) -> Vec<Warning> {
-        let ignored = self.all().filter(|given| given.setting.is_ignored(in_cluster));
+    pub(super) fn ignored(&self, is_ignored: impl Fn(&Setting) -> bool) -> Vec<Warning> {
+        let ignored = self.all().filter(|given| is_ignored(given.setting));
         let changed = ignored.filter(|given| !given.setting.changes_nothing(&given.text));
         changed
             .map(|given| Warning {

@@ -4,6 +4,7 @@ use super::listener::Listener;
 use super::outgoing::OutgoingConfig;
 use super::roles::ControllerConfig;
 use super::settings::Settings;
+use super::voters::VOTERS;
 
 /// An address that may be this node's own, as in Kafka's example files, or that of a cluster to join.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +22,11 @@ impl SingleBootstrap {
     pub(super) fn read(settings: &Settings, listeners: &[Listener], controller: &ControllerConfig) -> Option<Self> {
         let [address] = <[String; 1]>::try_from(settings.list("controller.quorum.bootstrap.servers")).ok()?;
         Some(SingleBootstrap { address, listeners: listeners.to_vec(), controller: controller.clone() })
+    }
+
+    /// Whether the setting `name` decides if a new node may found a cluster. That also applies to a standalone broker.
+    pub(super) fn needs(&self, name: &str) -> bool {
+        name == "controller.quorum.bootstrap.servers" || name == VOTERS || self.outgoing().needs(name)
     }
 
     /// How to connect to the address.

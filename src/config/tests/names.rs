@@ -220,7 +220,7 @@ fn kafkas_own_configuration_file_works() {
     let names: Vec<&str> = config.listeners.iter().map(|listener| listener.name.as_str()).collect();
     assert_eq!(names, ["PLAINTEXT"], "everyone could reach the controllers' listener");
     assert_eq!(config.listeners[0].advertised_address(9092, "here").to_string(), "localhost:9092");
-    assert_eq!(config.warnings.len(), 4, "{:#?}", warnings(&config));
+    assert_eq!(config.warnings.len(), 3, "{:#?}", warnings(&config));
 
     let overrides =
         SHIPPED.iter().filter(|line| !line.starts_with("advertised")).map(|line| line.to_string()).collect();
@@ -238,10 +238,34 @@ fn an_imported_file_configures_the_same() {
     let theirs = from_overrides(SHIPPED).unwrap();
     assert_eq!(ours.warnings.len(), 2, "localhost is advertised, a listener not opened: {:#?}", warnings(&ours));
     let (settings, effective) = (theirs.settings.clone(), theirs.effective.clone());
-    // The import drops the bootstrap address of a standalone broker.
-    let ours = BrokerConfig { single_bootstrap: theirs.single_bootstrap.clone(), ..ours };
     assert_eq!(BrokerConfig { settings, effective, warnings: theirs.warnings.clone(), ..ours }, theirs);
     assert_eq!(imported.warnings.len(), theirs.warnings.len());
+}
+
+#[test]
+fn import_keeps_the_settings_that_name_other_controllers() {
+    let controller = [
+        "process.roles=controller",
+        "listeners=CONTROLLER://:9093",
+        "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093",
+        "broker.session.timeout.ms=5000",
+    ];
+    let standalone = [
+        "process.roles=broker,controller",
+        "listeners=PLAINTEXT://localhost:9092,CONTROLLER://:9093",
+        "controller.quorum.voters=1@a:9093",
+        "controller.quorum.bootstrap.servers=b:9093",
+    ];
+    for lines in [controller, standalone] {
+        let lines = [&lines[..], &["node.id=1", "controller.listener.names=CONTROLLER"]].concat();
+        let imported = import_properties("server.properties", &lines.join("\n")).unwrap();
+        let ours = BrokerConfig::parse("klamm.toml", &imported.text, &Flags::default()).unwrap();
+        let theirs = from_overrides(&lines).unwrap();
+        assert!(theirs.controller.is_some() || theirs.single_bootstrap.is_some());
+        assert_eq!(ours.controller, theirs.controller);
+        assert_eq!(ours.single_bootstrap, theirs.single_bootstrap);
+        assert!(imported.warnings.iter().all(|warning| !warning.message.contains("no effect")), "{imported:#?}");
+    }
 }
 
 #[test]
