@@ -125,11 +125,11 @@ pub(super) enum Failure {
 async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) -> Result<(), Failure> {
     let (mut stop_signal, mut reload_signal) = (catch_signals()?, signal(SignalKind::hangup())?);
     let (node_id, data_dir) = (config.node_id, config.data_dir.clone());
-    let is_member = config.cluster.is_some() || config.controller.is_some();
+    let may_wait = config.cluster.is_some() || config.controller.is_some() || config.single_bootstrap.is_some();
     let broker = tokio::select! {
         started = Broker::start(config) => started?,
-        // The start of a cluster member waits for its controllers, which may never appear.
-        signal = &mut stop_signal, if is_member => {
+        // The start waits for the controllers that the settings name, which may never appear.
+        signal = &mut stop_signal, if may_wait => {
             info!(signal = signal.unwrap_or("none"), "stopping before joining the cluster");
             return Ok(());
         }

@@ -228,6 +228,8 @@ fn a_new_node_with_both_roles_waits_for_a_silent_bootstrap_server() {
     let joining = start_waiting(&reserve_address(), "put only its own address there");
     // This listener is unprotected, and stays closed.
     let mut refused = start_waiting(":0", "the bootstrap address is not this node's");
+    let (status, _) = start_waiting(":0", "the bootstrap address is not this node's").stop();
+    assert!(status.success(), "a signal ends the wait");
     let controller = start_controller(empty(), &address, &[]);
     wait_until("the node with a listener joins", || joining.log().contains("the controllers unfenced this broker"));
     let cluster_of = |node: &Broker| {
