@@ -53,8 +53,10 @@ impl Schema {
         let layout = if let Schema::Protobuf(schema) = self { schema.layout(&tagged.data) } else { None };
         let layout = layout.unwrap_or_default();
         let mut again = Vec::new();
+        let is_too_long = json.len() > json::TRIAL_BYTES_MAX && !matches!(self, Schema::Json);
         // The encoder writes the entries of a map in a random order.
         let is_exact = !layout.has_several_map_entries
+            && !is_too_long
             && self.encode(tagged.tag, layout.message.as_deref(), json, &mut again).is_ok()
             && again[..] == tagged.data[..];
         Supplement {

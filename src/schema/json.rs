@@ -5,6 +5,8 @@ use std::io::{self, Write};
 
 /// How deep records, arrays and maps may be nested.
 pub(super) const DEPTH_MAX: usize = 64;
+/// The longest JSON that is encoded again as a check. Its tree takes up to 40 times as much memory.
+pub(super) const TRIAL_BYTES_MAX: usize = 4 << 20;
 const BYTES_MIN: usize = 64 << 10;
 const BYTES_MAX: usize = 32 << 20;
 /// The JSON that each byte of a record may add.

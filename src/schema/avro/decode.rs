@@ -2,7 +2,7 @@
 //!
 //! Invariant: nothing is allocated for an announced length. Every item adds to the JSON, whose limit therefore ends every loop.
 
-use super::encode::selects_branch;
+use super::encode::Trials;
 use super::logical::{Decimal, TimeUnit};
 use super::schema::{Named, Schema, Type};
 use crate::schema::json::{DEPTH_MAX, JsonText, too_deep};
@@ -43,13 +43,19 @@ struct Decoder<'a> {
     out: JsonText,
     branches: Branches,
     has_named_branch: bool,
-    /// The work of finding out which unions must name their branch.
-    trial_steps: usize,
+    trials: Trials,
 }
 
 impl<'a> Decoder<'a> {
     fn new(schema: &'a Schema, data: &'a [u8], branches: Branches) -> Decoder<'a> {
-        Decoder { schema, rest: data, out: JsonText::for_data(data), branches, has_named_branch: false, trial_steps: 0 }
+        Decoder {
+            schema,
+            rest: data,
+            out: JsonText::for_data(data),
+            branches,
+            has_named_branch: false,
+            trials: Trials::for_data(data),
+        }
     }
 
     fn root(&mut self) -> Result<(), String> {
@@ -105,7 +111,7 @@ impl<'a> Decoder<'a> {
         let start = self.out.bytes().len();
         self.value(branch, depth)?;
         if self.branches == Branches::Bare
-            || selects_branch(self.schema, branches, index, &self.out.bytes()[start..], &mut self.trial_steps)?
+            || self.trials.selects_branch(self.schema, branches, index, &self.out.bytes()[start..])
         {
             return Ok(());
         }

@@ -7,7 +7,7 @@
 
 use super::logical::{Decimal, TimeUnit, sign_byte};
 use super::schema::{Field, Named, Schema, Type};
-use crate::schema::json::{DEPTH_MAX, too_deep};
+use crate::schema::json::{DEPTH_MAX, TRIAL_BYTES_MAX, too_deep};
 use crate::schema::json_tree::Json;
 use crate::schema::number::{in_range, keeps_digits};
 use base64::Engine;
@@ -16,6 +16,8 @@ use std::str::FromStr;
 
 /// Nested unions can need exponentially many attempts.
 const STEPS_MAX: usize = 10_000_000;
+const TRIAL_STEPS_MIN: usize = 100_000;
+const TRIAL_STEPS_PER_BYTE: usize = 256;
 /// Defaults can make a short input arbitrarily long.
 const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The length to which an error truncates a value.
@@ -32,33 +34,48 @@ pub(in crate::schema) fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>)
     encoded.map_err(|Mismatch { path, reason }| format!("${path}: {reason}"))
 }
 
-/// Whether encoding the JSON of a branch would select that branch again. `steps` counts the work for all unions of a record.
-pub(super) fn selects_branch(
-    schema: &Schema,
-    branches: &[Type],
-    index: usize,
-    text: &[u8],
-    steps: &mut usize,
-) -> Result<bool, String> {
-    let key = text.strip_prefix(b"{\"").unwrap_or_default();
-    let looks_named =
-        !key.is_empty() && branches.iter().any(|branch| key.starts_with(schema.name_of(branch).as_bytes()));
-    *steps += branches.len();
-    if !looks_named && (text == b"null" || branches[..index].iter().all(|branch| matches!(branch, Type::Null))) {
-        return Ok(true);
+/// Finds out which unions of a record must name their branch. When the steps for the record are used up, all doubtful ones do.
+pub(super) struct Trials {
+    steps: usize,
+}
+
+impl Trials {
+    pub(super) fn for_data(data: &[u8]) -> Trials {
+        let allowed = data.len().saturating_mul(TRIAL_STEPS_PER_BYTE).saturating_add(TRIAL_STEPS_MIN);
+        Trials { steps: STEPS_MAX.saturating_sub(allowed) }
     }
-    let json = Json::parse(text).map_err(|error| error.to_string())?;
-    let mut out = Vec::new();
-    let mut encoder =
-        Encoder { schema, out: &mut out, steps: *steps + text.len() / 16, depth: 0, is_default: false, is_trial: true };
-    let earlier = preferred_branches(branches, &json).take_while(|at| *at != index);
-    let mut rivals = named_branch(schema, branches, &json).into_iter().chain(earlier.map(|at| (at, &json)));
-    let has_rival = rivals.any(|(at, value)| encoder.value(&branches[at], value).is_ok());
-    *steps = encoder.steps;
-    if *steps > STEPS_MAX {
-        Err("telling the branches of its unions apart takes too long".into())
-    } else {
-        Ok(!has_rival)
+
+    /// Whether encoding the JSON of a branch is known to select that branch again.
+    pub(super) fn selects_branch(&mut self, schema: &Schema, branches: &[Type], index: usize, text: &[u8]) -> bool {
+        if text == b"null" {
+            return true;
+        }
+        if self.steps > STEPS_MAX && branches.len() > 2 {
+            return false;
+        }
+        let key = text.strip_prefix(b"{\"").unwrap_or_default();
+        let looks_named =
+            !key.is_empty() && branches.iter().any(|branch| key.starts_with(schema.name_of(branch).as_bytes()));
+        self.steps += branches.len();
+        if !looks_named && branches[..index].iter().all(|branch| matches!(branch, Type::Null)) {
+            return true;
+        }
+        self.steps += text.len() / 16;
+        if self.steps > STEPS_MAX || text.len() > TRIAL_BYTES_MAX {
+            return false;
+        }
+        let Ok(json) = Json::parse(text) else { return false };
+        let mut out = Vec::new();
+        let mut encoder =
+            Encoder { schema, out: &mut out, steps: self.steps, depth: 0, is_default: false, is_trial: true };
+        let earlier = preferred_branches(branches, &json).take_while(|at| *at != index);
+        let mut rivals = named_branch(schema, branches, &json).into_iter().chain(earlier.map(|at| (at, &json)));
+        let has_rival = rivals.any(|(at, value)| {
+            encoder.out.clear();
+            encoder.branch(&branches[at], value).is_ok()
+        });
+        self.steps = encoder.steps;
+        !has_rival && self.steps <= STEPS_MAX
     }
 }
 
@@ -160,6 +177,7 @@ impl Encoder<'_> {
                 let Json::Object(entries) = json else { return Err(expected("an object")) };
                 self.begin_block(entries.len());
                 for (key, value) in entries {
+                    self.steps += key.len() / 16;
                     self.with_length(key.as_bytes());
                     self.nested(kind, value).map_err(|error| error.under(format_args!(".{key}")))?;
                 }
@@ -233,24 +251,31 @@ impl Encoder<'_> {
         let schema = self.schema;
         let named = named_branch(schema, branches, json);
         let start = self.out.len();
-        let mut errors = Vec::new();
+        // The branch that got furthest is probably the intended one.
+        let mut furthest: Option<Mismatch> = None;
+        let mut failures = 0;
         for (at, value) in named.into_iter().chain(preferred_branches(branches, json).map(|at| (at, json))) {
             self.long(at as i64);
-            match self.value(&branches[at], value) {
+            match self.branch(&branches[at], value) {
                 Ok(()) => return Ok(()),
                 Err(error) if self.steps > STEPS_MAX => return Err(error),
                 Err(_) if matches!(branches[at], Type::Null) => {}
-                Err(error) => errors.push(error),
+                Err(error) => {
+                    failures += 1;
+                    furthest = furthest.filter(|earlier| earlier.path.len() >= error.path.len()).or(Some(error));
+                }
             }
             self.out.truncate(start);
         }
-        // The branch that got furthest is probably the intended one.
-        let is_only = errors.len() == 1;
-        let furthest = errors.into_iter().rev().max_by_key(|error| error.path.len());
-        Err(furthest.filter(|error| is_only || !error.path.is_empty()).unwrap_or_else(|| {
+        Err(furthest.filter(|error| failures == 1 || !error.path.is_empty()).unwrap_or_else(|| {
             let names: Vec<&str> = branches.iter().map(|branch| schema.name_of(branch)).collect();
             Mismatch::expected(&names.join(" or "), json)
         }))
+    }
+
+    /// Tries a branch of a union. Its error can quote long names, so it counts as work.
+    fn branch(&mut self, kind: &Type, json: &Json) -> Result<(), Mismatch> {
+        self.value(kind, json).inspect_err(|error| self.steps += (error.path.len() + error.reason.len()) / 128)
     }
 
     fn bytes(&self, json: &Json, decimal: Option<Decimal>) -> Result<Vec<u8>, Mismatch> {

@@ -64,6 +64,40 @@ fn the_original_is_carried_only_if_the_json_gives_other_bytes() {
 }
 
 #[test]
+fn branches_that_are_hard_to_tell_apart_are_named() {
+    let operation = |name: &str, left: &str| {
+        format!(
+            r#"{{"type":"record","name":"{name}","fields":[{{"name":"left","type":["null","Add",{left}]}},
+            {{"name":"op","type":{{"type":"enum","name":"{name}Op","symbols":["{name}"]}}}}]}}"#
+        )
+    };
+    let codec = Codec::new(Format::Avro, &operation("Add", &operation("Mul", r#""Mul""#)));
+    let data = [&[4; 30][..], &[0; 32]].concat();
+    let (json, supplement) = codec.decode(&data).unwrap();
+    assert!(json.starts_with(r#"{"left":{"Mul":"#), "{json}");
+    assert_eq!(supplement, Supplement::default());
+    assert_eq!(codec.encode(&json, &supplement), Ok(data));
+}
+
+#[test]
+fn long_json_is_not_encoded_again_as_a_check() {
+    let codec = Codec::new(Format::Avro, r#""bytes""#);
+    let data = vec![7; json::TRIAL_BYTES_MAX];
+    let (json, supplement) = codec.decode(&data).unwrap();
+    assert!(supplement.original.is_some());
+    assert!(codec.encode(&json, &supplement) == Ok(data));
+}
+
+#[test]
+fn long_errors_of_branches_count_as_work() {
+    let symbol = "A".repeat(1 << 20);
+    let schema = format!(r#"{{"type":"array","items":[{{"type":"enum","name":"E","symbols":["{symbol}"]}},"int"]}}"#);
+    let json = format!("{:?}", [1; 2000]);
+    let error = Codec::new(Format::Avro, &schema).encode(&json, &Supplement::default()).unwrap_err();
+    assert!(error.to_string().contains("too many branches"));
+}
+
+#[test]
 fn a_protobuf_record_keeps_its_message() {
     for (data, name) in [(&b"\x02\x02\x08\x07"[..], "p.Rejected"), (b"\x04\0\0\x08\x07", "p.Approved.Note")] {
         let (json, supplement) = PROTO_CODEC.decode(data).unwrap();
