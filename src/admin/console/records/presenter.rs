@@ -11,6 +11,7 @@ use crate::types::{Offset, TimestampMs, is_internal};
 use serde_json::Value;
 use serde_json_path::JsonPath;
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Replaces what is masked.
@@ -221,12 +222,11 @@ impl Presenter {
             return (!std::str::from_utf8(value).is_ok_and(|text| text.chars().all(is_plain))).then(|| MASK.into());
         };
         // All paths select before any replaces, because one may depend on a field that another masks.
-        let selected = paths.iter().flat_map(|path| path.query_located(&json).all());
-        let pointers: Vec<String> = selected.map(|node| node.location().to_json_pointer()).collect();
-        for pointer in &pointers {
-            json.pointer_mut(pointer).into_iter().for_each(|node| *node = MASK.into());
-        }
-        (!pointers.is_empty()).then(|| json.to_string().into_bytes())
+        // Nodes are identified by address: their locations would each repeat all names above them.
+        let selected = paths.iter().flat_map(|path| path.query(&json).all());
+        let selected: HashSet<*const Value> = selected.map(std::ptr::from_ref).collect();
+        mask_nodes(&mut json, &selected);
+        (!selected.is_empty()).then(|| json.to_string().into_bytes())
     }
 
     /// A batch with one record that has the masked headers; `None` if no rule changes them.
@@ -248,6 +248,16 @@ impl Presenter {
     }
 }
 
+fn mask_nodes(node: &mut Value, selected: &HashSet<*const Value>) {
+    if selected.contains(&std::ptr::from_ref(&*node)) {
+        *node = MASK.into();
+    } else if let Value::Array(items) = node {
+        items.iter_mut().for_each(|item| mask_nodes(item, selected));
+    } else if let Value::Object(fields) = node {
+        fields.values_mut().for_each(|field| mask_nodes(field, selected));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -265,6 +275,8 @@ mod tests {
             r#"{"a":[{"pin":"***"}],"a/~":{"pin":"***"}}"#
         );
         assert_eq!(masked(&["$[*].k", "$[?@.k=='pin'].v"], br#"[{"k":"pin","v":1}]"#), r#"[{"k":"***","v":"***"}]"#);
+        assert_eq!(masked(&["$"], b"[1]"), r#""***""#);
+        assert_eq!(masked(&["$[0][0]"], b"[[1,2],3]"), r#"[["***",2],3]"#);
         assert_eq!(masked(&["$.pin"], br#"{"z": 1.10, "a": 2}"#), r#"{"z": 1.10, "a": 2}"#);
     }
 
