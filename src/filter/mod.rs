@@ -9,7 +9,7 @@
 //!
 //! `!=` and `!~` negate the first two.
 //!
-//! Invariant: no text causes a panic or deep recursion, and the memory and time that it takes are limited.
+//! Invariant: no text causes a panic or deep recursion, and the memory and time that it takes are limited, unless it is trusted.
 
 mod compare;
 mod error;
@@ -71,6 +71,18 @@ impl Filter {
         if text.len() > TEXT_BYTES_MAX {
             return Err(format!("invalid condition: {}", SyntaxError::TooLong(TEXT_BYTES_MAX)));
         }
+        Filter::parse_with(text, |text| Pattern::parse(text, WEIGHT_MAX))
+    }
+
+    /// Parses a condition of the user who runs this process. Only JSONPaths have limits.
+    ///
+    /// # Errors
+    /// As for [`parse`](Filter::parse).
+    pub fn parse_trusted(text: &str) -> Result<Filter, String> {
+        Filter::parse_with(text, Pattern::parse_trusted)
+    }
+
+    fn parse_with(text: &str, parse_pattern: fn(&str) -> Result<Pattern, SyntaxError>) -> Result<Filter, String> {
         if text.starts_with('$') {
             return Filter::parse_path(text).map_err(|error| format!("'{text}' is not a valid JSONPath: {error}"));
         }
@@ -92,7 +104,7 @@ impl Filter {
         let wanted = &text[at + 1..];
         let test = match text.as_bytes()[at] {
             b'~' => {
-                let regex = Pattern::parse(wanted, WEIGHT_MAX);
+                let regex = parse_pattern(wanted);
                 Test::Matches(regex.map_err(|error| format!("'{wanted}' is not a valid regular expression: {error}"))?)
             }
             _ => Test::Equals(wanted.as_bytes().to_vec()),

@@ -31,14 +31,19 @@ impl Pattern {
         let tree = ParserBuilder::new().utf8(false).nest_limit(DEPTH_MAX).build().parse(text);
         let tree = tree.map_err(|error| SyntaxError::Regex(error.to_string()))?;
         let weight = size(&tree, ranges).max(WEIGHT_MIN);
-        let positions = size(&tree, |_| 1);
-        if weight > weight_max || positions > POSITIONS_MAX {
+        if weight > weight_max || size(&tree, |_| 1) > POSITIONS_MAX {
             return Err(SyntaxError::TooLarge);
         }
         let regex = RegexBuilder::new(text).dfa_size_limit((weight * 1024).min(2 << 20)).build();
         let regex = regex.map_err(|error| SyntaxError::Regex(error.to_string()))?;
-        let steps_per_byte = if tree.properties().is_alternation_literal() { 1 } else { positions };
+        let steps_per_byte = if tree.properties().is_alternation_literal() { 1 } else { steps_per_byte(&tree) };
         Ok(Pattern { regex, weight, steps_per_byte })
+    }
+
+    /// With only the limits of the `regex` crate.
+    pub(super) fn parse_trusted(text: &str) -> Result<Pattern, SyntaxError> {
+        let regex = Regex::new(text).map_err(|error| SyntaxError::Regex(error.to_string()))?;
+        Ok(Pattern { regex, weight: 0, steps_per_byte: 0 })
     }
 
     pub(super) fn is_match(&self, bytes: &[u8], steps_left: &mut usize) -> Result<bool, TooExpensive> {
@@ -60,6 +65,21 @@ fn size(tree: &Hir, of_class: fn(&Class) -> usize) -> usize {
         HirKind::Capture(capture) => size(&capture.sub, of_class).saturating_add(8),
         HirKind::Concat(parts) | HirKind::Alternation(parts) => {
             parts.iter().fold(0, |sum: usize, part| sum.saturating_add(size(part, of_class)))
+        }
+    }
+}
+
+/// The positions that can be active at once. A list of literals is compiled to a trie, with one active position on each level.
+fn steps_per_byte(tree: &Hir) -> usize {
+    let is_literal = |part: &Hir| matches!(part.kind(), HirKind::Literal(_));
+    match tree.kind() {
+        HirKind::Alternation(parts) if parts.iter().all(is_literal) => {
+            parts.iter().map(steps_per_byte).max().unwrap_or(1)
+        }
+        HirKind::Concat(parts) | HirKind::Alternation(parts) => parts.iter().map(steps_per_byte).sum(),
+        HirKind::Capture(capture) => steps_per_byte(&capture.sub) + 8,
+        HirKind::Empty | HirKind::Look(_) | HirKind::Literal(_) | HirKind::Class(_) | HirKind::Repetition(_) => {
+            size(tree, |_| 1)
         }
     }
 }

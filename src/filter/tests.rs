@@ -85,10 +85,14 @@ const TOKENS: [&str; 40] = [
 ];
 
 fn try_matches(condition: &str, value: &str) -> Result<bool, TooExpensive> {
+    apply(&Filter::parse(condition).unwrap(), value)
+}
+
+fn apply(filter: &Filter, value: &str) -> Result<bool, TooExpensive> {
     let batch = BatchBuilder::new(Offset(0)).append(TimestampMs(5), None, Some(value.as_bytes()), &[]).build();
     let mut records = BatchView::parse(&batch).unwrap().records(1 << 20).unwrap();
     let record = records.next_record().unwrap().unwrap();
-    Filter::parse(condition).unwrap().try_matches(&record)
+    filter.try_matches(&record)
 }
 
 #[test]
@@ -149,6 +153,15 @@ fn a_long_expression_is_not_applied_to_a_large_value() {
     }
     let ids: Vec<String> = (0..400).map(|id| format!("{id:03}-order")).collect();
     assert_eq!(try_matches(&format!("value~{}", ids.join("|")), &value.repeat(2)), Ok(false));
+    assert_eq!(try_matches(&format!("value~id: ({})", ids.join("|")), &value.repeat(2)), Ok(false));
+}
+
+#[test]
+fn a_trusted_expression_has_no_limit_of_size_or_work() {
+    let value = format!("error, a timeout for a@b {}", "x".repeat(1 << 20));
+    for condition in ["value~error.{0,1000}timeout", "value~[a-z]{6000}|a@b", &format!("value!={}", "x".repeat(5000))] {
+        assert_eq!(apply(&Filter::parse_trusted(condition).unwrap(), &value), Ok(true), "{condition}");
+    }
 }
 
 fn json_list(text: &str, count: usize) -> String {

@@ -165,7 +165,7 @@ impl Printer {
     fn new(arguments: &Arguments, settings: &Settings) -> Result<Printer, Failure> {
         let is_json = arguments.json || arguments.output.as_deref() == Some("json");
         let format = Format::parse(if is_json { "json" } else { &arguments.format }).map_err(usage)?;
-        let filters = arguments.conditions.iter().map(|text| Filter::parse(text));
+        let filters = arguments.conditions.iter().map(|text| Filter::parse_trusted(text));
         let filters = filters.collect::<Result<_, _>>().map_err(usage)?;
         let schemas = match arguments.registry.open(settings)? {
             _ if arguments.raw => Schemas::Keep,
