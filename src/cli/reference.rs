@@ -89,7 +89,8 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 
 Conditions apply to decoded records without the names of Avro's branches: `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
-Integers of up to 64 bits are compared exactly, other numbers as doubles. A longer integer in a condition is refused. The expression in
+Integers of up to 64 bits are compared exactly, also if the condition writes them with `.0`. Other numbers are doubles. A longer integer in
+a condition is refused, and so is `9.007199254740993e15`, which would be rounded to another integer. The expression in
 `match()` and `search()` must be a constant. Conditions have [limits](security.md#limits-for-text-from-users).
 
 ## Times

@@ -3,6 +3,10 @@
 use super::error::SyntaxError;
 use serde_json::{Number, Value};
 use std::cmp::Ordering;
+use std::ops::RangeInclusive;
+
+/// Here, several integers of 64 bits round to the same double.
+const SPARSE_DOUBLES: RangeInclusive<f64> = (1_u64 << 53) as f64..=u64::MAX as f64;
 
 /// An operator that compares two JSON values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +56,25 @@ impl Operator {
 pub(super) fn constant(text: &str) -> Result<Option<Value>, SyntaxError> {
     let value = serde_json::from_str::<Value>(text).ok();
     let is_rounded = value.as_ref().is_some_and(Value::is_f64) && !text.contains(['.', 'e', 'E']) && text != "-0";
-    if is_rounded { Err(SyntaxError::HugeInteger) } else { Ok(value) }
+    if is_rounded {
+        return Err(SyntaxError::HugeInteger);
+    }
+    match value.as_ref().filter(|value| value.is_f64()).and_then(Value::as_f64) {
+        Some(double) if SPARSE_DOUBLES.contains(&double.abs()) => large_number(text, double).map(Some),
+        _ => Ok(value),
+    }
+}
+
+/// A number with a point or exponent whose double could equal another integer than the one that was written.
+fn large_number(text: &str, double: f64) -> Result<Value, SyntaxError> {
+    let digits = |text: &str| {
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.replace(['-', '.'], "").trim_matches('0').to_owned()
+    };
+    let whole = text.trim_end_matches('0').strip_suffix('.');
+    let integer = whole.and_then(|whole| serde_json::from_str::<Value>(whole).ok()).filter(|whole| !whole.is_f64());
+    let is_printed_double = digits(text) == digits(&format!("{double:e}"));
+    integer.or_else(|| is_printed_double.then(|| double.into())).ok_or(SyntaxError::Rounded)
 }
 
 /// Only strings and numbers have an order. Other values are equal or not comparable.

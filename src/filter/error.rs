@@ -26,6 +26,9 @@ pub enum SyntaxError {
     /// An integer that could only be compared approximately.
     #[error("integers beyond 64 bits cannot be compared exactly: use value~REGEX")]
     HugeInteger,
+    /// A large number that would be compared as another one.
+    #[error("the number would be rounded: write large integers without a point or exponent")]
+    Rounded,
 }
 
 /// A JSONPath or a regular expression has exceeded its limit of work on a record.

@@ -104,6 +104,12 @@ fn integers_of_64_bits_are_compared_exactly() {
         ("$.id > 9007199254740992", true),
         ("$.id > 9007199254740992.0", true),
         ("$.top != 18446744073709551614", true),
+        ("$.id == 9007199254740993.0", true),
+        ("$.id == 9007199254740992.00", false),
+        ("$.ids[?@ == 9007199254740993.0]", true),
+        ("$.top == 18446744073709551615.0", true),
+        ("$.id < 1.2345678901234568e18", true),
+        ("$.id > -1e18", true),
         ("$.top > -1", true),
         ("$.half > 0", true),
         ("$.ids[?@ == 9007199254740992]", false),
@@ -112,6 +118,9 @@ fn integers_of_64_bits_are_compared_exactly() {
         assert_eq!(try_matches(condition, value), Ok(expected), "{condition}");
     }
     assert!(Filter::parse("$.id == 18446744073709551616").unwrap_err().contains("64 bits"));
+    for number in ["9.007199254740993e15", "9007199254740992.5", "-9223372036854775809.0"] {
+        assert!(Filter::parse(&format!("$.id == {number}")).unwrap_err().contains("rounded"), "{number}");
+    }
 }
 
 #[test]
