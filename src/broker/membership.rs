@@ -151,7 +151,7 @@ pub(super) fn identity(
         directory_id: directory_id.0,
         incarnation: registration.incarnation,
         applied: directory.metadata_position()?,
-        may_lack_records: directory.may_lack_records() || is_overwritten,
+        may_lack_records: directory.may_lack_records() || !is_intact,
         previous_epoch: directory.previous_broker_epoch().filter(|_| is_intact),
         retained: retained_records(directory).filter(|_| is_intact),
         endpoints: registration.endpoints,

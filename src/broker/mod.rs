@@ -399,7 +399,7 @@ impl Broker {
         self.supervisor.stop.cancel();
         self.server.stopped().await;
         let partitions = self.partitions.clone();
-        let broker_epoch = self.metadata.member().map(ClusterMembership::epoch);
+        let broker_epoch = self.metadata.member().and_then(ClusterMembership::epoch_for_next_start);
         let closed = tokio::task::spawn_blocking(move || partitions.close(broker_epoch)).await;
         self.metadata.shutdown().await;
         if let Some(own) = &self.own_controller {

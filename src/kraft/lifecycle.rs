@@ -83,7 +83,10 @@ impl Lifecycle {
         // On another host, this may be a copy, which must not send clients to the original.
         let has_host = |host: &str| self.membership.endpoints.iter().any(|endpoint| endpoint.host == host);
         let registered = image.brokers.get(&node_id).filter(|own| own.endpoints.iter().any(|at| has_host(&at.host)));
-        if let Some(registered) = registered.filter(|_| !may_lack_records) {
+        let Some(registered) = registered else { return };
+        if may_lack_records {
+            warn!("no controller is available; waiting for one, because the logs may lack records");
+        } else {
             warn!(
                 "no controller is available; serving with the stored metadata of the cluster, and taking no records for replicated partitions"
             );

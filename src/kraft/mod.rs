@@ -45,7 +45,7 @@ pub use stored_log::StoredLog;
 use crate::client::Settings;
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
-use crate::wire::replica_logs::RetainedRecords;
+use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use arc_swap::ArcSwap;
 use controllers::ControllerChannel;
 use lifecycle::{DesiredState, Lifecycle};
@@ -78,7 +78,7 @@ pub struct MembershipConfig {
     pub incarnation: Uuid,
     /// The position up to which an earlier version has applied the metadata log, which it did not store.
     pub applied: Option<OffsetAndEpoch>,
-    /// Whether the logs may lack records that the previous process had written, because the machine has failed.
+    /// Whether the logs may lack records that the previous process had written, because the machine has failed or files were changed.
     pub may_lack_records: bool,
     /// The broker epoch of the previous process after a clean shutdown, which means that no acknowledged record is missing (KIP-966).
     pub previous_epoch: Option<BrokerEpoch>,
@@ -367,6 +367,20 @@ impl ClusterMembership {
     /// The epoch of this registration.
     pub fn epoch(&self) -> BrokerEpoch {
         self.0.epoch.borrow().expect("`join` returns after the registration")
+    }
+
+    /// The epoch with which the next process proves that nothing was lost, if this one stops cleanly. A broker that serves alone only has
+    /// the epoch of an earlier process, and passes it on only if it had such a proof itself.
+    pub fn epoch_for_next_start(&self) -> Option<BrokerEpoch> {
+        if self.state() != BrokerState::Alone {
+            return Some(self.epoch());
+        }
+        let (membership, image) = (self.membership(), self.image());
+        let registered = image.brokers.get(&membership.node_id)?;
+        let all_records = RetainedRecords { incarnation: registered.incarnation, topics: RetainedTopics::All };
+        let is_proven =
+            membership.previous_epoch == Some(registered.epoch) || membership.retained.as_ref() == Some(&all_records);
+        is_proven.then_some(registered.epoch)
     }
 
     /// The identity of this broker.

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{DeleteTopicsRequest, FindCoordinatorRequest, Grou
 use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
-use crate::support::cluster::CONTROLLER;
+use crate::support::cluster::{CONTROLLER, concurrently};
 use crate::support::nodes::{partitions, quick_cluster, wait_until_in_sync, write};
 use crate::support::process::run;
 use crate::support::raw::Client;
@@ -132,6 +132,28 @@ fn a_killed_replica_whose_new_folder_was_deleted_is_not_complete() {
     cluster.start_again(2);
     cluster.start_again(1);
     cluster.expect_records(&topic, &["first"]);
+}
+
+#[test]
+fn a_start_without_a_controller_does_not_make_a_replica_complete() {
+    let nodes = quick_cluster();
+    let [controller, brokers @ ..] = nodes.start([CONTROLLER, 1, 2, 3]);
+    let mut cluster = Cluster { controller, brokers };
+    let topic = cluster.create(&[]);
+    wait_until("the checkpoint lists the new topic", || cluster.is_in_checkpoint(3, &topic));
+    cluster.controller.kill();
+    cluster.brokers.iter_mut().for_each(Broker::kill);
+    let [intact, unproven, emptied] = cluster.brokers;
+    fs::remove_file(unproven.data().join("klamm.registration")).unwrap();
+    fs::remove_dir_all(emptied.data().join(format!("{}-0", topic.name.as_str()))).unwrap();
+    let emptied = nodes.node(3).in_directory(emptied.into_directory()).spawn();
+    let has_epoch = concurrently([intact, unproven], |mut broker| {
+        broker.restart();
+        broker.stop();
+        !fs::read_to_string(broker.data().join(".kafka_cleanshutdown")).unwrap().contains("-1")
+    });
+    assert_eq!(has_epoch, [true, false]);
+    wait_until("the broker without a folder waits", || emptied.log().contains("because the logs may lack records"));
 }
 
 #[test]
