@@ -46,6 +46,13 @@ pub(super) enum Rejection {
     )]
     Recovered(BrokerId),
     #[error(
+        "this node's metadata log comes from `klamm cluster recover`, and the cluster was recovered later without it (reported by node \
+         {0}). If both recoveries followed the same failure, its partitions must not join that cluster: they could replace newer \
+         records. See \"Two nodes were recovered\" in docs/recovery.md. If the later one continued this node's cluster, see \"Two \
+         disks are lost\""
+    )]
+    RecoveredLater(BrokerId),
+    #[error(
         "this node lacks metadata that it had acknowledged, as it does after a restore from a backup, so it could vote twice. \
          {START_AGAIN}"
     )]
@@ -55,7 +62,13 @@ pub(super) enum Rejection {
 impl Rejection {
     /// Whether the rejected node must stop.
     pub(super) fn is_final(&self) -> bool {
-        matches!(self, Rejection::Duplicate { .. } | Rejection::Replaced(_) | Rejection::Recovered(_))
+        matches!(
+            self,
+            Rejection::Duplicate { .. }
+                | Rejection::Replaced(_)
+                | Rejection::Recovered(_)
+                | Rejection::RecoveredLater(_)
+        )
     }
 }
 
@@ -71,8 +84,11 @@ impl Node {
         let have_logs =
             cluster.is_some() && log.last.is_some() && !matches!(request, Request::Join { has_log: false, .. });
         if have_logs && *recovered_at != log.recovered_at {
-            let is_older = *recovered_at < log.recovered_at;
-            return Err(if is_older { Rejection::Recovered(id) } else { Rejection::NotRecovered(id) });
+            return Err(match *recovered_at {
+                time if time > log.recovered_at => Rejection::NotRecovered(id),
+                0 => Rejection::Recovered(id),
+                _ => Rejection::RecoveredLater(id),
+            });
         }
         let is_for_any = is_status || matches!(request, Request::Join { .. });
         if directory.map_or(!is_for_any, |directory| directory.0 != self.voter.directory_id) {

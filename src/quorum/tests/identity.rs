@@ -280,6 +280,10 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
         assert!(reason.contains("has continued this cluster twice") && reason.contains(&address(later)), "{reason}");
         assert!(timeout(TIMEOUT * 5, second.fatal()).await.is_err());
         assert_eq!((first.image(), second.image()), (of_first, of_second));
+        // A controller that has joined the earlier cluster calls the others by itself.
+        let header = first.0.node.peers.header(crate::quorum::messages::Request::Status);
+        let advice = second.0.node.check_header(&header).await.unwrap_err();
+        assert!(advice.is_final() && advice.to_string().contains("its partitions must not join"), "{advice}");
         network.finish().await;
     }
 }
