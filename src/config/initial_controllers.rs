@@ -39,34 +39,75 @@ pub(super) fn apply(settings: Settings, list: &str) -> Result<Settings, Error> {
 /// Completes the settings with the options in `STORAGE_FORMAT_ARGS` that say who founds the cluster. Other options cause a warning.
 ///
 /// # Errors
-/// The list of controllers is missing or has another form.
+/// The list of controllers is missing or has another form, or the options contradict each other.
 pub(super) fn apply_format_arguments(
     mut settings: Settings,
     arguments: &str,
     warnings: &mut Vec<Warning>,
 ) -> Result<Settings, Error> {
     let place = || Place::Variable(FORMAT_VARIABLE.into());
-    let mut words = arguments.split_whitespace();
+    let refuse = |message: &str| Error::At { place: place(), message: message.into() };
+    let mut words = split_words(arguments).into_iter().peekable();
+    let mut has_founders = false;
     while let Some(word) = words.next() {
-        let (option, value) = word.split_once('=').map_or((word, None), |(option, value)| (option, Some(value)));
+        let (option, attached) = split_option(&word);
+        let mut values: Vec<String> = attached.map(str::to_owned).into_iter().collect();
+        values.extend(std::iter::from_fn(|| words.next_if(|word| !word.starts_with('-'))));
         match option {
+            "--initial-controllers" | "-I" | "--standalone" | "-s" | "--no-initial-controllers" | "-N"
+                if has_founders =>
+            {
+                return Err(refuse("use only one of --initial-controllers, --standalone and --no-initial-controllers"));
+            }
             "--initial-controllers" | "-I" => {
-                let missing = || Error::At { place: place(), message: format!("{option} needs a list of controllers") };
-                let list = value.or_else(|| words.next()).ok_or_else(missing)?;
-                settings = apply_list(settings, list.trim_matches(['"', '\'']), place())?;
+                // A part of the list would found a smaller quorum, so blanks separate items too.
+                let list = values.join(",");
+                if list.trim_matches([',', ' ']).is_empty() {
+                    return Err(refuse("--initial-controllers needs a list of controllers"));
+                }
+                settings = apply_list(settings, &list.replace(char::is_whitespace, ","), place())?;
+            }
+            "--standalone" | "-s" | "--no-initial-controllers" | "-N" if !values.is_empty() => {
+                return Err(refuse(&format!("{option} takes no value")));
             }
             "--standalone" | "-s" => settings = found_alone(settings, place())?,
             "--no-initial-controllers" | "-N" => settings.only_joins |= settings.list(VOTERS).is_empty(),
-            "--ignore-formatted" | "-g" => {}
-            // Values are not shown, because they may contain passwords.
-            _ if option.starts_with('-') => {
-                let message = format!("{option} is ignored: run `klamm format` with it before the first start");
+            "--ignore-formatted" | "-g" => continue,
+            _ => {
+                // Values are not shown, because they may contain passwords.
+                let shown = if option.starts_with('-') { option } else { "a word that is no option" };
+                let message = format!("{shown} is ignored: run `klamm format` with it before the first start");
                 warnings.push(Warning { place: place(), message });
+                continue;
             }
-            _ => {}
         }
+        has_founders = true;
     }
     Ok(settings)
+}
+
+/// Splits a text at whitespace outside of quotes, and removes the quotes.
+fn split_words(text: &str) -> Vec<String> {
+    let mut words = vec![String::new()];
+    let mut quote = None;
+    for character in text.chars() {
+        match (quote, character) {
+            (None, '"' | '\'') => quote = Some(character),
+            (Some(opened), _) if opened == character => quote = None,
+            (None, _) if character.is_whitespace() => words.push(String::new()),
+            _ => words.last_mut().expect("there is a word").push(character),
+        }
+    }
+    words.retain(|word| !word.is_empty());
+    words
+}
+
+/// Splits `--name=VALUE`, `-n=VALUE` and `-nVALUE`. A word in quotes may also have a blank between the two.
+fn split_option(word: &str) -> (&str, Option<&str>) {
+    let is_separator = |character: char| character == '=' || character.is_whitespace();
+    let end =
+        if word.starts_with("--") { word.find(is_separator) } else { word.char_indices().nth(2).map(|(at, _)| at) };
+    end.map_or((word, None), |end| (&word[..end], Some(word[end..].trim_start_matches(is_separator))))
 }
 
 /// Makes this node the only initial voter, at the address that its controller advertises or listens on.
@@ -173,8 +214,19 @@ mod tests {
         assert_eq!(voters("-g --initial-controllers='1@a:9093:dir,2@b:9093:dir'"), ["a:9093", "b:9093"]);
         assert_eq!(voters("--standalone"), ["a:9093"]);
         assert_eq!(load("--no-initial-controllers").unwrap().controller.unwrap().bootstrap, ["b:9093"]);
-        assert!(load("--initial-controllers").unwrap_err().to_string().starts_with("STORAGE_FORMAT_ARGS: "));
-        let warnings = format!("{:?}", load("--add-scram SCRAM-SHA-256=[name=a,password=sesame]").unwrap().warnings);
+        for list in [
+            "-I \"1@a:9093:d, 2@b:9093:d\"",
+            "-I 1@a:9093 2@b:9093 -g",
+            "-I1@a:9093,\n2@b:9093",
+            "'-I 1@a:9093 2@b:9093'",
+        ] {
+            assert_eq!(voters(list), ["a:9093", "b:9093"], "{list}");
+        }
+        for wrong in ["--initial-controllers", "-I ''", "--standalone=false", "-N -s", "-s -I 1@a:9093,2@b:9093"] {
+            assert!(load(wrong).unwrap_err().to_string().starts_with("STORAGE_FORMAT_ARGS: "), "{wrong}");
+        }
+        let warnings =
+            format!("{:?}", load("--add-scram 'SCRAM-SHA-256=[name=a,password=a --sesame]'").unwrap().warnings);
         assert!(warnings.contains("--add-scram is ignored") && !warnings.contains("sesame"), "{warnings}");
     }
 
