@@ -37,12 +37,22 @@ impl SessionWait {
 
     /// Waits for the missing bytes after the partitions were read and had `found_bytes`, or until the deadline.
     pub async fn wait_for_rest(&self, found_bytes: u64, deadline: Instant) {
+        let _waiting = Waiting(self);
         self.marks.missing.wait_for_rest(found_bytes, deadline).await;
     }
 
     /// Ends the last round of a fetch.
     pub fn end_fetch(&self) {
         self.marks.missing.set(0);
+    }
+}
+
+/// Ends the count of missing bytes with the wait, also if the fetch is cancelled because its client has gone.
+struct Waiting<'a>(&'a SessionWait);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.end_fetch();
     }
 }
 
@@ -80,6 +90,18 @@ mod tests {
         assert_eq!(session.begin_round(100), [7]);
         session.wait_for_rest(99, deadline).await;
         assert!(Instant::now() >= deadline);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn appends_do_not_keep_visiting_the_session_of_a_cancelled_fetch() {
+        let (mut session, waits) = (SessionWait::default(), Waits::default());
+        waits.watch(&session.marks, 7, Bound::HighWatermark);
+        session.begin_round(100);
+        let wait = session.wait_for_rest(0, Instant::now() + Duration::from_secs(5));
+        assert!(tokio::time::timeout(Duration::from_secs(1), wait).await.is_err());
+        waits.moved(|_| 1);
+        assert_eq!(waits.count(), 0);
+        assert_eq!(session.begin_round(100), [7]);
     }
 
     #[test]
