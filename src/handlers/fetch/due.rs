@@ -14,6 +14,8 @@ const FULL_PASS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a follower's session is read in full within `replica.lag.time.max.ms`, at least. The follower counts as caught up on an idle
 /// partition only as of the last read.
 const FULL_PASSES_PER_LAG: u32 = 10;
+/// A partition can be due for three reasons at once, and a list grows by doubling.
+const POSITIONS_PER_PARTITION_MAX: usize = 8;
 
 /// Everything besides a partition and the client's position that the result of a read depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +70,15 @@ impl Due {
         self.positions.retain(|at| *at < count);
         self.positions.sort_unstable_by_key(|at| (*at < start, *at));
         self.positions.dedup();
+    }
+
+    /// Frees memory that a session of `count` partitions cannot need. A request may name a partition any number of times.
+    pub(super) fn remove_repetitions(&mut self, count: usize) {
+        if self.positions.capacity() > POSITIONS_PER_PARTITION_MAX * count {
+            self.positions.sort_unstable();
+            self.positions.dedup();
+            self.positions.shrink_to_fit();
+        }
     }
 }
 

@@ -5,8 +5,9 @@
 //! * there are at most `max.incremental.fetch.session.cache.slots` sessions. If all slots are taken, a new session replaces one that
 //!   was not used for two minutes, or a smaller one that is at least two minutes old; otherwise the client gets no session. A follower's
 //!   session replaces any consumer's, and no consumer's replaces one that a follower uses;
-//! * all sessions together store at most a million partitions, whatever clients request. Beyond that, no new session is created, and
-//!   one that grows is removed: the client continues without a session, or with a new one;
+//! * all sessions together store at most a million partitions, whatever clients request. At that limit, sessions that were not used for
+//!   two minutes are removed. If that is not enough, no new session is created, and one that grows is removed: the client continues without
+//!   a session, or with a new one;
 //! * the epoch of a session determines which request is next. A request with another epoch is rejected.
 //!
 //! Source: `kafka.server.FetchSession`, `FetchManager`.
@@ -164,7 +165,7 @@ impl FetchSessions {
         session.advance(&request)?;
         session.update(request);
         let size_before = size.swap(session.partitions.len(), Ordering::Relaxed);
-        if session.partitions.len() > size_before && partition_count(&self.slots.lock()) > PARTITIONS_MAX {
+        if session.partitions.len() > size_before && !make_room_for_partitions(&mut self.slots.lock(), 0, now) {
             self.slots.lock().remove(&session.id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -197,7 +198,7 @@ impl FetchSessions {
     ) -> Context {
         let mut slots = self.slots.lock();
         let has_slot = slots.len() < self.slots_max || make_room(&mut slots, owner, partitions.len(), now);
-        if !has_slot || partition_count(&slots) + partitions.len() > PARTITIONS_MAX {
+        if !has_slot || !make_room_for_partitions(&mut slots, partitions.len(), now) {
             return Context::Sessionless(partitions);
         }
         let id = loop {
@@ -222,6 +223,15 @@ impl FetchSessions {
         slots.insert(id, Slot { session, size, owner, created: now, last_used: now });
         Context::Full(opened)
     }
+}
+
+/// Returns whether `more` partitions fit into the limit of all sessions. Removes the abandoned sessions if they do not.
+fn make_room_for_partitions(slots: &mut HashMap<i32, Slot>, more: usize, now: TimestampMs) -> bool {
+    if partition_count(slots) + more <= PARTITIONS_MAX {
+        return true;
+    }
+    slots.retain(|_, slot| now.0 - slot.last_used.0 <= REPLACEABLE_AFTER_MS);
+    partition_count(slots) + more <= PARTITIONS_MAX
 }
 
 fn partition_count(slots: &HashMap<i32, Slot>) -> usize {
@@ -270,6 +280,7 @@ impl Session {
         if self.size_max > SMALL_SESSION.max(2 * self.partitions.len()) {
             self.release_memory();
         }
+        self.due.remove_repetitions(self.partitions.len());
         self.start = if self.partitions.is_empty() { 0 } else { self.start % self.partitions.len() };
     }
 
@@ -380,6 +391,35 @@ mod tests {
         assert_eq!(open(request(follower, 1, 0, 0), Owner::Follower, later).await, Ok(follower));
         assert_eq!(open(request(0, EPOCH_INITIAL, 0, 9), Owner::Consumer, later).await, Ok(0));
         assert_ne!(open(request(0, EPOCH_INITIAL, 0, 9), Owner::Consumer, 2 * later).await, Ok(0), "it is unused");
+    }
+
+    #[tokio::test]
+    async fn a_session_keeps_no_memory_for_a_partition_that_a_request_repeats() {
+        let (sessions, now) = (FetchSessions::new(1), TimestampMs(0));
+        let id = sessions.open(request(0, EPOCH_INITIAL, 0, 2), Owner::Consumer, now).await.unwrap().session_id();
+        let mut repeating = request(id, 1, 1, 1);
+        repeating.topics[0].partitions = vec![repeating.topics[0].partitions[0]; 1000];
+        let context = sessions.open(repeating, Owner::Consumer, now).await.unwrap();
+        let positions = &context.due().unwrap().positions;
+        assert!(*positions == [1] && positions.capacity() < 100);
+    }
+
+    #[tokio::test]
+    async fn abandoned_sessions_do_not_keep_others_from_starting_or_growing() {
+        let sessions = FetchSessions::new(1000);
+        let start = async |at: i64| {
+            sessions.open(request(0, EPOCH_INITIAL, 0, 1), Owner::Consumer, TimestampMs(at)).await.unwrap().session_id()
+        };
+        let fill = |id: i32| sessions.slots.lock()[&id].size.store(PARTITIONS_MAX - 1, Ordering::Relaxed);
+        let later = REPLACEABLE_AFTER_MS + 1;
+        let abandoned = start(0).await;
+        let used = start(1).await;
+        fill(abandoned);
+        assert_eq!(start(later - 1).await, 0);
+        let next = start(later).await;
+        assert!(next != 0 && sessions.slots.lock().contains_key(&used));
+        fill(next);
+        assert!(sessions.open(request(used, 1, 1, 1), Owner::Consumer, TimestampMs(2 * later)).await.is_ok());
     }
 
     #[tokio::test]
