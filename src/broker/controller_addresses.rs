@@ -48,6 +48,7 @@ pub(super) async fn peer_settings(
     let state = stored_state(config);
     let has_joined = state.as_ref().is_some_and(|state| state.leader_epoch > 0);
     let formatted = state.and_then(|state| state.klamm).map(|owner| owner.initial_voters);
+    let is_formatted_to_found = formatted.as_ref().is_some_and(|voters| !voters.is_empty());
     let mut initial_voters =
         formatted.filter(|voters| !voters.is_empty() && !has_joined).unwrap_or_else(|| settings.voters.clone());
     for (id, address) in &mut initial_voters {
@@ -59,6 +60,7 @@ pub(super) async fn peer_settings(
         endpoints,
         initial_voters,
         bootstrap: settings.bootstrap.clone(),
+        awaits_bootstrap: settings.awaits_bootstrap && !is_formatted_to_found,
         joins_as_voter: settings.joins_as_voter || settings.voters.contains_key(&config.node_id),
         has_earlier_cluster: false,
         timeout: settings.quorum_timeout,

@@ -142,6 +142,7 @@ fn apply_list(mut settings: Settings, list: &str, place: Place) -> Result<Settin
     settings = settings.with_both_node_ids()?;
     let bootstrap = "controller.quorum.bootstrap.servers";
     settings.only_joins = !controllers.contains_key(&voters::node_id(&settings));
+    settings.is_only_founder = !settings.only_joins && controllers.len() == 1;
     let (name, items): (_, Vec<String>) = if !settings.only_joins {
         (VOTERS, controllers.iter().map(|(id, address)| format!("{id}@{address}")).collect())
     } else if settings.list(bootstrap).is_empty() {

@@ -29,6 +29,8 @@ pub struct ControllerConfig {
     pub voters: BTreeMap<BrokerId, String>,
     /// `controller.quorum.bootstrap.servers`, if it has several addresses or this node must join a cluster.
     pub bootstrap: Vec<String>,
+    /// Whether this node founds a cluster only if all of several bootstrap servers have reported that they have none.
+    pub awaits_bootstrap: bool,
     /// `controller.quorum.auto.join.enable`.
     pub joins_as_voter: bool,
     /// `controller.quorum.fetch.timeout.ms`.
@@ -100,6 +102,7 @@ pub(super) fn of_cluster(settings: &Settings, listeners: &[Listener]) -> Result<
         unclean_leader_election: settings.boolean("unclean.leader.election.enable"),
         voters: voters::voters(settings)?,
         bootstrap: voters::bootstrap(settings),
+        awaits_bootstrap: settings.is_only_founder && voters::bootstrap(settings).len() > 1,
         joins_as_voter: settings.boolean("controller.quorum.auto.join.enable"),
         quorum_timeout: settings.duration_or_zero("controller.quorum.fetch.timeout.ms").max(QUORUM_TIMEOUT_MIN),
         to_controllers,

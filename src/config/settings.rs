@@ -28,6 +28,8 @@ pub(super) struct Settings {
     implied: BTreeSet<&'static str>,
     /// Whether the node is known not to be an initial controller, so that even a single bootstrap server is another node.
     pub(super) only_joins: bool,
+    /// Whether a variable for the first start makes this node the only initial controller. It is still set after the loss of a disk.
+    pub(super) is_only_founder: bool,
     /// The login modules of listeners without a `sasl.jaas.config` of their own.
     pub(super) login_file: LoginFile,
 }

@@ -18,6 +18,11 @@ pub(super) const NO_FOUNDER: &str = "this node has no metadata yet, and joins th
     it is the first controller of a new cluster, put only its own address there, or run `klamm format --standalone` on an empty data \
     directory";
 
+/// The hint for a founder that [awaits](PeerSettings::awaits_bootstrap) its bootstrap servers.
+pub(super) const SILENT_BOOTSTRAP: &str = "this node has no metadata yet, and a controller in controller.quorum.bootstrap.servers that does \
+    not respond may belong to an existing cluster. Start all of them. To found a new cluster without them, run `klamm format --standalone` \
+    on an empty data directory";
+
 /// Logs why a node is waiting, once for each reason. Short waits are normal when a cluster starts.
 pub(super) struct Waiting {
     quiet_until: Instant,
@@ -59,6 +64,10 @@ pub async fn find_cluster_id(id: BrokerId, settings: &PeerSettings) -> Option<Cl
             ));
         } else if let Some(cluster) = clusters.first().copied().or(survey.statuses.first().map(|new| &new.cluster)) {
             return Some(cluster.clone());
+        } else if settings.awaits_bootstrap
+            && !settings.bootstrap.iter().all(|address| survey.without_cluster.contains(address))
+        {
+            waiting.report(SILENT_BOOTSTRAP.into());
         } else if settings.is_founder(id) {
             let has_none =
                 |(voter, address): (&BrokerId, &String)| *voter == id || survey.without_cluster.contains(address);

@@ -2,13 +2,15 @@
 //!
 //! Invariants:
 //! * only the initial voter with the lowest id founds a cluster, and only after *all* others have reported an empty log. Nodes that have
-//!   lost their disks therefore never found a second one. A single initial voter first asks its bootstrap servers;
+//!   lost their disks therefore never found a second one. A single initial voter first asks its bootstrap servers, and may
+//!   have to [wait for all of them](super::PeerSettings::awaits_bootstrap);
 //! * a process asks for a vote only until it has had one, so that a running voter can be removed.
 
-use super::discovery::{NO_FOUNDER, Waiting, ask_all, check_node_id};
+use super::discovery::{NO_FOUNDER, SILENT_BOOTSTRAP, Waiting, ask_all, check_node_id};
 use super::engine::{Voter, node_id};
 use super::messages::{Joined, Request, Status};
 use super::node::Node;
+use super::settings::FailureKind;
 use crate::types::BrokerId;
 use futures_util::StreamExt;
 use std::collections::BTreeMap;
@@ -74,10 +76,12 @@ impl Node {
         let known = others.flat_map(|id| self.peers.addresses.candidates(id));
         let mut responses = ask_all(settings, settings.other_addresses(own).cloned().chain(known).collect());
         let (mut new, mut has_cluster) = (BTreeMap::new(), false);
+        let mut is_any_silent = false;
         while let Some((address, response)) = responses.next().await {
             let status = match response {
                 Ok(status) => status,
                 Err(failure) => {
+                    is_any_silent |= failure.kind != FailureKind::WithoutCluster;
                     waiting.report(failure.reason);
                     continue;
                 }
@@ -100,6 +104,8 @@ impl Node {
             waiting.report("this node has no metadata yet, and needs an active controller. See docs/recovery.md if the majority is lost".into());
         } else if self.status().is_new && settings.initial_voters.is_empty() {
             waiting.report(NO_FOUNDER.into());
+        } else if self.status().is_new && settings.awaits_bootstrap && is_any_silent {
+            waiting.report(SILENT_BOOTSTRAP.into());
         } else if let Err(missing) = self.found_cluster(new).await {
             waiting.report(format!(
                 "this node has no metadata yet. It needs an active controller, or, in a new cluster, all initial voters; node \

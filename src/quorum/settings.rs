@@ -65,6 +65,8 @@ pub struct PeerSettings {
     pub initial_voters: BTreeMap<BrokerId, String>,
     /// Further addresses of controllers. Without any others, a node with an empty log founds a cluster alone.
     pub bootstrap: Vec<String>,
+    /// Whether the founder also needs the report of each address in `bootstrap` that it has no cluster.
+    pub awaits_bootstrap: bool,
     /// Whether this node asks to become a voter when it starts.
     pub joins_as_voter: bool,
     /// Whether the cluster exists already although the log is empty, so that nobody may found one: in a takeover from Apache Kafka, or

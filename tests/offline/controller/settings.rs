@@ -153,3 +153,22 @@ fn a_node_without_initial_controllers_waits_for_the_standalone_one() {
     let two = two.join().unwrap();
     write(&[&one, &two], &replicated(&[&two], 2), "in one cluster");
 }
+
+/// The variable stays set, so the first node cannot tell its first start from one with a new disk.
+#[test]
+fn a_node_that_is_standalone_by_a_variable_founds_no_cluster_while_a_bootstrap_server_is_silent() {
+    for cluster_id in [None, Some("ours")] {
+        let cluster = Cluster::dynamic().on_all(["controller.quorum.fetch.timeout.ms=500"]);
+        let spawn = |id, option: &str| {
+            let node = cluster.node(id).env("STORAGE_FORMAT_ARGS", option);
+            cluster_id.into_iter().fold(node, |node, cluster_id| node.env("CLUSTER_ID", cluster_id)).spawn()
+        };
+        let one = spawn(1, "--standalone");
+        let two = spawn(2, "--no-initial-controllers");
+        wait_until("node 1 waits", || one.log().contains("may belong to an existing cluster"));
+        let three = spawn(3, "--no-initial-controllers");
+        for node in [&one, &two, &three] {
+            wait_until("the node joins", || node.log().contains("listening; clients connect"));
+        }
+    }
+}
