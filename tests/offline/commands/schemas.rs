@@ -73,7 +73,8 @@ fn decoded_records_are_written_as_the_same_bytes_or_refused() {
     assert!(first.ends_with("\"value_schema_id\":42,\"value_schema_type\":\"Protobuf\"}\n"), "{first}");
     shell.output(&format!("klamm produce copy lines -J -s 42 {with} && klamm consume copy -e --raw | cmp - records"));
     shell.fails(&format!("sed 's/:7}}/:8}}/' lines | klamm produce edited -J -s 42 {with}"), 2, "would be lost");
-    let converted = shell.run(&format!("klamm produce other lines -J --schema {with}"));
+    shell.fails(&format!("tail -n 1 lines | klamm produce other -J --schema {with}"), 2, "would be lost");
+    let converted = shell.run(&format!("head -n 2 lines | klamm produce other -J --schema {with}"));
     assert_eq!((converted.code, converted.errors.matches("schema 42 to schema 43").count()), (Some(0), 1));
 }
 
