@@ -14,8 +14,6 @@ use std::io::Read;
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// The attribute of a batch in a transaction.
-
 #[test]
 fn paths_beyond_their_limits_are_refused() {
     let (broker, console) = start("");
