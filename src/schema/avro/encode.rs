@@ -16,6 +16,7 @@ use std::str::FromStr;
 
 /// Nested unions can need exponentially many attempts.
 const STEPS_MAX: usize = 10_000_000;
+const TOO_MANY_BRANCHES: &str = "too many branches of unions are possible: name them";
 const TRIAL_STEPS_MIN: usize = 100_000;
 const TRIAL_STEPS_PER_BYTE: usize = 256;
 /// Defaults can make a short input arbitrarily long.
@@ -139,7 +140,7 @@ impl Encoder<'_> {
             return Err(Mismatch::new(format!("the record would be longer than {OUTPUT_BYTES_MAX} bytes")));
         }
         if self.steps > STEPS_MAX {
-            return Err(Mismatch::new("too many branches of unions are possible: name them".into()));
+            return Err(Mismatch::new(TOO_MANY_BRANCHES.into()));
         }
         let expected = |wanted: &str| Mismatch::expected(wanted, json);
         match kind {
@@ -258,7 +259,7 @@ impl Encoder<'_> {
             self.long(at as i64);
             match self.branch(&branches[at], value) {
                 Ok(()) => return Ok(()),
-                Err(error) if self.steps > STEPS_MAX => return Err(error),
+                Err(_) if self.steps > STEPS_MAX => return Err(Mismatch::new(TOO_MANY_BRANCHES.into())),
                 Err(_) if matches!(branches[at], Type::Null) => {}
                 Err(error) => {
                     failures += 1;
