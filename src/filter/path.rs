@@ -11,8 +11,10 @@ use std::borrow::Cow;
 
 /// The length of a path or a condition.
 pub(super) const TEXT_BYTES_MAX: usize = 4096;
-/// A parsed document takes up to 32 times the memory of its text.
+/// Apart from its objects and arrays, a parsed document takes up to 32 times the memory of its text.
 const DOCUMENT_BYTES_MAX: usize = 16 << 20;
+/// Even the smallest object with a field takes about 650 bytes.
+const CONTAINERS_MAX: usize = 1_000_000;
 const STEPS_MIN: usize = 10_000;
 const STEPS_PER_BYTE: usize = 32;
 const STEPS_MAX: usize = 20_000_000;
@@ -38,11 +40,16 @@ impl Document {
     /// # Errors
     /// The value is JSON, but too large.
     pub fn parse(bytes: &[u8]) -> Result<Option<Document>, TooExpensive> {
-        if bytes.len() > DOCUMENT_BYTES_MAX {
+        if bytes.len() > DOCUMENT_BYTES_MAX || Document::has_too_many_containers(bytes) {
             return serde_json::from_slice::<serde::de::IgnoredAny>(bytes).map_or(Ok(None), |_| Err(TooExpensive));
         }
         let steps_max = (STEPS_MIN + STEPS_PER_BYTE * bytes.len()).min(STEPS_MAX);
         Ok(serde_json::from_slice(bytes).ok().map(|root| Document { root, steps_max }))
+    }
+
+    /// Whether JSON may have so many objects and arrays that its tree would not fit into memory. Brackets in strings count too.
+    pub fn has_too_many_containers(bytes: &[u8]) -> bool {
+        bytes.len() > CONTAINERS_MAX && memchr::memchr2_iter(b'{', b'[', bytes).count() > CONTAINERS_MAX
     }
 }
 

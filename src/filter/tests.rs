@@ -173,6 +173,12 @@ fn a_trusted_expression_has_no_limit_of_size_or_work() {
     }
 }
 
+#[test]
+fn a_value_with_a_million_objects_is_not_parsed() {
+    let value = format!("[{}0]", "{},".repeat(1_000_000));
+    assert_eq!(try_matches("$[0]", &value), Err(TooExpensive));
+}
+
 fn json_list(text: &str, count: usize) -> String {
     Value::from(vec![text; count]).to_string()
 }

@@ -5,6 +5,7 @@
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::config::MaskedField;
+use crate::filter::Document;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
@@ -193,7 +194,6 @@ impl Presenter {
     /// Whether a value with a schema could have fields that the paths mean, but do not select.
     fn escapes_paths(&self, stored: &RecordView<'_>, value: &Field<'_>) -> bool {
         let Some(bytes) = value.bytes.as_deref() else { return false };
-        let parse = |json: &[u8]| serde_json::from_slice::<Value>(json).ok();
         let Some(encoding) = &value.encoding else {
             // Without an id in front, Avro and Protobuf can look like plain text.
             return Tagged::find(Part::Value, bytes, stored.headers).is_some() && parse(bytes).is_none();
@@ -216,7 +216,7 @@ impl Presenter {
         if paths.is_empty() {
             return None;
         }
-        let Ok(mut json) = serde_json::from_slice::<Value>(value) else {
+        let Some(mut json) = parse(value) else {
             let is_plain =
                 |letter: char| !matches!(letter, '{' | '[' | '<') && (letter.is_whitespace() || !letter.is_control());
             return (!std::str::from_utf8(value).is_ok_and(|text| text.chars().all(is_plain))).then(|| MASK.into());
@@ -246,6 +246,11 @@ impl Presenter {
         let headers: Vec<(&str, Option<&[u8]>)> = masked.iter().map(|(name, value)| (&**name, *value)).collect();
         Some(BatchBuilder::new(Offset::ZERO).append(TimestampMs(0), None, None, &headers).build().to_vec())
     }
+}
+
+/// `None` if the bytes are not JSON, or if their tree would take too much memory.
+fn parse(json: &[u8]) -> Option<Value> {
+    if Document::has_too_many_containers(json) { None } else { serde_json::from_slice(json).ok() }
 }
 
 fn mask_nodes(node: &mut Value, selected: &HashSet<*const Value>) {
@@ -291,6 +296,7 @@ mod tests {
         ] {
             assert_eq!(masked(&["$.pin"], value), MASK);
         }
+        assert!(masked(&["$.pin"], format!("[{}0]", "{},".repeat(1_000_000)).as_bytes()) == MASK);
         assert_eq!(masked(&["$.pin"], b"plain text\n"), "plain text\n");
     }
 }
