@@ -58,7 +58,10 @@ impl Uncommitted {
     ) -> Result<(), Error> {
         let starts = cluster.offsets([(partition.clone(), OffsetSpec::Start)], Isolation::ReadUncommitted).await?;
         let mut next = starts.get(partition).copied().unwrap_or(0);
-        while let Some((&from, _)) = letters.range(next..).next() {
+        let ends = cluster.offsets([(partition.clone(), OffsetSpec::End)], Isolation::ReadUncommitted).await?;
+        // In a topic that was created again, most offsets are beyond the end. Each would cost a request.
+        let end = ends.get(partition).copied().unwrap_or(i64::MAX);
+        while let Some((&from, _)) = letters.range(next..).next().filter(|(from, _)| **from < end) {
             let Some(chunk) = cluster.fetch_at(partition, from).await? else {
                 let Some(after) = from.checked_add(1) else { break };
                 next = after;
