@@ -200,8 +200,9 @@ impl<'a> Redrive<'a> {
                 {
                     let left = counted(total, "dead letter");
                     eprintln!(
-                        "klamm: {}: leaving {left} for a later run; create the topic again, or use --to",
-                        super::printable(&error)
+                        "klamm: topic {}: UNKNOWN_TOPIC_OR_PARTITION: leaving {left} for a later run; create the topic \
+                         again, or use --to",
+                        super::printable(&topic)
                     );
                     for source in sources.into_keys() {
                         self.missing.entry(source).or_default().insert(topic.clone());
