@@ -162,7 +162,12 @@ impl Builder {
         }
         let authority = self.secure()?;
         let text = if self.is_ephemeral { EPHEMERAL } else { "" };
-        let mut broker = Broker::start(BrokerConfig::parse("the broker's own settings", text, &self.flags)?).await?;
+        let mut config = BrokerConfig::parse("the broker's own settings", text, &self.flags)?;
+        if self.is_ephemeral {
+            // Only a standalone broker can be reset.
+            config.close_unprotected_controller();
+        }
+        let mut broker = Broker::start(config).await?;
         broker.temporary = data;
         if let Some(authority) = authority {
             let path = broker.config.data_dir.join("authority.pem");

@@ -7,6 +7,7 @@
 //!
 //! Source: `KafkaConfig.validateValues`, for `process.roles=broker,controller`.
 
+use super::broker::BrokerConfig;
 use super::cluster::{self, ClusterConfig};
 use super::error::Error;
 use super::listener::{HostPort, Listener};
@@ -67,6 +68,19 @@ pub(super) fn read(
         }
         (Err(error), _) => (None, closed(error.to_string())),
     })
+}
+
+impl BrokerConfig {
+    /// Makes the only controller a standalone broker if its listener is unprotected, whatever address the settings give it.
+    pub(crate) fn close_unprotected_controller(&mut self) {
+        let is_unprotected =
+            self.listeners.iter().any(|listener| listener.is_for_controllers && !is_protected(listener));
+        if is_unprotected && self.cluster.is_some() && !voters::has_others(&self.settings) {
+            self.listeners.retain(|listener| !listener.is_for_controllers);
+            self.cluster = None;
+            self.controller = None;
+        }
+    }
 }
 
 /// Whether the settings give the only controller an address for other machines.

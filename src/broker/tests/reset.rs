@@ -134,3 +134,17 @@ async fn only_ephemeral_brokers_can_be_reset_and_not_by_other_sites() {
     assert_eq!(offset_in(&broker, "t").await, (NONE, 0));
     broker.shutdown().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_temporary_broker_with_the_voter_of_a_compose_file_can_be_reset() {
+    let builder = Broker::builder()
+        .ephemeral()
+        .listen("PLAINTEXT://0.0.0.0:0,CONTROLLER://:0")
+        .advertise("127.0.0.1")
+        .setting("controller.listener.names", "CONTROLLER")
+        .setting("controller.quorum.voters", "1@kafka.invalid:9093");
+    let broker = builder.topic("orders", 1).start().await.unwrap();
+    assert_eq!(broker.bound().len(), 1, "the controller's listener is closed");
+    broker.reset().await.unwrap();
+    broker.shutdown().await.unwrap();
+}
