@@ -272,6 +272,7 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
         sleep(TIMEOUT * 5).await;
         assert!(first.is_active());
         let of_first = first.image();
+        let header = first.0.node.peers.header(crate::quorum::messages::Request::Status);
         let second = network.start(later, network.settings(later, &A)).await;
         let of_second = second.image();
         assert!(of_first.position.epoch.0.abs_diff(of_second.position.epoch.0) > 9000);
@@ -281,7 +282,6 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
         assert!(timeout(TIMEOUT * 5, second.fatal()).await.is_err());
         assert_eq!((first.image(), second.image()), (of_first, of_second));
         // A controller that has joined the earlier cluster calls the others by itself.
-        let header = first.0.node.peers.header(crate::quorum::messages::Request::Status);
         let advice = second.0.node.check_header(&header).await.unwrap_err();
         assert!(advice.is_final() && advice.to_string().contains("its partitions must not join"), "{advice}");
         network.finish().await;
