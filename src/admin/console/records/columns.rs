@@ -105,7 +105,9 @@ pub(super) fn offered(value: &[u8]) -> Vec<String> {
         }
     }
     let mut names = Vec::new();
-    add(&mut names, "", &serde_json::from_slice(value).unwrap_or_default());
+    if !Document::has_too_many_containers(value) {
+        add(&mut names, "", &serde_json::from_slice(value).unwrap_or_default());
+    }
     names
 }
 
@@ -113,6 +115,13 @@ pub(super) fn offered(value: &[u8]) -> Vec<String> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_value_with_a_million_objects_offers_no_columns() {
+        let value = |count: usize| format!(r#"{{"a":[{}0]}}"#, "{},".repeat(count));
+        assert_eq!(offered(value(1).as_bytes()), ["a"]);
+        assert!(offered(value(1_000_000).as_bytes()).is_empty());
+    }
 
     #[test]
     fn columns_are_names_of_fields_or_paths() {
