@@ -3,6 +3,8 @@
 //! Invariants:
 //! * a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` demands;
 //! * a fetch names the leader epoch of the last record. Later epochs without records are no divergence; the next append drops them;
+//! * a response with a batch of a later epoch than the fetch is dropped. The leader was replaced, and may have truncated and refilled its
+//!   file while it sent it. Records of both branches would then end in the new epoch, where no leader finds a divergence (KAFKA-18723);
 //! * outside the ISR, a log whose records were all deleted names its last epoch too. So the leader finds a divergence before it counts the
 //!   fetch, and the follower does not start again at a lower offset while it joins the ISR. If it knows no epoch, it first asks for the
 //!   leader's log start (`matching`).
@@ -59,6 +61,18 @@ impl FetchedRecords<'_> {
         }
         false
     }
+
+    /// Whether a batch was written in a later leader epoch than this one.
+    fn has_epoch_after(&self, epoch: LeaderEpoch) -> bool {
+        let mut records = self.records;
+        while let Ok(batch) = BatchView::parse(records) {
+            if batch.info().leader_epoch > epoch {
+                return true;
+            }
+            records = &records[batch.bytes().len()..];
+        }
+        false
+    }
 }
 
 /// How the records in a response continue the log of a follower.
@@ -72,6 +86,8 @@ pub enum Continuation {
     NewStart(Offset),
     /// They cannot be appended. The log needs this truncation, and another fetch.
     Refetch(Truncation),
+    /// Some are from a later leader epoch than the fetch. None can be appended.
+    LaterEpoch,
 }
 
 impl Partition {
@@ -120,6 +136,9 @@ impl Partition {
         let Ok(first) = BatchView::parse(fetched.records).map(|batch| *batch.info()) else {
             return Continuation::Direct;
         };
+        if fetched.has_epoch_after(epoch) {
+            return Continuation::LaterEpoch;
+        }
         // The append rejects a batch that lies below the end, or has an invalid offset.
         if (Offset::ZERO..end).contains(&first.base_offset) && end < first.next_offset() {
             return if end <= leader_start.max(positions.log_start) {

@@ -34,6 +34,10 @@ pub(super) enum Cause {
         "the log has records of a later leader epoch than the metadata; the controllers may have an older metadata log"
     )]
     LaterEpoch,
+    #[error(
+        "the leader sent records of a later leader epoch than its own; it was replaced, or the controllers have an older metadata log"
+    )]
+    LaterBatch,
 }
 
 impl Cause {

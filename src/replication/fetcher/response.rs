@@ -121,6 +121,7 @@ impl Fetcher {
                         work.after_truncation.push(fetched);
                     }
                     Continuation::Refetch(truncation) => work.truncations.push(fetched.truncation(truncation)),
+                    Continuation::LaterEpoch => self.stall(partition, Cause::LaterBatch),
                 }
             }
         }
