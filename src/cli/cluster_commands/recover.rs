@@ -28,6 +28,9 @@ pub(super) struct Arguments {
     /// Find the data directory in this configuration file, klamm.toml or server.properties.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Continue from a restored metadata log, even if this node is its only voter already.
+    #[arg(long)]
+    restored: bool,
     #[command(flatten)]
     confirmation: Confirmation,
 }
@@ -48,11 +51,15 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         return Err(failed(path)("meta.properties is missing or damaged; start the node once, which restores it"));
     };
     let identity = QuorumConfig { node_id, cluster_id, directory_id: directory_id.0, disk: Disk::system() };
-    if Quorum::read_voters(&folder, &identity).is_ok_and(|voters| voters == [node_id]) {
-        println!("node {node_id} is the only voter already");
+    let is_only_voter = Quorum::read_voters(&folder, &identity).is_ok_and(|voters| voters == [node_id]);
+    if is_only_voter && !arguments.restored {
+        println!("node {node_id} is the only voter already. If its metadata log comes from a backup, add --restored");
         return Ok(ExitCode::SUCCESS);
     }
     let recovery = Recovery::read(&folder, identity).map_err(failed(path))?;
+    if is_only_voter {
+        return continue_restored(recovery, arguments, path);
+    }
     let preview = preview(node_id, &recovery.other_voters(), &recovery.losses());
     if arguments.confirmation.confirm(&preview, "Are the other voters lost permanently?")? {
         recovery.apply(Clock::system().now()).map_err(failed(path))?;
@@ -61,6 +68,22 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
              the folder __cluster_metadata-0 out of its data directory; the others start with empty ones"
         );
         println!("{}", super::elect::AFTER_LOSS);
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Skips the leader epochs and producer ids that the lost part of the log may have given out, and that the partitions still contain.
+fn continue_restored(recovery: Recovery, arguments: &Arguments, path: &Path) -> Result<ExitCode, Failure> {
+    let preview = format!(
+        "This gives up the changes of topics, settings, ACLs and users after offset {} of the metadata log, where this copy ends.\n\
+         Brokers with newer metadata stop until you remove it (docs/cluster.md).",
+        recovery.losses().log_end
+    );
+    if arguments.confirmation.confirm(&preview, "Is the newer metadata log lost permanently?")? {
+        recovery.apply(Clock::system().now()).map_err(failed(path))?;
+        println!(
+            "the metadata log continues with new leader epochs and producer ids. Start the controller, then the brokers"
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

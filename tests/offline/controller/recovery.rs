@@ -67,6 +67,26 @@ fn expect_records(nodes: &[&Broker], topic: &Topic, earlier: &[&str]) {
 }
 
 #[test]
+fn the_only_voter_skips_leader_epochs_each_time_that_it_is_declared_restored() {
+    let site = new_site();
+    let ([one, two, three], topic) = found(&site);
+    let data = two.data();
+    let [_, survivor, _] = [one, two, three].map(Broker::into_directory);
+    let recover = |more: &[&str]| klamm(&[&["cluster", "recover", "--data-dir", text(&data)][..], more].concat());
+    recover(&["--yes"]).expect_success("recover");
+    assert!(recover(&["--yes"]).expect_success("recover").contains("add --restored"));
+    assert_eq!(recover(&["--restored"]).code, Some(2), "it asks first");
+    for _ in 0..2 {
+        recover(&["--restored", "--yes"]).expect_success("recover");
+    }
+    let [two] = start_in(&site, [(2, survivor)]);
+    let epochs: Vec<i32> =
+        partitions(&mut Client::connect(two.address()), &topic).iter().map(|one| one.leader_epoch).collect();
+    // The second of three voters skips 20,000 epochs, and an only one 10,000.
+    assert!(!epochs.is_empty() && epochs.iter().all(|epoch| (40_000..41_000).contains(epoch)), "{epochs:?}");
+}
+
+#[test]
 fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     let site = new_site();
     let ([one, two, three], topic) = found(&site);
