@@ -12,7 +12,7 @@ use super::refusal::Refusal;
 use crate::client::topic_name;
 use crate::controller::{Decision, check_assignment};
 use crate::metadata::records::LeaderRecoveryState;
-use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
+use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
 use crate::types::{BrokerId, PartitionIndex};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -98,8 +98,7 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
     let replicas: Vec<_> = partition.replicas.iter().filter(is_original).copied().collect();
     let mut isr: Vec<_> = partition.isr.iter().filter(is_original).copied().collect();
     let election = changes.election(topic);
-    // The election below takes a member of the new ISR, so it would count as clean.
-    let recovery = isr.is_empty().then_some(LeaderRecoveryState::Recovering);
+    let mut recovery = None;
     if isr.is_empty() {
         // Only new replicas are in sync. An old one would lose records.
         if election != Election::Unclean {
@@ -109,12 +108,23 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
             );
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
         }
-        isr.extend(replicas.first());
+        if !can_compare_logs(changes, &replicas) {
+            let eligible = replicas.iter().find(|id| partition.placement.eligible.contains(id));
+            isr.extend(eligible.or(replicas.first()));
+            // The election below takes a member of the new ISR, so it would count as clean.
+            recovery = Some(LeaderRecoveryState::Recovering);
+        }
     }
     let (isr, replicas, adding, removing) = (Some(isr), Some(replicas), Some(Vec::new()), Some(Vec::new()));
     let change = PartitionChange { isr, replicas, adding, removing, recovery, election, ..PartitionChange::default() };
     changes.change(topic, index, &change);
     Ok(())
+}
+
+/// Whether a partition with these replicas can be left with an empty ISR, so that the one with the best log is elected.
+fn can_compare_logs(changes: &Changes<'_>, replicas: &[BrokerId]) -> bool {
+    let reports_logs = |id: &BrokerId| changes.image().brokers.get(id).is_some_and(Broker::reports_logs);
+    changes.has_elr() && replicas.len() > 1 && replicas.iter().all(reports_logs)
 }
 
 fn is_in_progress(partition: &PartitionRegistration) -> bool {

@@ -121,6 +121,29 @@ fn among_logs_with_the_same_end_the_one_with_the_latest_start_wins() {
 }
 
 #[test]
+fn the_best_earlier_replica_leads_after_a_cancellation_with_none_of_them_in_sync() {
+    for min_insync_replicas in [1, 2] {
+        let cluster = Cluster::with_elr(4, min_insync_replicas);
+        let topic = TopicId(Uuid::nil());
+        let mut outage = Outage { cluster, topic, reported: ReportedLogs::default(), now: TimestampMs(0) };
+        (1..=4).for_each(|id| outage.restart(id, None));
+        let cluster = &mut outage.cluster;
+        outage.topic = cluster.create("a", &[&[1, 2]]);
+        cluster.allow_unclean_elections("a");
+        assert_eq!(reassignments::alter(cluster, Some(&[3, 4]), true), 0);
+        assert_eq!(cluster.alter_isr("a", &[1, 2, 3]), 0);
+        for id in [1, 2] {
+            cluster.fence(id);
+            cluster.beat(id, |request| request);
+        }
+        assert_eq!(reassignments::alter(cluster, None, true), 0);
+        assert_eq!(cluster.state("a").0, NO_LEADER);
+        assert_eq!(outage.report(&[outage.log(1, 0, 10), outage.log(2, 1, 110)]), 2);
+        assert_eq!(outage.is_unclean(), min_insync_replicas == 1);
+    }
+}
+
+#[test]
 fn a_replica_that_lost_nothing_leads_without_the_others() {
     let synced = |outage: &Outage| RetainedTopics::Synced([outage.topic].into());
     for retained in [|_: &Outage| RetainedTopics::All, synced] {

@@ -19,7 +19,7 @@ pub(super) fn request(
 }
 
 /// Returns the error code.
-fn alter(cluster: &mut Cluster, target: Option<&[i32]>, may_change_factor: bool) -> i16 {
+pub(super) fn alter(cluster: &mut Cluster, target: Option<&[i32]>, may_change_factor: bool) -> i16 {
     let request = request("a", target, may_change_factor);
     let decision = reassignment::decide(&cluster.image, &cluster.settings, &request);
     cluster.apply(decision)[0].partitions[0].error_code
