@@ -29,8 +29,8 @@ use tokio::time::{Instant, timeout};
 
 /// A length above this limit means that the peer is not a Kafka broker.
 const RESPONSE_BYTES_MAX: u32 = 1 << 30;
-/// The fraction of a login's lifetime after which the client logs in again.
-const LOGIN_RENEWAL: f64 = 0.85;
+/// The fraction of a login's lifetime after which the client logs in again. The broker closes the connection if a request is late.
+const LOGIN_RENEWAL: f64 = 0.5;
 /// The last versions that identify topics by name instead of by ID.
 const BY_NAME: [(ApiKey, i16); 4] =
     [(ApiKey::Produce, 12), (ApiKey::Fetch, 12), (ApiKey::OffsetCommit, 9), (ApiKey::OffsetFetch, 9)];
@@ -178,11 +178,11 @@ impl Connection {
     }
 
     async fn authenticate(&mut self, bytes: Vec<u8>, user: &str) -> Result<Bytes, Error> {
+        let sent_at = Instant::now();
         let response = self.exchange(|_| SaslAuthenticateRequest::default().with_auth_bytes(bytes.into())).await?;
         check(response.error_code, response.error_message.as_deref(), format!("login of {user} at {}", self.address))?;
         let lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|lifetime| *lifetime > 0);
-        self.login_due =
-            lifetime.map(|lifetime| Instant::now() + Duration::from_millis(lifetime).mul_f64(LOGIN_RENEWAL));
+        self.login_due = lifetime.map(|lifetime| sent_at + Duration::from_millis(lifetime).mul_f64(LOGIN_RENEWAL));
         Ok(response.auth_bytes)
     }
 
