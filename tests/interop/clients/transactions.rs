@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::process::{Child, Stdio};
+use std::time::Duration;
 
 use super::{CONSOLE_CONSUMER, CONSOLE_PRODUCER, TOPIC_COMMAND, new_topic, tool};
 use crate::external::commands::{PRODUCER_PERFORMANCE, TRANSACTIONS};
@@ -10,7 +11,10 @@ use crate::support::broker::Broker;
 use crate::support::directory::topic;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, batches, committed_values, fetch_request, the_partition};
-use crate::support::wait_until;
+use crate::support::{wait_until, wait_until_within};
+
+/// The time in which a Java program must show its first result on a busy machine.
+const JAVA_START: Duration = Duration::from_secs(60);
 
 const VERIFIABLE_PRODUCER: &str = "org.apache.kafka.tools.VerifiableProducer";
 const MESSAGE_COPIER: &str = "org.apache.kafka.tools.TransactionalMessageCopier";
@@ -113,7 +117,7 @@ fn the_message_copier_copies_each_message_once_despite_killed_copiers_and_broker
     for round in 1..=3 {
         let mut client = Client::connect(broker.address());
         let out = topic(&mut client, "out");
-        wait_until("it copies", || {
+        wait_until_within(JAVA_START, "it copies", || {
             let read = the_partition(client.call(&fetch_request(12, &out, &[(0, 0)]), 12), 12, &out);
             read.high_watermark > round * 1000
         });
@@ -159,7 +163,7 @@ fn kafka_streams_counts_and_joins_exactly_once_despite_kills() {
         let running = streams();
         let numbers = (half - 1) * EACH / 2..half * EACH / 2;
         write("words", numbers.flat_map(|n| (0..WORDS).map(move |word| format!("word {word}:{n}\n"))).collect());
-        wait_until("it counts", || {
+        wait_until_within(JAVA_START, "it counts", || {
             let ends = [0, 1].map(|partition| {
                 the_partition(client.call(&fetch_request(12, &counts, &[(partition, 0)]), 12), 12, &counts)
                     .high_watermark
