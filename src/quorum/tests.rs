@@ -149,8 +149,10 @@ async fn a_stale_decision_changes_nothing_and_may_be_decided_again() {
 async fn of_two_decisions_on_one_image_only_one_takes_effect() {
     let folder = tempfile::tempdir().unwrap();
     let quorum = open(folder.path()).await;
-    // Both pass the first check, so that the second one is rejected only at its place in the log.
-    let (first, second) = tokio::join!(propose(&quorum, vec![topic(1)]), propose(&quorum, vec![topic(1)]));
+    let decided_on = quorum.image().position.offset;
+    let proposal = || quorum.propose(change(decided_on, vec![topic(1)]));
+    // Unless the quorum's thread is very fast, both pass the first check, and the second one is rejected only at its place in the log.
+    let (first, second) = tokio::join!(proposal(), proposal());
     let stale = [&first, &second].into_iter().filter(|answer| **answer == Err(ProposeError::Stale)).count();
     assert_eq!((stale, names(&quorum)), (1, 1));
     quorum.shutdown().await;
