@@ -89,3 +89,34 @@ pub(super) fn assignment<'a>(
     bytes.put_i32(-1);
     bytes.into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::golden::{damage_checksum, hex};
+
+    #[test]
+    fn a_subscription_is_read_from_its_golden_bytes() {
+        let bytes = hex("0003 00000001 000174 0000000109 00000001 000174 00000001 00000007 00000004 000172");
+        let read = read_subscription(&bytes).unwrap();
+        assert_eq!(read.topics, BTreeSet::from([Arc::from("t")]));
+        assert_eq!(read.owned, [(Arc::from("t"), vec![7])]);
+        assert_eq!(read.rack.as_deref(), Some("r"));
+        let describe = |bytes: &[u8]| {
+            format!("{:?}", read_subscription(bytes).ok().map(|read| (read.topics, read.owned, read.rack)))
+        };
+        println!("CHECKSUM subscription {}", damage_checksum(&bytes, describe));
+    }
+
+    #[test]
+    fn an_assignment_has_its_golden_bytes() {
+        let bytes = assignment(&[0, 9], [("t", vec![7])].into_iter());
+        assert_eq!(bytes, hex("0003 00000001 000174 00000001 00000007 ffffffff"));
+        assert_eq!(read_assignment(&bytes), Ok((vec![(Arc::from("t"), vec![7])], false)));
+        let describe = |bytes: &[u8]| {
+            let names: Vec<String> = crate::wire::assigned_partitions(bytes).iter().map(ToString::to_string).collect();
+            format!("{:?} {names:?}", read_assignment(bytes).ok())
+        };
+        println!("CHECKSUM assignment {}", damage_checksum(&bytes, describe));
+    }
+}

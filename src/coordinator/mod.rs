@@ -25,6 +25,8 @@ mod error;
 mod expiry;
 mod expressions;
 mod fields;
+#[cfg(test)]
+mod golden;
 mod grace;
 mod group;
 mod group_shard;

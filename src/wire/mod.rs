@@ -19,6 +19,8 @@ mod definitions;
 pub mod error;
 pub mod fetch;
 mod frame;
+#[cfg(test)]
+pub(crate) mod golden;
 pub mod guard;
 pub mod header;
 mod malformed;

@@ -3,6 +3,7 @@
 use super::schema::{StateContent, StateRecord};
 use super::shard::ShareStates;
 use super::*;
+use crate::coordinator::golden::Golden;
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::shard::{LogRecord, Now, Shard};
 use crate::types::{ClusterId, TimestampMs, TopicId};
@@ -69,6 +70,31 @@ fn a_key_is_parsed_from_its_text() {
     for text in ["", "g", "g:3", "g:topic:3", ":AAAAAAAAAAAAAAAAAAAABw:3", "g:AAAAAAAAAAAAAAAAAAAABw:x"] {
         assert_eq!(ShareKey::parse(text), None, "{text}");
     }
+}
+
+#[test]
+fn states_have_their_golden_bytes() {
+    let mut golden = Golden::new(StateRecord::read);
+    let record = |content| StateRecord { key: key(), content };
+    let snapshot_key = "0000 0003613a62 00000000000000000000000000000007 00000003";
+    let update_key = "0001 0003613a62 00000000000000000000000000000007 00000003";
+    golden.assert_written(record(StateContent::Deletion), snapshot_key, "");
+    golden.assert_read(record(StateContent::Deletion), update_key, "");
+
+    let mut ranges = vec![state_range(6, 7, 0, 2).unwrap()];
+    ranges[0].1.backoff_ends = Some(TimestampMs(10));
+    let state = ShareState { finished: 11, log_epoch: Some(LeaderEpoch(3)), ..change(4, 5, ranges) };
+    let snapshot =
+        StateContent::Snapshot { snapshot_epoch: 2, created_at: TimestampMs(8), written_at: TimestampMs(9), state };
+    let head = "0000 00000002 00000001 00000004 0000000000000005 0000000000000008 0000000000000009";
+    let ranges = "02 0000000000000006 0000000000000007 00 0002 00";
+    let tags = "02 00 04 0000000b 904e 0c 00000003 000000000000000a";
+    golden.assert_written(record(snapshot), snapshot_key, &format!("{head} {ranges} {tags}"));
+
+    let change = ShareState { state_epoch: -1, start: None, finished: -1, ..change(4, 0, Vec::new()) };
+    let update = StateContent::Update { snapshot_epoch: 2, change };
+    golden.assert_written(record(update), update_key, "0000 00000002 00000004 ffffffffffffffff 01 00");
+    println!("CHECKSUM states {}", golden.checksum);
 }
 
 #[test]

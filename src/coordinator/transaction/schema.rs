@@ -154,7 +154,58 @@ fn read_value(mut value: &[u8]) -> Result<Transaction, MalformedRecord> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::coordinator::golden::Golden;
     use crate::runtime::thread_time;
+
+    #[test]
+    fn transactions_have_their_golden_bytes() {
+        // No coordinator writes an empty transaction with partitions, but damage can produce one.
+        let mut golden = Golden::new(|key, value| {
+            let mut read = TransactionRecord::read(key, value);
+            if let Ok(Some(TransactionRecord { transaction: Some(transaction), .. })) = &mut read
+                && transaction.state == TransactionState::Empty
+            {
+                transaction.partitions.clear();
+            }
+            read
+        });
+        let key = "0000 000178";
+        let record = |transaction| TransactionRecord { id: "x".into(), transaction };
+        let partition =
+            |topic, index| TopicPartition { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(index) };
+        let empty = Transaction {
+            producer: ProducerIdAndEpoch { id: ProducerId(1), epoch: ProducerEpoch(2) },
+            last_epoch: ProducerEpoch::NONE,
+            previous_id: ProducerId::NONE,
+            next_id: ProducerId::NONE,
+            timeout_ms: 3,
+            state: TransactionState::Empty,
+            partitions: BTreeSet::new(),
+            started_at: TimestampMs(5),
+            updated_at: TimestampMs(6),
+            protocol: TransactionProtocol::V1,
+        };
+        let head = "0000000000000001 0002 00000003";
+        let times = "0000000000000006 0000000000000005";
+        golden.assert_written(record(None), key, "");
+        golden.assert_written(record(Some(empty.clone())), key, &format!("0001 {head} 00 00 {times} 00"));
+        let complete = Transaction { state: TransactionState::CompleteCommit, ..empty.clone() };
+        golden.assert_written(record(Some(complete)), key, &format!("0001 {head} 04 01 {times} 00"));
+        let partitions = [partition("t", 0), partition("t", 5), partition("u", 1)].into();
+        let ongoing = Transaction { state: TransactionState::Ongoing, partitions, ..empty };
+        let topics = "00000002 000174 00000002 00000000 00000005 000175 00000001 00000001";
+        golden.assert_read(record(Some(ongoing.clone())), key, &format!("0000 {head} 01 {topics} {times}"));
+        let tagged = Transaction {
+            previous_id: ProducerId(7),
+            next_id: ProducerId(8),
+            protocol: TransactionProtocol::V2,
+            ..ongoing
+        };
+        let topics = "03 0274 03 00000000 00000005 00 0275 02 00000001 00";
+        let tags = "03 00 08 0000000000000007 01 08 0000000000000008 02 02 0002";
+        golden.assert_written(record(Some(tagged)), key, &format!("0001 {head} 01 {topics} {times} {tags}"));
+        println!("CHECKSUM transactions {}", golden.checksum);
+    }
 
     #[test]
     fn transactions_survive_a_round_trip_and_truncated_ones_are_refused() {

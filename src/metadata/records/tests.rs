@@ -1,6 +1,7 @@
 use super::*;
 use crate::metadata::{Operation, PatternType, Permission, ResourceType, SecurityProtocol};
 use crate::record::{BatchView, DECOMPRESSED_BYTES_MAX};
+use crate::wire::golden::damage_checksum;
 use proptest::prelude::*;
 
 /// The log of one controller and two brokers of Apache Kafka 4.3, with 18 types of records.
@@ -130,6 +131,16 @@ fn a_record_of_wrong_length_is_an_error() {
     }
     // A topic whose name has 4 GiB.
     assert_eq!(MetadataRecord::decode(&[1, 2, 0, 0xff, 0xff, 0xff, 0xff, 0x0f]), Err(InvalidRecord::Malformed));
+}
+
+#[test]
+fn damaged_records_are_read_as_by_released_versions() {
+    let describe = |value: &[u8]| match MetadataRecord::decode(value) {
+        Ok(record) => format!("{:?}", record.encode(33)),
+        Err(error) => error.to_string(),
+    };
+    let checksums = kafka_samples().map(|(_, _, bytes)| damage_checksum(&bytes, describe));
+    println!("CHECKSUM metadata {}", checksums.fold(0, u32::wrapping_add));
 }
 
 fn any_record() -> impl Strategy<Value = MetadataRecord> {

@@ -1,6 +1,7 @@
 //! Compares the generated messages with the `kafka-protocol` crate, in the versions that both support.
 
 use super::field::{Field, Form};
+use crate::wire::golden::{damage_checksum, hex};
 use kafka_protocol::messages as of_crate;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, StrBytes};
 
@@ -125,6 +126,20 @@ fn requests_are_written_as_the_crate_reads_them() {
     for version in 8..=9 {
         assert_same::<_, of_crate::OffsetFetchRequest>(&several, version);
     }
+}
+
+#[test]
+fn damaged_responses_are_read_as_by_released_versions() {
+    let samples = [(1, "00000007 00000001 000167 0045"), (3, "00000007 02 0267 0045 026d 01050109 00")];
+    let checksums = samples.map(|(version, bytes)| {
+        damage_checksum(&hex(bytes), |mut unread| {
+            let mut written = Vec::new();
+            let Ok(response) = super::DeleteGroupsResponse::decode(&mut unread, version) else { return "error".into() };
+            response.encode(&mut written, version).unwrap();
+            format!("{written:?} {unread:?}")
+        })
+    });
+    println!("CHECKSUM messages {checksums:?}");
 }
 
 #[test]

@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("config", &[LOWEST]),
     ("record", &[LOWEST, &["config"]]),
     ("wire", &[LOWEST]),
-    ("metadata", &[LOWEST, &["config", "record"]]),
+    ("metadata", &[LOWEST, &["config", "record", "wire"]]),
     ("security", &[LOWEST, &["config", "metadata"]]),
     ("quota", &[LOWEST, &["runtime", "metadata"]]),
     ("net", &[LOWEST, &["runtime", "metrics", "config", "wire", "security"]]),

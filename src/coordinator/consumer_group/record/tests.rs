@@ -1,7 +1,14 @@
 use super::*;
+use crate::coordinator::golden::Golden;
+use crate::coordinator::schema::Record;
+use crate::coordinator::shard::LogRecord;
 use uuid::Uuid;
 
 const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(1, 2));
+
+fn in_group(record: ConsumerGroupRecord) -> Record {
+    Record::Consumer { group: "g".into(), record }
+}
 
 fn names(names: &[&str]) -> BTreeSet<Arc<str>> {
     names.iter().map(|name| Arc::from(*name)).collect()
@@ -73,47 +80,54 @@ fn values_have_the_same_bytes_as_in_kafka() {
         ),
         (ConsumerGroupRecord::Expression("x.*".into(), Some(resolved)), "00000202610000000000000006000000000000000700"),
     ];
-    for (record, expected) in cases {
+    let keys = [
+        "0003 000167",
+        "0003 000167",
+        "0005 000167 00016d",
+        "0005 000167 00016d",
+        "0006 000167",
+        "0007 000167 00016d",
+        "0008 000167 00016d",
+        "0010 000167 0003782e2a",
+    ];
+    let mut golden = Golden::new(Record::read);
+    for ((record, expected), key) in cases.into_iter().zip(keys) {
+        let record = in_group(record);
+        golden.assert_written(record.clone(), key, expected);
         let value = record.value().unwrap();
-        let text: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(text, expected, "{record:?}");
-        let mut key = Vec::new();
-        record.key(&"g".into(), &mut key);
-        let read = |value| ConsumerGroupRecord::read(i16::from_be_bytes([key[0], key[1]]), &key[2..], value);
-        assert_eq!(read(Some(&value)), Ok(Some(("g".into(), record.clone()))));
-        assert!(read(None).unwrap().unwrap().1.is_tombstone());
+        let read = |value| Record::read(&record.key(), value);
+        assert!(matches!(read(None), Ok(Some(Record::Consumer { record, .. })) if record.is_tombstone()));
         for length in 0..value.len() {
             assert!(read(Some(&value[..length])).is_err(), "{length} bytes of {record:?}");
         }
     }
+    golden.assert_written(in_group(ConsumerGroupRecord::Topics(true)), "0004 000167", "0000 01 00");
+    golden.assert_written(in_group(ConsumerGroupRecord::Topics(false)), "0004 000167", "");
+    println!("CHECKSUM consumer {}", golden.checksum);
 }
 
 #[test]
 fn values_of_older_versions_are_read() {
-    let key = |name: &[u8]| [&[0, 1, b'g', 0, 1], name].concat();
+    let key = |name: &[u8]| [&[0, 8, 0, 1, b'g', 0, 1], name].concat();
     // Kafka 4.1 does not store the epochs in which partitions were assigned.
     let value = "000000000005000000040002000000000000000100000000000000020200000001000100";
     let bytes: Vec<u8> =
         (0..value.len()).step_by(2).map(|at| u8::from_str_radix(&value[at..at + 2], 16).unwrap()).collect();
-    let Ok(Some((_, ConsumerGroupRecord::Current(_, Some(current))))) =
-        ConsumerGroupRecord::read(KEY_CURRENT, &key(b"m"), Some(&bytes))
+    let Ok(Some(Record::Consumer { record: ConsumerGroupRecord::Current(_, Some(current)), .. })) =
+        Record::read(&key(b"m"), Some(&bytes))
     else {
         panic!("it is read")
     };
     assert_eq!((current.assigned, current.revoking), (assigned(&[(1, 5)]), Assigned::new()));
-    assert_eq!(
-        ConsumerGroupRecord::read(KEY_TOPICS, &[0, 1, b'g'], Some(&[0, 0])),
-        Ok(Some(("g".into(), ConsumerGroupRecord::Topics(true))))
-    );
+    assert_eq!(Record::read(&[0, 4, 0, 1, b'g'], Some(&[0, 0])), Ok(Some(in_group(ConsumerGroupRecord::Topics(true)))));
 }
 
 /// Kafka 4.4 writes an empty expression, and a tagged field that says there is no classic member.
 #[test]
 fn an_empty_expression_written_by_kafka_means_none() {
     let value = b"\0\0\0\0\x02c\x03/h\x03\x02a\x02b\x01\0\0\0\x07\0\x01\0\x01\0";
-    let mut key = Vec::new();
-    ConsumerGroupRecord::Member("m".into(), None).key(&"g".into(), &mut key);
-    let read = ConsumerGroupRecord::read(KEY_MEMBER, &key[2..], Some(value));
+    let key = in_group(ConsumerGroupRecord::Member("m".into(), None)).key();
+    let read = Record::read(&key, Some(value));
     let expected = Subscription { instance: None, assignor: None, ..subscription() };
-    assert_eq!(read, Ok(Some(("g".into(), ConsumerGroupRecord::Member("m".into(), Some(Arc::new(expected)))))));
+    assert_eq!(read, Ok(Some(in_group(ConsumerGroupRecord::Member("m".into(), Some(Arc::new(expected)))))));
 }
