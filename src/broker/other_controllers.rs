@@ -1,8 +1,7 @@
 //! Connections of a controller to the others, with the TLS and the login of their listener. Messages of the quorum travel in envelopes.
 
-use crate::client::{Settings, check};
+use crate::client::{Connections, Settings, check};
 use crate::config::ControllerConfig;
-use crate::kraft::Connections;
 use crate::quorum::{Transport, without_cluster};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;

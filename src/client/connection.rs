@@ -10,14 +10,15 @@
 //! for each type of request and into each calling module.
 
 use super::settings::Login;
+use super::transport::{self, Header, RawRequest, RawResponse, common_version, versions_with_topic_names};
 use super::{Error, Settings, check, scram, text, tls};
 use crate::wire::{ApiKey, ErrorCode};
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kafka_protocol::error::ParseResponseErrorCode;
-use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest};
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes, VersionRange};
+use kafka_protocol::messages::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
+use kafka_protocol::protocol::{Message, Request, StrBytes, VersionRange};
 use std::collections::HashMap;
 use std::fmt;
 use std::marker::PhantomData;
@@ -31,9 +32,6 @@ use tokio::time::{Instant, timeout};
 const RESPONSE_BYTES_MAX: u32 = 1 << 30;
 /// The fraction of a login's lifetime after which the client logs in again. The broker closes the connection if a request is late.
 const LOGIN_RENEWAL: f64 = 0.5;
-/// The last versions that identify topics by name instead of by ID.
-const BY_NAME: [(ApiKey, i16); 4] =
-    [(ApiKey::Produce, 12), (ApiKey::Fetch, 12), (ApiKey::OffsetCommit, 9), (ApiKey::OffsetFetch, 9)];
 
 /// A TCP or TLS stream.
 trait Stream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {}
@@ -43,7 +41,7 @@ impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> Stream for T {}
 #[derive(Debug)]
 pub struct Connection {
     stream: BufReader<Box<dyn Stream>>,
-    address: String,
+    address: StrBytes,
     client_id: StrBytes,
     timeout: Duration,
     login: Option<Login>,
@@ -111,7 +109,7 @@ impl Connection {
     async fn begin(stream: Box<dyn Stream>, address: &str, settings: &Settings) -> Result<Connection, Error> {
         let mut connection = Connection {
             stream: BufReader::new(stream),
-            address: address.to_owned(),
+            address: text(address),
             client_id: text(&settings.client_id),
             timeout: settings.timeout,
             login: settings.protocol.has_login.then(|| settings.login.clone()),
@@ -180,7 +178,11 @@ impl Connection {
     async fn authenticate(&mut self, bytes: Vec<u8>, user: &str) -> Result<Bytes, Error> {
         let sent_at = Instant::now();
         let response = self.exchange(|_| SaslAuthenticateRequest::default().with_auth_bytes(bytes.into())).await?;
-        check(response.error_code, response.error_message.as_deref(), format!("login of {user} at {}", self.address))?;
+        check(
+            response.error_code,
+            response.error_message.as_deref(),
+            format!("login of {user} at {}", self.address()),
+        )?;
         let lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|lifetime| *lifetime > 0);
         self.login_due = lifetime.map(|lifetime| sent_at + Duration::from_millis(lifetime).mul_f64(LOGIN_RENEWAL));
         Ok(response.auth_bytes)
@@ -217,6 +219,19 @@ impl Connection {
         self.exchange(make).await
     }
 
+    /// Like [`ask`](Connection::ask), for a request of any type.
+    pub(super) async fn ask_raw(&mut self, request: RawRequest<'_>) -> Result<RawResponse, Error> {
+        if let Some(login) = self.renew_login() {
+            login.await?;
+        }
+        let theirs = self.versions.get(&request.api_key);
+        let version = common_version(request.api_key, request.versions, theirs, &self.address)?;
+        let header = self.next_header(version);
+        let correlation_id = header.correlation_id;
+        let frame = self.exchange_frames(request.encode(header)?).await?;
+        Ok(RawResponse { address: self.address.clone(), version, correlation_id, frame })
+    }
+
     /// Another login, if one is due.
     fn renew_login(&mut self) -> Option<BoxFuture<'_, Result<(), Error>>> {
         self.login_due.filter(|due| *due <= Instant::now())?;
@@ -250,19 +265,15 @@ impl Connection {
 
     /// The frame of the next request. It begins with room for its length.
     fn encode<R: Request>(&mut self, request: &R, version: i16) -> Result<(Sent<R>, BytesMut), Error> {
-        let id = self.next_id;
-        self.next_id = id.wrapping_add(1);
-        let header = RequestHeader::default()
-            .with_request_api_key(R::KEY)
-            .with_request_api_version(version)
-            .with_correlation_id(id)
-            .with_client_id(Some(self.client_id.clone()));
-        let mut frame = BytesMut::new();
-        frame.put_i32(0);
-        let encoded =
-            header.encode(&mut frame, R::header_version(version)).and_then(|()| request.encode(&mut frame, version));
-        encoded.map_err(|error| Error::Usage(format!("could not encode the request in version {version}: {error}")))?;
-        Ok((Sent { id, version, request: PhantomData }, frame))
+        let header = self.next_header(version);
+        let sent = Sent { id: header.correlation_id, version, request: PhantomData };
+        Ok((sent, transport::encode(request, header)?))
+    }
+
+    fn next_header(&mut self, version: i16) -> Header {
+        let correlation_id = self.next_id;
+        self.next_id = correlation_id.wrapping_add(1);
+        Header { version, correlation_id, client_id: self.client_id.clone() }
     }
 
     fn send_frame(&mut self, mut frame: BytesMut) -> BoxFuture<'_, Result<(), Error>> {
@@ -309,30 +320,17 @@ impl Connection {
     }
 
     fn decode<R: Request>(&self, sent: Sent<R>, frame: Bytes) -> Result<R::Response, Error> {
-        let mut body = self.response_body(frame, sent.id, R::Response::header_version(sent.version))?;
-        R::Response::decode(&mut body, sent.version).map_err(|error| self.unreadable(&error))
-    }
-
-    /// Checks and removes the header of the response to request `id`.
-    fn response_body(&self, mut frame: Bytes, id: i32, header_version: i16) -> Result<Bytes, Error> {
-        if frame.try_get_i32().map_err(|error| self.unreadable(&error))? != id {
-            return Err(self.unreadable(&"it belongs to another request"));
-        }
-        if header_version > 0 && frame.try_get_u8() != Ok(0) {
-            return Err(self.unreadable(&"its header has unknown fields"));
-        }
-        Ok(frame)
+        RawResponse { address: self.address.clone(), version: sent.version, correlation_id: sent.id, frame }
+            .decode::<R>()
     }
 
     /// The highest version of an API that both sides support.
     fn version(&self, key: i16, ours: VersionRange) -> Result<i16, Error> {
-        let unsupported = || Error::Unsupported { address: self.address.clone(), api: api_name(key) };
-        let theirs = self.versions.get(&key).ok_or_else(unsupported)?;
-        let by_name = BY_NAME.iter().find(|(api, _)| api.code() == key && self.topics_by == TopicsBy::Name);
-        let by_name = by_name.map_or(i16::MAX, |(_, version)| *version);
-        let version = ours.max.min(by_name).min(*theirs.end());
-        let is_common = version >= *theirs.start() && version >= ours.min;
-        if is_common { Ok(version) } else { Err(unsupported()) }
+        let ours = match self.topics_by {
+            TopicsBy::Name => versions_with_topic_names(key, ours),
+            TopicsBy::Id => ours,
+        };
+        common_version(key, ours, self.versions.get(&key), &self.address)
     }
 
     async fn read_frame(&mut self) -> std::io::Result<Bytes> {
@@ -356,14 +354,10 @@ impl Connection {
     }
 
     fn unreadable(&self, reason: &dyn fmt::Display) -> Error {
-        Error::Unreadable { address: self.address.clone(), reason: reason.to_string() }
+        Error::Unreadable { address: self.address.to_string(), reason: reason.to_string() }
     }
 
     fn unreachable(&self, reason: &str) -> Error {
-        Error::Unreachable { address: self.address.clone(), reason: reason.to_owned() }
+        Error::Unreachable { address: self.address.to_string(), reason: reason.to_owned() }
     }
-}
-
-fn api_name(key: i16) -> String {
-    kafka_protocol::messages::ApiKey::try_from(key).map_or_else(|()| key.to_string(), |api| format!("{api:?}"))
 }

@@ -114,6 +114,17 @@ impl Error {
             .into()
     }
 
+    /// The error for a partition that does not exist.
+    pub fn no_partition(topic: &str, partition: i32) -> Error {
+        let code = ErrorCode::UnknownTopicOrPartition.code();
+        Refused { what: format!("{topic}-{partition}"), code, message: None }.into()
+    }
+
+    /// The error for a broker that does not exist.
+    pub fn no_broker(broker: i32) -> Error {
+        Error::Usage(format!("the cluster has no broker {broker}"))
+    }
+
     /// Whether the error says that a partition has no leader.
     pub fn is_no_leader(&self) -> bool {
         self.code() == Some(ErrorCode::LeaderNotAvailable.code())

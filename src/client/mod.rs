@@ -1,5 +1,5 @@
-//! A client for Kafka's protocol. The command line uses it with clusters of Klamm and of Apache Kafka, and brokers use its connections for
-//! requests to other nodes.
+//! A client for Kafka's protocol. The command line uses it with clusters of Klamm and of Apache Kafka, and brokers use its router and
+//! connections for requests to themselves and to other nodes.
 //!
 //! Invariants:
 //! * a request is sent in the highest version that both sides support;
@@ -8,6 +8,8 @@
 
 mod cluster;
 mod connection;
+mod connections;
+mod discovery;
 mod epochs;
 mod error;
 mod groups;
@@ -18,13 +20,17 @@ mod producer;
 mod reader;
 mod registry_settings;
 mod replica_logs;
+mod router;
 mod scram;
 mod settings;
 mod single_records;
 mod tls;
+mod transport;
 
-pub use cluster::{Cluster, Destination, IfMissing, address};
+pub use cluster::Cluster;
 pub use connection::{Connection, Sent};
+pub use connections::{Connect, Connections};
+pub use discovery::IfMissing;
 pub use epochs::{epoch_end, epoch_end_request};
 pub use error::{DamagedBatch, Error, Refused, check};
 pub use groups::Committer;
@@ -33,9 +39,11 @@ pub use offsets::OffsetSpec;
 pub use producer::{Message, Producer};
 pub use reader::{Chunk, Reader};
 pub use replica_logs::LeaderlessPartition;
+pub use router::{Destination, Leaders, Router, Topology};
 pub use scram::salted_password;
 pub use settings::{Isolation, Settings, compression};
 pub use tls::encrypt_unchecked;
+pub use transport::{Header, RawRequest, RawResponse, Transport, common_version};
 
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
@@ -51,6 +59,11 @@ pub fn text(from: &str) -> StrBytes {
 /// Converts a topic name to the type of messages.
 pub fn topic_name(from: &str) -> TopicName {
     TopicName(text(from))
+}
+
+/// Formats an address as `HOST:PORT`, with an IPv6 address in brackets.
+pub fn address(host: &str, port: impl std::fmt::Display) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// The request that describes the metadata quorum.

@@ -93,24 +93,4 @@ impl Cluster {
         }
         Ok(found)
     }
-
-    /// The leaders of all partitions in the topics of `partitions`; −1 for none.
-    ///
-    /// # Errors
-    /// A topic does not exist.
-    pub async fn leaders(
-        &mut self,
-        partitions: impl Iterator<Item = &Partition>,
-    ) -> Result<HashMap<Partition, i32>, Error> {
-        let mut names: Vec<&str> = partitions.map(|(topic, _)| topic.as_str()).collect();
-        names.sort_unstable();
-        names.dedup();
-        let mut leaders: HashMap<Partition, i32> = HashMap::new();
-        for topic in self.metadata(Some(names)).await?.topics {
-            let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
-            check(topic.error_code, None, format!("topic {name}"))?;
-            leaders.extend(topic.partitions.iter().map(|p| ((name.clone(), p.partition_index), p.leader_id.0)));
-        }
-        Ok(leaders)
-    }
 }

@@ -8,8 +8,7 @@
 //! * a record with a key goes to the same partition as with the Java clients. Records without a key go to one partition with a leader,
 //!   which changes with each flush.
 
-use super::cluster::IfMissing;
-use super::{Cluster, Destination, Error, check, topic_name};
+use super::{Cluster, Connection, Destination, Error, IfMissing, check, topic_name};
 use crate::record::{BatchBuilder, HEADER_BYTES, partition_of};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::wire::ErrorCode;
@@ -51,6 +50,8 @@ pub struct Producer {
     keyless: usize,
     sent: u64,
     on_wait: fn(&Error),
+    /// The connections for `acks=0`, by broker. A broker reports an error only by closing one, which a pool would hide.
+    connections: BTreeMap<i32, Connection>,
 }
 
 /// A record to write.
@@ -87,6 +88,7 @@ impl Producer {
             keyless: 0,
             sent: 0,
             on_wait: |_| {},
+            connections: BTreeMap::new(),
         };
         producer.find_leaders(cluster).await?;
         producer.keyless = std::process::id() as usize % producer.leaders.len().max(1);
@@ -264,7 +266,12 @@ impl Producer {
                 .with_topic_data(vec![data]);
             if acks == 0 {
                 // With acks=0, brokers send no response.
-                let _sent = cluster.connection(leader).await?.send(|_| request).await?;
+                let mut connection = match self.connections.remove(&leader) {
+                    Some(connection) => connection,
+                    None => cluster.take_connection(leader).await?,
+                };
+                let _sent = connection.send(|_| request).await?;
+                self.connections.insert(leader, connection);
                 indexes.iter().for_each(|index| self.note_sent(unsent.remove(index)));
                 continue;
             }

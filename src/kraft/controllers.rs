@@ -9,8 +9,7 @@
 
 use super::OwnController;
 use super::active_controller::ActiveController;
-use super::connections::Connections;
-use crate::client::{Connection, Error, Settings};
+use crate::client::{Connection, Connections, Error, Settings};
 use crate::wire::ErrorCode;
 use futures_util::FutureExt;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
@@ -90,8 +89,8 @@ impl ControllerChannel {
 
     /// A channel for a broker that shares its process with one of the controllers.
     pub(super) fn to_own_controller(settings: Settings, own: OwnController) -> Arc<ControllerChannel> {
-        let active = own.active.clone();
-        Arc::new(ControllerChannel { connections: Connections::to_own_controller(settings, own), active })
+        let connections = Connections::new(settings).with_own_node(OwnController::ADDRESS, own.connect);
+        Arc::new(ControllerChannel { connections, active: own.active })
     }
 
     /// The active controller, if it is known.

@@ -5,9 +5,9 @@
 //!   while the disk is in trouble, a heartbeat that gets no response also goes to all configured controllers;
 //! * the last active broker never asks to be fenced for its disk, because it may still serve consumers.
 
-use super::connections::Connections;
 use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::{DiskReport, IsrExit, MembershipConfig};
+use crate::client::Connections;
 use crate::metadata::ClusterImage;
 use crate::runtime::DiskCondition;
 use crate::types::BrokerId;

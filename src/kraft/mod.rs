@@ -13,7 +13,6 @@
 //! Source: KIP-500, KIP-595, KIP-631; `BrokerServer`, `NodeToControllerChannelManager`.
 
 mod active_controller;
-mod connections;
 mod controllers;
 mod decisions;
 mod disk_report;
@@ -30,7 +29,6 @@ mod stored_log;
 mod tail;
 
 pub use active_controller::ActiveController;
-pub use connections::Connections;
 pub use controllers::{ControllerUnavailable, describe_controllers};
 pub use decisions::Requester;
 pub use disk_report::{DiskReport, IsrExit};
@@ -42,7 +40,7 @@ pub use refusal::{CLOSED_LISTENER, of_brokers as refusal_of_brokers, of_features
 pub use repeated_errors::RepeatedErrors;
 pub use stored_log::StoredLog;
 
-use crate::client::Settings;
+use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};

@@ -2,12 +2,11 @@
 //! the same requests as to any other controller, over connections that do not use the network.
 
 use super::active_controller::ActiveController;
-use crate::client::Error;
+use crate::client::Connect;
 use crate::metadata::Published;
 use crate::types::Offset;
+use std::fmt;
 use std::sync::Arc;
-use std::{fmt, io};
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
@@ -19,7 +18,7 @@ pub struct OwnController {
     /// The active controller, which may be another one.
     pub active: watch::Sender<Option<ActiveController>>,
     /// Opens a connection to it.
-    pub connect: Arc<dyn Fn() -> io::Result<TcpStream> + Send + Sync>,
+    pub connect: Connect,
 }
 
 impl fmt::Debug for OwnController {
@@ -42,9 +41,5 @@ impl OwnController {
             }
         });
         (seen, task.abort_handle())
-    }
-
-    pub(super) fn connect(&self, address: &str) -> Result<TcpStream, Error> {
-        (self.connect)().map_err(|error| Error::Unreachable { address: address.into(), reason: error.to_string() })
     }
 }

@@ -1,14 +1,20 @@
-//! Requests to the other brokers of the cluster.
+//! Connections to the other brokers of the cluster.
+//!
+//! Invariant: a name may lead to the wrong node for a while. Such a connection is closed, so that the name is resolved again.
 
 use super::ClusterMembership;
-use crate::client::{Connection, Error, address, topic_name};
+use crate::client::{Connection, Error, RawRequest, RawResponse, Transport, address, text, topic_name};
 use crate::metadata::Topic;
+use crate::metadata::records::resource_type;
 use crate::types::{BrokerId, Offset, PartitionIndex};
-use crate::wire::{ErrorCode, NONE, name_of};
+use crate::wire::{ApiKey, ErrorCode, NONE, name_of};
 use bytes::Bytes;
-use kafka_protocol::messages::ProduceRequest;
+use futures_util::future::BoxFuture;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{DescribeConfigsRequest, ProduceRequest};
 use kafka_protocol::protocol::Request;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 impl ClusterMembership {
@@ -35,12 +41,38 @@ impl ClusterMembership {
         Ok(address(&endpoint.host, endpoint.port))
     }
 
-    /// Opens a connection to another broker, on which requests name topics by their ids.
+    /// Opens a connection to another broker, on which requests name topics by their ids. If its address has a name, checks that no other
+    /// broker is there.
     ///
     /// # Errors
-    /// The broker is unreachable.
+    /// The broker is unreachable, or authentication failed.
     pub async fn connect(&self, broker: BrokerId, timeout: Duration) -> Result<Connection, Error> {
-        self.0.brokers.open_to(broker, &self.address_of(broker)?, timeout).await
+        let address = self.address_of(broker)?;
+        let mut connection = self.0.brokers.open(&address, timeout).await?;
+        connection.use_topic_ids();
+        if address.parse::<SocketAddr>().is_ok() || !connection.versions().contains_key(&ApiKey::DescribeConfigs.code())
+        {
+            return Ok(connection);
+        }
+        // A broker describes only its own settings. Without the permission for that, the connection stays unchecked.
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(resource_type::BROKER)
+            .with_resource_name(text(&broker.to_string()))
+            .with_configuration_keys(Some(vec![text("node.id")]));
+        let response = connection.ask(|_| DescribeConfigsRequest::default().with_resources(vec![resource])).await?;
+        if response.results.iter().any(|result| result.error_code == ErrorCode::InvalidRequest.code()) {
+            let reason = format!("another node than broker {broker} is there");
+            return Err(Error::Unreachable { address, reason });
+        }
+        Ok(connection)
+    }
+
+    /// An idle connection to another broker, or a new one.
+    async fn take_connection(&self, broker: BrokerId, timeout: Duration) -> Result<Connection, Error> {
+        match self.0.brokers.take(&self.address_of(broker)?, timeout) {
+            Some(connection) => Ok(connection),
+            None => Box::pin(self.connect(broker, timeout)).await,
+        }
     }
 
     /// Sends the request that `make` builds for the negotiated version to another broker.
@@ -54,7 +86,7 @@ impl ClusterMembership {
         make: impl FnOnce(i16) -> R,
     ) -> Result<R::Response, Error> {
         // Boxed to keep the tasks of all connections small.
-        Box::pin(self.0.brokers.send_to((broker, &self.address_of(broker)?), timeout, make)).await
+        Box::pin(async move { self.0.brokers.ask(self.take_connection(broker, timeout).await?, make).await }).await
     }
 
     /// Sends a batch to the leader of a partition, with `acks=all`. Returns the offset of its first record.
@@ -92,5 +124,19 @@ impl ClusterMembership {
             }
             code => Err(format!("broker {leader} returned {} {message}", name_of(code)).trim_end().to_owned()),
         }
+    }
+}
+
+impl Transport for ClusterMembership {
+    fn send<'a>(
+        &'a self,
+        broker: i32,
+        timeout: Duration,
+        request: RawRequest<'a>,
+    ) -> BoxFuture<'a, Result<RawResponse, Error>> {
+        Box::pin(async move {
+            let connection = self.take_connection(BrokerId(broker), timeout).await?;
+            self.0.brokers.ask_raw(connection, request).await
+        })
     }
 }
