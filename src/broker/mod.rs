@@ -163,7 +163,7 @@ impl Broker {
             _ => NodeRole::Broker,
         };
         let broker_config = partitions.subscribe_config();
-        let services = Arc::new(Services::new(config.clone(), clock, partitions.clone(), controller, role));
+        let services = Services::new(config.clone(), clock, partitions.clone(), controller, role);
         let (quotas, groups) = (services.quotas.clone(), services.groups.clone());
         let transactions = services.transactions.clone();
         match authority.member() {

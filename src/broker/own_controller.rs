@@ -30,8 +30,7 @@ impl OwnController {
     ) -> OwnController {
         let quorum = controller.quorum().expect("a controller has the metadata log").clone();
         let followed = partitions.subscribe_config();
-        let services =
-            Arc::new(Services::new(config.clone(), clock.clone(), partitions, controller, NodeRole::Controller));
+        let services = Services::new(config.clone(), clock.clone(), partitions, controller, NodeRole::Controller);
         let server = Server::new(services.clone(), followed, stop.clone());
         OwnController { quorum, services, server }
     }

@@ -7,6 +7,7 @@ mod faults;
 mod flush;
 mod jumps;
 mod reset;
+mod router;
 mod simulation;
 mod transactions;
 

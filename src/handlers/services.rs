@@ -6,6 +6,7 @@ use super::fetch::FetchSessions;
 use super::observers::Observers;
 use super::produce::{AppendSpeed, recompression_permits};
 use super::producer_ids::ProducerIds;
+use crate::client::Router;
 use crate::config::{BrokerConfig, QuotasConfig};
 use crate::controller::{Controller, Mode, NewTopic};
 use crate::coordinator::GroupCoordinator;
@@ -39,6 +40,8 @@ pub struct Services {
     pub partitions: Arc<PartitionManager>,
     /// Changes the metadata.
     pub controller: Arc<Controller>,
+    /// Sends requests to this broker, without ACLs, and to the others.
+    pub router: Router,
     /// The groups that this broker coordinates.
     pub groups: Arc<GroupCoordinator>,
     /// The transactions that this broker coordinates.
@@ -72,12 +75,13 @@ pub struct Services {
 
 impl Services {
     /// Creates the coordinators, quotas and other services of a broker.
-    pub fn new(
+    pub(super) fn with_router(
         config: Arc<BrokerConfig>,
         clock: Clock,
         partitions: Arc<PartitionManager>,
         controller: Arc<Controller>,
         role: NodeRole,
+        router: Router,
     ) -> Services {
         let sessions = FetchSessions::new(config.answers.fetch_sessions_max as usize);
         let groups =
@@ -99,6 +103,7 @@ impl Services {
             clock,
             partitions,
             controller,
+            router,
             groups,
             transactions: Arc::new(transactions),
             shares,

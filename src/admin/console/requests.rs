@@ -5,19 +5,16 @@
 
 use super::problem::Problem;
 use super::visit::Visit;
-use crate::client::text;
-use crate::handlers::{Call, Client, forward, is_forwarded, respond};
-use crate::runtime::Outgoing;
+use crate::client::Destination;
+use crate::handlers::Client;
 use crate::security::Authorizer;
 use crate::types::Offset;
-use crate::wire::{ErrorCode, NONE, name_of, parse_header};
+use crate::wire::{ErrorCode, NONE, name_of};
 use axum::http::StatusCode;
-use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::{RequestHeader, ResponseHeader};
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
+use kafka_protocol::protocol::Request;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// The client ID of the console's requests.
 pub(super) const CLIENT_ID: &str = "klamm-console";
@@ -34,27 +31,13 @@ pub(super) fn client(visit: &Visit) -> Client {
 }
 
 /// Handles a request that may change metadata, and returns the response as soon as pages show the change.
-pub(super) async fn send<R: Request>(visit: &Visit, version: i16, request: R) -> Result<R::Response, Problem> {
-    let failed = |error: &dyn std::fmt::Display| Problem::refused(format!("Could not make the change: {error}."));
-    let header = RequestHeader::default()
-        .with_request_api_key(R::KEY)
-        .with_request_api_version(version)
-        .with_client_id(Some(text(CLIENT_ID)));
-    let mut frame = BytesMut::new();
-    let encoded = header.encode(&mut frame, R::header_version(version));
-    encoded.and_then(|()| request.encode(&mut frame, version)).map_err(|error| failed(&error))?;
-    let (frame, client, services) = (frame.freeze(), client(visit), visit.services());
-    let (header, body) = parse_header(&frame).map_err(|error| failed(&error))?;
-    let (call, mut out) = (Call::new(&client, &header, Instant::now(), frame.len()), Outgoing::default());
-    let handled = match is_forwarded(services, &call, body) {
-        true => Box::pin(forward(services, &call, frame.clone(), &mut out)).await,
-        false => Box::pin(respond(services, &call, body, &mut out)).await,
-    };
-    handled.map_err(|error| failed(&error))?;
+pub(super) async fn send<R: Request + Send>(visit: &Visit, version: i16, request: R) -> Result<R::Response, Problem> {
+    // The handlers have their own deadlines.
+    let router = visit.services().router_for(client(visit), CLIENT_ID).with_timeout(Duration::MAX);
+    let response = router.ask_in_version(Destination::Controller, version, request).await;
+    let response = response.map_err(|error| Problem::refused(format!("Could not make the change: {error}.")))?;
     wait_until_applied(visit).await;
-    let mut response = Bytes::from(std::mem::take(&mut out.bytes)).slice(size_of::<i32>()..);
-    let header = ResponseHeader::decode(&mut response, R::Response::header_version(version));
-    header.and_then(|_| R::Response::decode(&mut response, version)).map_err(|error| failed(&error))
+    Ok(response)
 }
 
 async fn wait_until_applied(visit: &Visit) {

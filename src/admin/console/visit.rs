@@ -81,7 +81,7 @@ impl FromRequestParts<Arc<AdminState>> for Visit {
 }
 
 impl Visit {
-    pub(super) fn services(&self) -> &Services {
+    pub(super) fn services(&self) -> &Arc<Services> {
         &self.running.parts.services
     }
 

@@ -1,0 +1,166 @@
+//! The router of a broker. It finds destinations in the broker's metadata, and reaches this node in process and the others over TCP.
+//!
+//! Invariants:
+//! * finding a destination sends no request, does not wait and creates no topic;
+//! * requests to other brokers have this broker's login, whichever client the router is for;
+//! * this broker stands for the controller, because it forwards requests to it.
+
+use super::in_process::InProcess;
+use super::{Client, Services};
+use crate::client::{Destination, Error, Leaders, RawRequest, RawResponse, Refused, Router, Topology, Transport, text};
+use crate::config::BrokerConfig;
+use crate::controller::Controller;
+use crate::coordinator::OFFSETS_TOPIC;
+use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
+use crate::kraft::ClusterMembership;
+use crate::metadata::ClusterImage;
+use crate::partition::PartitionManager;
+use crate::runtime::Clock;
+use crate::security::Authorizer;
+use crate::types::PartitionIndex;
+use crate::wire::ErrorCode;
+use crate::wire::api::NodeRole;
+use arc_swap::ArcSwap;
+use futures_util::future::{BoxFuture, ready};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The default timeout of a broker's requests.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Services {
+    /// Creates the services of a broker, with a router that leads back to them.
+    pub fn new(
+        config: Arc<BrokerConfig>,
+        clock: Clock,
+        partitions: Arc<PartitionManager>,
+        controller: Arc<Controller>,
+        role: NodeRole,
+    ) -> Arc<Services> {
+        Arc::new_cyclic(|services| {
+            let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+            let client = Client::new(listener(&config), peer, Arc::new(Authorizer::off()));
+            let client_id = text(&format!("broker-{}", config.node_id));
+            let router = router(&config, &controller, InProcess { services: services.clone(), client, client_id });
+            Services::with_router(config, clock, partitions, controller, role, router)
+        })
+    }
+
+    /// A router whose requests to this broker have the principal and the permissions of `client`.
+    pub fn router_for(self: &Arc<Self>, client: Client, client_id: &str) -> Router {
+        let client = Client { listener: listener(&self.config).to_owned(), ..client };
+        let local = InProcess { services: Arc::downgrade(self), client, client_id: text(client_id) };
+        router(&self.config, &self.controller, local)
+    }
+}
+
+/// The listener for which Metadata and FindCoordinator list the brokers.
+fn listener(config: &BrokerConfig) -> &str {
+    let between_brokers = config.cluster.as_ref().map(|cluster| cluster.to_brokers.listener.as_str());
+    between_brokers.or(config.listeners.first().map(|listener| listener.name.as_str())).unwrap_or_default()
+}
+
+fn router(config: &BrokerConfig, controller: &Controller, local: InProcess) -> Router {
+    let network = controller.member().cloned();
+    let routes = Arc::new(Routes { node_id: config.node_id.0, images: controller.images(), local, network });
+    Router::new(routes.clone(), routes, REQUEST_TIMEOUT)
+}
+
+#[derive(Debug)]
+struct Routes {
+    node_id: i32,
+    images: Arc<ArcSwap<ClusterImage>>,
+    local: InProcess,
+    /// `None` for a single broker.
+    network: Option<ClusterMembership>,
+}
+
+impl Routes {
+    fn locate(&self, destination: Destination<'_>) -> Result<i32, Error> {
+        let services = || self.local.services.upgrade();
+        let (topic, key, index) = match destination {
+            Destination::AnyBroker | Destination::Controller => return Ok(self.node_id),
+            Destination::Broker(broker) => return Ok(broker),
+            Destination::Leader(topic, index) => return self.leader(topic, index),
+            Destination::Group(id) => {
+                (OFFSETS_TOPIC, id, services().and_then(|services| services.groups.partition_of(&id.into())))
+            }
+            Destination::Transaction(id) => {
+                (TRANSACTIONS_TOPIC, id, services().and_then(|services| services.transactions.partition_of(&id.into())))
+            }
+        };
+        let coordinator = index.and_then(|index| self.leader(topic, index.0).ok());
+        coordinator.ok_or_else(|| {
+            refused(ErrorCode::CoordinatorNotAvailable, format!("could not find the coordinator of {key}"))
+        })
+    }
+
+    fn leader(&self, topic: &str, index: i32) -> Result<i32, Error> {
+        let image = self.images.load();
+        let partition = image.topic(topic).and_then(|topic| topic.partition(PartitionIndex(index)));
+        let partition = partition.ok_or_else(|| Error::no_partition(topic, index))?;
+        partition.leader.map(|leader| leader.0).ok_or_else(|| Error::no_leader(topic, index))
+    }
+
+    fn all_leaders(&self, topics: &[&str]) -> Leaders {
+        let image = self.images.load();
+        let mut leaders = Leaders::default();
+        for name in topics {
+            let Some(topic) = image.topic(name) else {
+                leaders
+                    .error
+                    .get_or_insert_with(|| refused(ErrorCode::UnknownTopicOrPartition, format!("topic {name}")));
+                continue;
+            };
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                leaders.partitions.insert(((*name).to_owned(), index), partition.leader.map_or(-1, |leader| leader.0));
+            }
+        }
+        leaders
+    }
+}
+
+impl Topology for Routes {
+    fn brokers(&self) -> Vec<i32> {
+        let image = self.images.load();
+        let unfenced = image.brokers.values().filter(|broker| !broker.fenced).map(|broker| broker.id.0);
+        let mut brokers: Vec<i32> = unfenced.chain([self.node_id]).collect();
+        brokers.sort_unstable();
+        brokers.dedup();
+        brokers
+    }
+
+    fn find<'a>(&'a self, destination: Destination<'a>, _: Duration) -> BoxFuture<'a, Result<i32, Error>> {
+        Box::pin(ready(self.locate(destination)))
+    }
+
+    fn leaders<'a>(&'a self, topics: &'a [&'a str]) -> BoxFuture<'a, Result<Leaders, Error>> {
+        Box::pin(ready(Ok(self.all_leaders(topics))))
+    }
+
+    fn is_remote(&self, destination: Destination<'_>) -> bool {
+        self.network.is_some() && self.locate(destination).is_ok_and(|broker| broker != self.node_id)
+    }
+}
+
+impl Transport for Routes {
+    fn send<'a>(
+        &'a self,
+        broker: i32,
+        timeout: Duration,
+        request: RawRequest<'a>,
+    ) -> BoxFuture<'a, Result<RawResponse, Error>> {
+        if broker == self.node_id {
+            return Box::pin(self.local.send(timeout, request));
+        }
+        match &self.network {
+            Some(network) => network.send(broker, timeout, request),
+            None => Box::pin(ready(Err(Error::no_broker(broker)))),
+        }
+    }
+}
+
+fn refused(code: ErrorCode, what: String) -> Error {
+    Refused { what, code: code.code(), message: None }.into()
+}
