@@ -156,7 +156,11 @@ impl Router {
         retry(self.timeout, attempt, is_transient).await
     }
 
-    fn send<'a>(
+    pub(super) fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    pub(super) fn send<'a>(
         &'a self,
         destination: Destination<'a>,
         request: RawRequest<'a>,

@@ -97,7 +97,13 @@ impl Services {
         let states =
             ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), controller.images());
         let states = StateStore::new(Arc::new(states), controller.member().cloned());
-        let shares = Arc::new(SharePartitions::new(clock.clone(), partitions.clone(), controller.clone(), states));
+        let shares = Arc::new(SharePartitions::new(
+            clock.clone(),
+            partitions.clone(),
+            controller.clone(),
+            router.clone(),
+            states,
+        ));
         let authorizer = Authorizer::new(config.authorizer.as_ref(), controller.images());
         Services {
             clock,

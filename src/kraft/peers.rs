@@ -3,16 +3,13 @@
 //! Invariant: a name may lead to the wrong node for a while. Such a connection is closed, so that the name is resolved again.
 
 use super::ClusterMembership;
-use crate::client::{Connection, Error, RawRequest, RawResponse, Transport, address, text, topic_name};
-use crate::metadata::Topic;
+use crate::client::{Connection, Error, RawRequest, RawResponse, Transport, address, text};
 use crate::metadata::records::resource_type;
-use crate::types::{BrokerId, Offset, PartitionIndex};
-use crate::wire::{ApiKey, ErrorCode, NONE, name_of};
-use bytes::Bytes;
+use crate::types::BrokerId;
+use crate::wire::{ApiKey, ErrorCode};
 use futures_util::future::BoxFuture;
+use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{DescribeConfigsRequest, ProduceRequest};
 use kafka_protocol::protocol::Request;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -87,43 +84,6 @@ impl ClusterMembership {
     ) -> Result<R::Response, Error> {
         // Boxed to keep the tasks of all connections small.
         Box::pin(async move { self.0.brokers.ask(self.take_connection(broker, timeout).await?, make).await }).await
-    }
-
-    /// Sends a batch to the leader of a partition, with `acks=all`. Returns the offset of its first record.
-    ///
-    /// # Errors
-    /// The reason, for an operator. The batch may have been appended nevertheless.
-    pub async fn produce(
-        &self,
-        topic: &Topic,
-        index: PartitionIndex,
-        batch: Bytes,
-        timeout: Duration,
-    ) -> Result<Offset, String> {
-        let leader =
-            topic.partition(index).and_then(|partition| partition.leader).ok_or("the partition has no leader")?;
-        let partition = PartitionProduceData::default().with_index(index.0).with_records(Some(batch));
-        let data = TopicProduceData::default().with_partition_data(vec![partition]);
-        let request = |version| {
-            let data = if version >= 13 {
-                data.with_topic_id(topic.id.0)
-            } else {
-                data.with_name(topic_name(topic.name.as_str()))
-            };
-            let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-            ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms).with_topic_data(vec![data])
-        };
-        let response = self.send_to_broker(leader, 2 * timeout, request).await.map_err(|error| error.to_string())?;
-        let mut results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        let result = results.next().ok_or("the response is empty")?;
-        let message = result.error_message.as_deref().unwrap_or_default();
-        match result.error_code {
-            NONE => Ok(Offset(result.base_offset)),
-            code if code == ErrorCode::TopicAuthorizationFailed.code() => {
-                Err(format!("broker {leader} returned {}: grant the brokers' user Write on the topic", name_of(code)))
-            }
-            code => Err(format!("broker {leader} returned {} {message}", name_of(code)).trim_end().to_owned()),
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::batch_cache::BatchCache;
 use super::window::{Now, WaitingMemory};
+use crate::client::Router;
 use crate::controller::Controller;
 use crate::coordinator::share_state::StateStore;
 use crate::partition::PartitionManager;
@@ -14,6 +15,7 @@ pub(super) struct ShareContext {
     pub clock: Clock,
     pub partitions: Arc<PartitionManager>,
     pub controller: Arc<Controller>,
+    pub router: Router,
     pub states: StateStore,
     /// Permits to read from the disk on blocking threads.
     pub cold_reads: BlockingPermits,

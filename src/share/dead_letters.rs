@@ -9,6 +9,7 @@
 use super::context::ShareContext;
 use super::window::Failure;
 use super::{ShareError, batches};
+use crate::client::{Destination, ProduceError};
 use crate::config::{DeadLetterSettings, LogConfig};
 use crate::controller::{Mode, NewTopic};
 use crate::metadata::Topic;
@@ -267,12 +268,13 @@ async fn append(
     config: &LogConfig,
     batch: Bytes,
 ) -> Result<(), String> {
-    let leader = topic
-        .partition(target.partition)
-        .and_then(|partition| partition.leader)
-        .ok_or("the partition has no leader")?;
-    if let Some(cluster) = cx.controller.member().filter(|cluster| cluster.membership().node_id != leader) {
-        return cluster.produce(topic, target.partition, batch, ACKNOWLEDGED_WITHIN).await.map(drop);
+    if topic.partition(target.partition).is_none_or(|partition| partition.leader.is_none()) {
+        return Err(ProduceError::NoLeader.to_string());
+    }
+    if cx.router.is_remote(Destination::Leader(target.topic.as_str(), target.partition.0)) {
+        let router = cx.router.with_timeout(ACKNOWLEDGED_WITHIN);
+        let produced = router.produce(&target.topic, topic.id, target.partition, batch).await;
+        return produced.map(drop).map_err(|error| error.to_string());
     }
     let now = cx.clock.now();
     let rules = Rules {

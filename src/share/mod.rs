@@ -27,6 +27,7 @@ pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, SessionError, Shar
 pub use share_partition::{AcquiredRecords, FetchBudget};
 pub use window::{AckError, AckType, Acknowledgement, AcquireMode, AcquiredRange};
 
+use crate::client::Router;
 use crate::config::ShareGroupSettings;
 use crate::controller::Controller;
 use crate::coordinator::share_state::{ShareKey, StateStore};
@@ -90,6 +91,7 @@ impl SharePartitions {
         clock: Clock,
         partitions: Arc<PartitionManager>,
         controller: Arc<Controller>,
+        router: Router,
         states: StateStore,
     ) -> SharePartitions {
         let cold_reads = BlockingPermits::new(COLD_READS_AT_ONCE_MAX);
@@ -97,6 +99,7 @@ impl SharePartitions {
             clock,
             partitions,
             controller,
+            router,
             states,
             cold_reads,
             batches: BatchCache::default(),

@@ -116,10 +116,9 @@ fn without_partial_batch(bytes: &[u8]) -> &[u8] {
 
 /// Appends a batch with `acks=all`, and returns its offset.
 pub(in crate::admin::console) fn produce(visit: &Visit, name: &TopicPartition, batch: Bytes) -> Result<Offset, String> {
-    let (services, image) = (visit.services(), visit.services().image());
-    let found = services.controller.member().zip(image.topic(name.topic.as_str()));
-    let (member, topic) = found.ok_or("the topic was deleted")?;
-    visit.wait(member.produce(topic, name.partition, batch, CHANGE_TIMEOUT))
+    let id = visit.services().image().topic(name.topic.as_str()).ok_or("the topic was deleted")?.id;
+    let router = visit.services().router.with_timeout(CHANGE_TIMEOUT);
+    visit.wait(router.produce(&name.topic, id, name.partition, batch)).map_err(|error| error.to_string())
 }
 
 /// Deletes all records of these partitions. Returns false if the topic's `cleanup.policy` forbids that.
