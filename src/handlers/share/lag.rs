@@ -1,6 +1,6 @@
-//! The stored start offsets of a share group, and its lag. Asks share coordinators and leaders on other brokers.
+//! The stored start offsets of a share group, and its lag. Asks share coordinators and leaders.
 
-use crate::client::{epoch_end, epoch_end_request, topic_name};
+use crate::client::{Destination, epoch_end, epoch_end_request, topic_name};
 use crate::coordinator::share_state::{ShareKey, ShareState, StateError};
 use crate::handlers::Services;
 use crate::share::PartitionId;
@@ -8,10 +8,8 @@ use crate::types::{GroupId, LeaderEpoch, Offset};
 use futures_util::{StreamExt, stream};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
-use std::time::Duration;
 
 const PARTITIONS_AT_ONCE_MAX: usize = 16;
-pub(super) const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 const LATEST: i64 = -1;
 const CONSUMER: BrokerId = BrokerId(-1);
 
@@ -85,36 +83,19 @@ async fn lag(services: &Services, key: &ShareKey, start: Offset, summary: &Share
 /// The offset up to which the leader has the records of an epoch; the largest offset if it does not know the epoch.
 async fn end_of_epoch(services: &Services, (topic, index): PartitionId, epoch: LeaderEpoch) -> Option<Offset> {
     let topic = services.image().topic_by_id(topic)?.clone();
-    let local = services.partitions.find(topic.name.as_str(), index).ok().filter(|found| found.leadership().is_local);
-    let end = match local {
-        Some(partition) => partition.end_of_epoch(epoch, None).ok()?.map(|found| found.end.0),
-        None => {
-            let request = epoch_end_request(topic.name.as_str(), index.0, epoch.0);
-            let leader = topic.partition(index)?.leader?;
-            let response = services.controller.member()?.send_to_broker(leader, BROKER_TIMEOUT, |_| request).await;
-            epoch_end(&response.ok()?).ok()?
-        }
-    };
+    let request = epoch_end_request(topic.name.as_str(), index.0, epoch.0);
+    let response = services.router.ask(Destination::Leader(topic.name.as_str(), index.0), |_| request).await.ok()?;
+    let end = epoch_end(&response).ok()?;
     Some(Offset(end.unwrap_or(i64::MAX)))
 }
 
 async fn high_watermark(services: &Services, (topic, index): PartitionId) -> Option<Offset> {
     let topic = services.image().topic_by_id(topic)?.clone();
-    if let Some(partition) =
-        services.partitions.find(topic.name.as_str(), index).ok().filter(|found| found.leadership().is_local)
-    {
-        return Some(partition.positions().high_watermark.offset);
-    }
     let partition = ListOffsetsPartition::default().with_partition_index(index.0).with_timestamp(LATEST);
     let wanted =
         ListOffsetsTopic::default().with_name(topic_name(topic.name.as_str())).with_partitions(vec![partition]);
     let request = ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(vec![wanted]);
-    let response = services
-        .controller
-        .member()?
-        .send_to_broker(topic.partition(index)?.leader?, BROKER_TIMEOUT, |_| request)
-        .await
-        .ok()?;
+    let response = services.router.ask(Destination::Leader(topic.name.as_str(), index.0), |_| request).await.ok()?;
     let found = response.topics.first()?.partitions.first()?;
     (found.error_code == 0).then_some(Offset(found.offset))
 }
