@@ -193,6 +193,10 @@ impl Topology for Discovery {
         })
     }
 
+    fn has_remote_nodes(&self) -> bool {
+        true
+    }
+
     fn is_remote(&self, _: Destination<'_>) -> bool {
         true
     }

@@ -96,7 +96,7 @@ impl Services {
         );
         let states =
             ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), controller.images());
-        let states = StateStore::new(Arc::new(states), controller.member().cloned());
+        let states = StateStore::new(Arc::new(states), &router);
         let shares = Arc::new(SharePartitions::new(
             clock.clone(),
             partitions.clone(),

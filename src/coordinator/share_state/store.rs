@@ -1,15 +1,16 @@
 //! Reaches the coordinator of a share partition's state: in this process, or on another broker (keys 83–87).
 //!
-//! Invariant: an operation is repeated while the coordinator moves or loads, for up to `share.coordinator.write.timeout.ms`. All operations
-//! may be repeated.
+//! Invariants:
+//! * an operation is repeated while the coordinator moves or loads, for up to `share.coordinator.write.timeout.ms`. All operations may be
+//!   repeated;
+//! * this broker's coordinator is called directly, because every acknowledgement waits for a write.
 //!
 //! Source: `DefaultStatePersister`, `PersisterStateManager`.
 
 use super::{SHARE_STATE_TOPIC, ShareCoordinator, ShareKey, ShareState, StateError, state_range};
-use crate::client::text;
+use crate::client::{Destination, Router, text};
 use crate::coordinator::shard::Unavailable;
-use crate::kraft::ClusterMembership;
-use crate::types::{BrokerId, LeaderEpoch, Offset};
+use crate::types::{LeaderEpoch, Offset};
 use crate::wire::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,
@@ -17,19 +18,13 @@ use crate::wire::messages::{
 };
 use kafka_protocol::protocol::Request;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::Instant;
 use tracing::debug;
-
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// The states of all share partitions in the cluster.
 #[derive(Clone, Debug)]
 pub struct StateStore {
     local: Arc<ShareCoordinator>,
-    /// `None` for a single broker.
-    cluster: Option<ClusterMembership>,
+    router: Router,
 }
 
 /// The only partition in a response, or its error.
@@ -43,8 +38,8 @@ macro_rules! only_partition {
 
 impl StateStore {
     /// Creates a store on this broker's coordinator.
-    pub fn new(local: Arc<ShareCoordinator>, cluster: Option<ClusterMembership>) -> StateStore {
-        StateStore { local, cluster }
+    pub fn new(local: Arc<ShareCoordinator>, router: &Router) -> StateStore {
+        StateStore { router: router.with_timeout(local.config.write_timeout), local }
     }
 
     /// The coordinator of this broker.
@@ -57,8 +52,8 @@ impl StateStore {
     /// # Errors
     /// [`StateError`].
     pub async fn initialize(&self, key: &ShareKey, state_epoch: i32, start: Option<Offset>) -> Result<(), StateError> {
-        self.at_coordinator(key, |broker| async move {
-            let Some(broker) = broker else { return self.local.initialize(key, state_epoch, start).await };
+        self.at_coordinator(key, |remote| async move {
+            let Some(coordinator) = remote else { return self.local.initialize(key, state_epoch, start).await };
             let partition = initialize::PartitionData::default()
                 .with_partition(key.partition.0)
                 .with_state_epoch(state_epoch)
@@ -67,7 +62,7 @@ impl StateStore {
             let request = initialize::InitializeShareGroupStateRequest::default()
                 .with_group_id(text(key.group.as_str()))
                 .with_topics(vec![topic.with_partitions(vec![partition])]);
-            only_partition!(self.send(broker, request).await?).map(drop)
+            only_partition!(self.send(coordinator, request).await?).map(drop)
         })
         .await
     }
@@ -77,23 +72,22 @@ impl StateStore {
     /// # Errors
     /// [`StateError`].
     pub async fn read(&self, key: &ShareKey, leader_epoch: LeaderEpoch) -> Result<ShareState, StateError> {
-        self.at_coordinator(key, |broker| async move {
-            let Some(broker) = broker else { return self.local.read(key, leader_epoch).await };
+        self.at_coordinator(key, |remote| async move {
+            let Some(coordinator) = remote else { return self.local.read(key, leader_epoch).await };
             let partition =
                 read::PartitionData::default().with_partition(key.partition.0).with_leader_epoch(leader_epoch.0);
             let topic = read::ReadStateData::default().with_topic_id(key.topic.0).with_partitions(vec![partition]);
             let request = read::ReadShareGroupStateRequest::default()
                 .with_group_id(text(key.group.as_str()))
                 .with_topics(vec![topic]);
-            let found = only_partition!(self.send(broker, request).await?)?;
+            let found = only_partition!(self.send(coordinator, request).await?)?;
             let ranges = found.state_batches.iter().filter_map(|batch| {
                 state_range(batch.first_offset, batch.last_offset, batch.delivery_state, batch.delivery_count)
             });
-            let (state_epoch, start) = (found.state_epoch, start_offset(found.start_offset));
             let state = ShareState {
-                state_epoch,
+                state_epoch: found.state_epoch,
                 leader_epoch,
-                start,
+                start: start_offset(found.start_offset),
                 finished: -1,
                 ranges: ranges.collect(),
                 log_epoch: None,
@@ -108,8 +102,8 @@ impl StateStore {
     /// # Errors
     /// [`StateError`].
     pub async fn write(&self, key: &ShareKey, change: &ShareState) -> Result<(), StateError> {
-        self.at_coordinator(key, |broker| async move {
-            let Some(broker) = broker else { return self.local.write(key, change.clone()).await };
+        self.at_coordinator(key, |remote| async move {
+            let Some(coordinator) = remote else { return self.local.write(key, change.clone()).await };
             let batches = change.ranges.iter().map(|(offsets, delivery)| {
                 write::StateBatch::default()
                     .with_first_offset(offsets.start.0)
@@ -129,7 +123,7 @@ impl StateStore {
             let request = write::WriteShareGroupStateRequest::default()
                 .with_group_id(text(key.group.as_str()))
                 .with_topics(vec![topic]);
-            only_partition!(self.send(broker, request).await?).map(drop)
+            only_partition!(self.send(coordinator, request).await?).map(drop)
         })
         .await
     }
@@ -139,14 +133,14 @@ impl StateStore {
     /// # Errors
     /// [`StateError`].
     pub async fn delete(&self, key: &ShareKey) -> Result<(), StateError> {
-        self.at_coordinator(key, |broker| async move {
-            let Some(broker) = broker else { return self.local.delete(key).await };
+        self.at_coordinator(key, |remote| async move {
+            let Some(coordinator) = remote else { return self.local.delete(key).await };
             let partition = delete::PartitionData::default().with_partition(key.partition.0);
             let topic = delete::DeleteStateData::default().with_topic_id(key.topic.0).with_partitions(vec![partition]);
             let request = delete::DeleteShareGroupStateRequest::default()
                 .with_group_id(text(key.group.as_str()))
                 .with_topics(vec![topic]);
-            only_partition!(self.send(broker, request).await?).map(drop)
+            only_partition!(self.send(coordinator, request).await?).map(drop)
         })
         .await
     }
@@ -159,14 +153,14 @@ impl StateStore {
         if self.local.partition_of(key).is_none() {
             return Ok(None);
         }
-        self.at_coordinator(key, |broker| async move {
-            let Some(broker) = broker else { return self.local.summary(key).await };
+        self.at_coordinator(key, |remote| async move {
+            let Some(coordinator) = remote else { return self.local.summary(key).await };
             let partition = summary::PartitionData::default().with_partition(key.partition.0);
             let topic = summary::ReadStateSummaryData::default().with_topic_id(key.topic.0);
             let request = summary::ReadShareGroupStateSummaryRequest::default()
                 .with_group_id(text(key.group.as_str()))
                 .with_topics(vec![topic.with_partitions(vec![partition])]);
-            let found = only_partition!(self.send(broker, request).await?)?;
+            let found = only_partition!(self.send(coordinator, request).await?)?;
             Ok(Some(ShareState {
                 state_epoch: found.state_epoch,
                 leader_epoch: LeaderEpoch(found.leader_epoch),
@@ -179,36 +173,35 @@ impl StateStore {
         .await
     }
 
-    /// Calls `attempt` with the broker that coordinates a state, or `None` for this one, until the coordinator is available.
+    /// Calls `attempt` with the coordinator of a state, or `None` for this broker, until the coordinator is available.
     async fn at_coordinator<T, F: Future<Output = Result<T, StateError>>>(
         &self,
         key: &ShareKey,
-        attempt: impl Fn(Option<BrokerId>) -> F,
+        attempt: impl Fn(Option<Destination<'static>>) -> F,
     ) -> Result<T, StateError> {
-        let (deadline, mut pause) = (Instant::now() + self.local.config.write_timeout, FIRST_PAUSE);
-        loop {
-            match attempt(self.other_coordinator(key)).await {
-                Err(StateError::Unavailable(_)) if Instant::now() + pause < deadline => {}
-                // The coordinator may get the metadata with a new topic later than this broker.
-                Err(StateError::UnknownPartition)
-                    if self.local.check(key).is_ok() && Instant::now() + pause < deadline => {}
-                result => return result,
-            }
-            tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(PAUSE_MAX);
+        let is_transient = |error: &StateError| {
+            // The coordinator may get the metadata with a new topic later than this broker.
+            let is_new_topic = matches!(error, StateError::UnknownPartition) && self.local.check(key).is_ok();
+            is_new_topic || matches!(error, StateError::Unavailable(_))
+        };
+        self.router.retry(|| attempt(self.remote_coordinator(key)), is_transient).await
+    }
+
+    fn remote_coordinator(&self, key: &ShareKey) -> Option<Destination<'static>> {
+        if !self.router.has_remote_nodes() {
+            return None;
         }
+        let coordinator = Destination::Leader(SHARE_STATE_TOPIC, self.local.partition_of(key)?.0);
+        self.router.is_remote(coordinator).then_some(coordinator)
     }
 
-    fn other_coordinator(&self, key: &ShareKey) -> Option<BrokerId> {
-        let cluster = self.cluster.as_ref()?;
-        let leader = cluster.image().topic(SHARE_STATE_TOPIC)?.partition(self.local.partition_of(key)?)?.leader;
-        leader.filter(|leader| *leader != cluster.membership().node_id)
-    }
-
-    async fn send<R: Request>(&self, broker: BrokerId, request: R) -> Result<R::Response, StateError> {
-        let cluster = self.cluster.as_ref().ok_or(Unavailable::NotCoordinator)?;
-        cluster.send_to_broker(broker, self.local.config.write_timeout, |_| request).await.map_err(|error| {
-            debug!(%broker, %error, "could not reach the share coordinator");
+    async fn send<R: Request + Send>(
+        &self,
+        coordinator: Destination<'_>,
+        request: R,
+    ) -> Result<R::Response, StateError> {
+        self.router.ask(coordinator, |_| request).await.map_err(|error| {
+            debug!(%error, "could not reach the share coordinator");
             Unavailable::NotAvailable.into()
         })
     }
