@@ -92,7 +92,7 @@ impl Services {
             clock.clone(),
             partitions.clone(),
             groups.clone(),
-            controller.member().cloned(),
+            router.clone(),
         );
         let states =
             ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), controller.images());

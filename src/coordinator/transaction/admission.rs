@@ -10,11 +10,10 @@
 //! Called by `handlers` for Produce and TxnOffsetCommit. Source: `AddPartitionsToTxnManager`,
 //! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`.
 
-use super::other_brokers::{BROKER_TIMEOUT, by_topic};
-use super::{ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TransactionCoordinator, TransactionError, TransactionProtocol};
-use crate::client::{text, topic_name};
+use super::other_brokers::by_topic;
+use super::{ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol};
+use crate::client::{Destination, text, topic_name};
 use crate::coordinator::Unavailable;
-use crate::kraft::ClusterMembership;
 use crate::partition::{Partition, TransactionRole};
 use crate::types::{PartitionIndex, TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
@@ -80,20 +79,22 @@ impl TransactionCoordinator {
         if protocol == TransactionProtocol::V1 && !self.runtime.partitions().config().transactions.is_verified {
             return vec![Ok(()); partitions.len()];
         }
-        match (self.coordinated_by_other(id), protocol) {
-            (Some(cluster), _) => self.ask_other_broker(cluster, id, producer, partitions, protocol).await,
-            (None, TransactionProtocol::V1) => {
+        if self.router.has_remote_nodes()
+            && self.runtime.slot(id).is_err()
+            && self.router.is_remote(Destination::Transaction(id.as_str()))
+        {
+            return self.ask_other_broker(id, producer, partitions, protocol).await;
+        }
+        match protocol {
+            TransactionProtocol::V1 => {
                 partitions.iter().map(|partition| self.verify(id, producer, partition)).collect()
             }
-            (None, TransactionProtocol::V2) => {
-                vec![self.add(id, producer, partitions, protocol).await; partitions.len()]
-            }
+            TransactionProtocol::V2 => vec![self.add(id, producer, partitions, protocol).await; partitions.len()],
         }
     }
 
     async fn ask_other_broker(
         &self,
-        cluster: &ClusterMembership,
         id: &TransactionalId,
         producer: ProducerIdAndEpoch,
         partitions: &[TopicPartition],
@@ -101,12 +102,10 @@ impl TransactionCoordinator {
     ) -> Vec<Outcome> {
         let all = |outcome: Outcome| vec![outcome; partitions.len()];
         let not_available = TransactionError::Unavailable(Unavailable::NotAvailable);
-        let image = cluster.image();
-        let topic = image.topic(TRANSACTIONS_TOPIC);
-        let coordinator = topic.zip(self.runtime.partition_of(id)).and_then(|(topic, at)| topic.partition(at)?.leader);
-        let Some(broker) = coordinator else { return all(Err(not_available)) };
+        let coordinator = self.router.find(Destination::Transaction(id.as_str())).await;
+        let Ok(broker) = coordinator else { return all(Err(not_available)) };
         let mut version = VERSION_BROKERS;
-        let response = cluster.send_to_broker(broker, BROKER_TIMEOUT, |served| {
+        let response = self.router.ask(Destination::Broker(broker), |served| {
             version = served;
             request(id, producer, partitions, protocol)
         });
@@ -172,14 +171,14 @@ fn outcomes(response: &AddPartitionsToTxnResponse) -> HashMap<TopicPartition, Ou
         let Ok(name) = TopicName::new(&topic.name) else { continue };
         for result in &topic.results_by_partition {
             let partition = TopicPartition { topic: name.clone(), partition: PartitionIndex(result.partition_index) };
-            let outcome = result.partition_error_code.err().map_or(Ok(()), |code| Err(refusal(code)));
+            let outcome = result.partition_error_code.err().map_or(Ok(()), |code| Err(transaction_error(code)));
             outcomes.insert(partition, outcome);
         }
     }
     outcomes
 }
 
-fn refusal(code: ErrorCode) -> TransactionError {
+fn transaction_error(code: ErrorCode) -> TransactionError {
     match code {
         ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch => TransactionError::ProducerFenced,
         ErrorCode::InvalidProducerIdMapping => TransactionError::InvalidProducerIdMapping,

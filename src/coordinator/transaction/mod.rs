@@ -33,8 +33,8 @@ use super::GroupCoordinator;
 use super::result::CoordinatorResult;
 use super::runtime::{Done, Runtime};
 use super::shard::Now;
+use crate::client::Router;
 use crate::config::TransactionsConfig;
-use crate::kraft::ClusterMembership;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::record::TransactionEnd;
@@ -60,8 +60,8 @@ pub struct TransactionCoordinator {
     config: TransactionsConfig,
     runtime: Arc<Runtime<Transactions>>,
     groups: Arc<GroupCoordinator>,
-    /// `None` for a single broker.
-    cluster: Option<ClusterMembership>,
+    /// Reaches coordinators and leaders on other brokers. Those here are called directly, because producers wait for them.
+    router: Router,
 }
 
 impl TransactionCoordinator {
@@ -71,10 +71,10 @@ impl TransactionCoordinator {
         clock: Clock,
         partitions: Arc<PartitionManager>,
         groups: Arc<GroupCoordinator>,
-        cluster: Option<ClusterMembership>,
+        router: Router,
     ) -> TransactionCoordinator {
         let runtime = Arc::new(Runtime::new(clock, partitions, config.log_timeout));
-        TransactionCoordinator { config, runtime, groups, cluster }
+        TransactionCoordinator { config, runtime, groups, router }
     }
 
     /// Loads all transactions, and aborts those that are open in partitions but not in the log. Call it once, before any client is served.

@@ -1,4 +1,4 @@
-//! Transactional ids that other brokers coordinate, and markers for partitions that they lead.
+//! Markers for partitions that other brokers lead.
 //!
 //! Invariant: a marker goes to the current leader of the partition. A broker that no longer leads the partition refuses the marker, and it
 //! is sent again.
@@ -6,26 +6,16 @@
 //! Source: `TransactionMarkerChannelManager`.
 
 use super::TransactionCoordinator;
-use crate::client::topic_name;
-use crate::kraft::ClusterMembership;
+use crate::client::{Destination, topic_name};
 use crate::record::{EndMarker, TransactionEnd};
-use crate::types::{BrokerId, TopicName, TopicPartition, TransactionalId};
+use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{self, WriteTxnMarkersRequest};
 use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// The timeout of requests to other brokers.
-pub(super) const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl TransactionCoordinator {
-    /// The cluster, if another broker coordinates this transactional id.
-    pub(super) fn coordinated_by_other(&self, id: &TransactionalId) -> Option<&ClusterMembership> {
-        self.cluster.as_ref().filter(|_| self.runtime.slot(id).is_err())
-    }
-
     /// The partitions of a transaction that other brokers lead, by leader. This broker leads the rest, or they have been deleted.
     ///
     /// # Errors
@@ -35,15 +25,16 @@ impl TransactionCoordinator {
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<BrokerId, Vec<TopicPartition>>, String> {
         let mut others: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
-        let Some(cluster) = &self.cluster else { return Ok(others) };
-        let image = cluster.image();
+        if !self.router.has_remote_nodes() {
+            return Ok(others);
+        }
+        let image = self.groups.images.load();
         for partition in partitions {
             let topic = image.topic(partition.topic.as_str());
             let Some(known) = topic.and_then(|topic| topic.partition(partition.partition)) else { continue };
-            match known.leader {
-                Some(leader) if leader == cluster.membership().node_id => {}
-                Some(leader) => others.entry(leader).or_default().push(partition),
-                None => return Err(format!("{partition} has no leader")),
+            let leader = known.leader.ok_or_else(|| format!("{partition} has no leader"))?;
+            if self.router.is_remote(Destination::Broker(leader.0)) {
+                others.entry(leader).or_default().push(partition);
             }
         }
         Ok(others)
@@ -56,7 +47,6 @@ impl TransactionCoordinator {
         partitions: &[TopicPartition],
         marker: &EndMarker,
     ) -> Result<(), String> {
-        let Some(cluster) = &self.cluster else { return Ok(()) };
         let topics = by_topic(partitions).map(|(topic, indexes)| {
             WritableTxnMarkerTopic::default().with_name(topic_name(topic.as_str())).with_partition_indexes(indexes)
         });
@@ -68,7 +58,7 @@ impl TransactionCoordinator {
             .with_topics(topics.collect());
         let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
         let response =
-            cluster.send_to_broker(broker, BROKER_TIMEOUT, |_| request).await.map_err(|error| error.to_string())?;
+            self.router.ask(Destination::Broker(broker.0), |_| request).await.map_err(|error| error.to_string())?;
         let results = response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
         let refused = results.filter_map(|partition| partition.error_code.err()).find(|code| {
             // The partition knows a newer producer or coordinator, so the transaction has ended there.
