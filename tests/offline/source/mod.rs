@@ -43,7 +43,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("partition", &[COMMON, &["storage"]]),
     ("controller", &[COMMON, &["wire", "quota", "client", "quorum", "kraft"]]),
     ("replication", &[COMMON, &["wire", "quota", "client", "kraft", "partition"]]),
-    ("coordinator", &[COMMON, &["wire", "client", "kraft", "partition"]]),
+    ("coordinator", &[COMMON, &["wire", "client", "partition"]]),
     (
         "share",
         &[
