@@ -411,10 +411,16 @@ impl Partition {
 
     /// Removes the segments that retention no longer keeps. Their files are deleted later. Blocks on the disk.
     ///
+    /// Only the leader decides which records are too old. A follower with a wrong clock would lose records and stay in the ISR.
+    ///
     /// # Errors
     /// A segment could not be removed.
     pub(super) fn delete_old_segments(&self, now: TimestampMs) -> Result<(), storage::Error> {
-        let deleted = self.log.delete_old_segments(now);
+        let deleted = if self.check_leader(None).is_ok() && !self.refuses_records() {
+            self.log.delete_old_segments(now)
+        } else {
+            self.log.delete_old_segments_as_follower(now)
+        };
         // Readers below the new log start, or of a log that has failed, must get an error.
         if !matches!(deleted, Ok(0)) {
             self.wake_all();

@@ -33,6 +33,8 @@ mod opening;
 mod registration;
 mod session_wait;
 mod sync;
+#[cfg(test)]
+mod tests;
 mod transactions;
 mod truncation;
 mod usage;

@@ -31,11 +31,26 @@ impl Log {
     /// # Errors
     /// The log is offline, or its files cannot be renamed.
     pub fn delete_old_segments(&self, now: TimestampMs) -> Result<usize, Error> {
+        self.delete_segments(now, Offset(i64::MAX))
+    }
+
+    /// The same for a follower, whose clock must not move the log start. Only a segment below the log start expires by its age.
+    ///
+    /// # Errors
+    /// As [`delete_old_segments`](Log::delete_old_segments).
+    pub fn delete_old_segments_as_follower(&self, now: TimestampMs) -> Result<usize, Error> {
+        self.delete_segments(now, self.log_start())
+    }
+
+    fn delete_segments(&self, now: TimestampMs, expired_end_max: Offset) -> Result<usize, Error> {
         // Not while the cleaner replaces segments.
         let _removals = self.segments.lock_removals();
         let mut appender = self.lock();
         self.check_online()?;
-        let mut count = appender.delete_while(now, "retention time", |log, segment, _| log.is_expired(segment, now))?;
+        let log_end = appender.positions().log_end.offset;
+        let mut count = appender.delete_while(now, "retention time", |log, segment, next_base| {
+            Ok(log.is_expired(segment, now)? && next_base.unwrap_or(log_end) <= expired_end_max)
+        })?;
         if let Some(bytes_max) = self.config().retention_bytes {
             let mut surplus = self.size_bytes().saturating_sub(bytes_max);
             count += appender.delete_while(now, "retention size", |_, segment, next_base| {
