@@ -35,8 +35,8 @@ impl Maintenance {
     /// Removes the segments that retention no longer keeps. [`delete_due`](Maintenance::delete_due) deletes their files later. Blocks on
     /// the disk.
     pub fn delete_old_segments(&self) {
-        let now = self.partitions.clock.settled();
         for partition in self.partitions.online() {
+            let now = self.partitions.clock.settled_for(partition.config().retention.unwrap_or(Duration::MAX));
             if let Err(e) = partition.delete_old_segments(now) {
                 log_failure(&partition, &e, "could not delete old segments");
             }

@@ -53,6 +53,9 @@ pub struct PartitionManager {
 impl PartitionManager {
     /// Creates a manager for a data directory. It opens no partition before the first [`apply`](PartitionManager::apply).
     pub fn new(config: Arc<BrokerConfig>, directory: DataDirectory, clock: Clock) -> PartitionManager {
+        if let Some(previous) = directory.last_written() {
+            clock.continue_from(previous);
+        }
         let background = Background {
             flushes: Arc::new(FlushQueue::new(config.storage.flush_delay)),
             recovery_points: Arc::default(),

@@ -12,12 +12,14 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tracing::warn;
+use tracing::{info, warn};
 
 /// Smaller jumps ahead apply at once: clocks are adjusted by up to a minute from time to time, and that expires no data too early.
 const STEP_MS_MAX: i64 = 60_000;
 /// How long a larger jump ahead is ignored, in case it is a mistake. Expired data occupies the disk for that much longer.
 const SETTLES_AFTER_MS: i64 = 60 * 60_000;
+/// A start after a longer pause is treated like a jump ahead.
+const PAUSE_MS_MAX: i64 = 60 * 60_000;
 
 /// A clock. Cheap to clone. Clones of a manual clock show the same time.
 #[derive(Clone, Debug)]
@@ -27,6 +29,16 @@ pub struct Clock(Arc<Inner>);
 struct Inner {
     source: Source,
     settled: Mutex<Settled>,
+    late_start: Mutex<Option<LateStart>>,
+}
+
+/// A start long after the previous process has ended, unless the clock is wrong.
+#[derive(Clone, Copy, Debug)]
+struct LateStart {
+    /// The last wall-clock time of the previous process.
+    previous: TimestampMs,
+    /// The start, in steady time.
+    at: i64,
 }
 
 #[derive(Debug)]
@@ -68,7 +80,8 @@ impl Clock {
 
     fn new(source: Source) -> Clock {
         let ahead_ms = source.now() - source.steady();
-        Clock(Arc::new(Inner { source, settled: Mutex::new(Settled { ahead_ms, jumped_at: None }) }))
+        let settled = Mutex::new(Settled { ahead_ms, jumped_at: None });
+        Clock(Arc::new(Inner { source, settled, late_start: Mutex::default() }))
     }
 
     /// The wall-clock time.
@@ -84,6 +97,35 @@ impl Clock {
     /// The time for deciding which data has expired. It follows the wall clock, but ignores a jump ahead for an hour after noticing it.
     /// This leaves time to correct a wrong clock before data is deleted.
     pub fn settled(&self) -> TimestampMs {
+        self.settled_for(Duration::MAX)
+    }
+
+    /// As [`settled`](Clock::settled), for data that is kept for `retention`. A [late start](Clock::continue_from) is ignored for no longer
+    /// than that. By then the earlier data has expired by any clock, and new data must not fill the disk.
+    pub(crate) fn settled_for(&self, retention: Duration) -> TimestampMs {
+        let settled = self.ignore_jump();
+        let Some(LateStart { previous, at }) = *self.0.late_start.lock() else { return settled };
+        let elapsed_ms = self.0.source.steady() - at;
+        if elapsed_ms >= SETTLES_AFTER_MS || i128::from(elapsed_ms) >= retention.as_millis() as i128 {
+            return settled;
+        }
+        settled.min(TimestampMs(previous.0 + elapsed_ms))
+    }
+
+    /// Lets [`settled`](Clock::settled) treat a long time since `previous`, the last time of the previous process, like a jump ahead.
+    pub(crate) fn continue_from(&self, previous: TimestampMs) {
+        let pause_ms = self.now().0.saturating_sub(previous.0);
+        if pause_ms > PAUSE_MS_MAX {
+            info!(
+                hours = pause_ms / 3_600_000,
+                "data directory was last written long ago by the system clock; data that has expired since is kept for another hour. If \
+                 the clock is wrong, correct it by then, and before the next start"
+            );
+            *self.0.late_start.lock() = Some(LateStart { previous, at: self.0.source.steady() });
+        }
+    }
+
+    fn ignore_jump(&self) -> TimestampMs {
         let (now, steady) = (self.0.source.now(), self.0.source.steady());
         let mut settled = self.0.settled.lock();
         let jump_ms = (now - steady).saturating_sub(settled.ahead_ms);

@@ -21,7 +21,7 @@ pub use truncation::{Truncated, Truncation};
 
 use crate::runtime::{Disk, Parallel, in_parallel};
 use crate::storage::boot::{self, BootRecord, Origin};
-use crate::storage::checkpoint_files::CheckpointFiles;
+use crate::storage::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS};
 use crate::storage::deletions::PendingDeletions;
 use crate::storage::disk_reserve::DiskReserve;
 use crate::storage::failed_partitions::FailedPartitions;
@@ -33,17 +33,18 @@ use crate::storage::metadata_directory::{self, MetadataDirectory};
 use crate::storage::partition_folder::{self, FoundPartition};
 use crate::storage::properties::{self, FormattedBy, MetaProperties};
 use crate::storage::registration::{self, Registration};
+use crate::storage::segment_limits::milliseconds;
 use crate::storage::shared::Shared;
 use crate::storage::startup_reserve::StartupReserve;
 use crate::storage::{Error, Tuning, checkpoint, clean_shutdown, lock, metadata_position};
-use crate::types::{BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId};
 use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -71,6 +72,7 @@ pub struct DataDirectory {
     /// The id that the directory gets if it is new.
     new_id: TopicId,
     last_stop: LastStop,
+    last_written: Option<TimestampMs>,
     /// The directory was copied, perhaps while a broker used it.
     is_copy: bool,
     boot_id: Option<String>,
@@ -158,6 +160,7 @@ impl DataDirectory {
             meta_damage,
             new_id: TopicId::random(),
             last_stop,
+            last_written: last_written(path),
             is_copy,
             boot_id,
             failed: Mutex::new(failed.unwrap_or_default()),
@@ -280,6 +283,11 @@ impl DataDirectory {
     /// Whether the previous process stopped cleanly, so that no log needs recovery.
     pub fn was_cleanly_stopped(&self) -> bool {
         self.last_stop == LastStop::Clean
+    }
+
+    /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.
+    pub(crate) fn last_written(&self) -> Option<TimestampMs> {
+        self.last_written
     }
 
     /// Whether records that the previous process has written may be missing, because the machine has failed or the directory was copied.
@@ -497,4 +505,10 @@ impl DataDirectory {
         // The broker epoch replaces this proof. Unlike the proof, it survives a move of the directory and a change of its owner.
         checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))
     }
+}
+
+fn last_written(directory: &Path) -> Option<TimestampMs> {
+    let names = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
+    let modified = names.iter().filter_map(|name| directory.join(name).metadata().ok()?.modified().ok()).max()?;
+    Some(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).ok()?)))
 }

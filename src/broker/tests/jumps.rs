@@ -36,3 +36,26 @@ async fn a_clock_jump_deletes_nothing_at_once_and_delays_no_deletion() {
     assert_eq!(broker.maintenance.delete_due(), None);
     broker.shutdown().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_long_after_the_last_stop_deletes_nothing_for_an_hour_or_the_retention_time() {
+    let data = tempfile::tempdir().unwrap();
+    let broker = Broker::start(config(&data)).await.unwrap();
+    let mut stream = connect(&broker).await;
+    for (topic, retention) in [("short", "600000"), ("day", "86400000"), ("long", "-1")] {
+        create(&broker, topic, &[("retention.ms", retention)]).await;
+        stream.write_all(&produce(1, topic, -1, 20_000, "a")).await.unwrap();
+        assert_eq!(produced(answer(&mut stream).await.1).0, NONE);
+    }
+    drop(stream);
+    broker.shutdown().await.unwrap();
+
+    let clock = Clock::manual(TimestampMs(Clock::system().now().0 + YEAR_MS));
+    let broker = Broker::start_with(config(&data), clock.clone(), Disk::system()).await.unwrap();
+    for (minutes, log_starts) in [(1, [0, 0, 0]), (9, [1, 0, 0]), (49, [1, 0, 0]), (1, [1, 1, 0])] {
+        clock.advance(minutes * MINUTE);
+        broker.maintenance.delete_old_segments();
+        assert_eq!(["short", "day", "long"].map(|topic| partition(&broker, topic).log_start().0), log_starts);
+    }
+    broker.shutdown().await.unwrap();
+}

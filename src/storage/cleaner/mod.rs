@@ -155,7 +155,9 @@ impl Log {
         let aborted = AbortedRecords::of(self);
         let keys = self.collect_keys(range, &aborted, limits, &mut throttle)?;
         let to = keys.end();
-        let delete_horizon = TimestampMs(now.0.saturating_add(milliseconds(compaction.tombstone_retention)));
+        // `now` may ignore a jump of the clock. If the jump is right, a horizon from before it would end too early.
+        let cleaned_at = now.max(self.clock.now());
+        let delete_horizon = TimestampMs(cleaned_at.0.saturating_add(milliseconds(compaction.tombstone_retention)));
         let rules = rewrite::CleaningRules {
             keys,
             aborted,
