@@ -32,7 +32,7 @@ impl Partition {
 
     /// Whether a leader has been elected that `leadership` does not name.
     pub(super) fn is_outdated(&self, leadership: &Leadership) -> bool {
-        leadership.epoch < self.newer_epoch.get()
+        leadership.is_behind_logs || leadership.epoch < self.newer_epoch.get()
     }
 
     /// Whether the records that this replica appends may be lost, because it has been replaced as the leader or is about to be.

@@ -154,7 +154,7 @@ impl Partition {
         metadata: &metadata::PartitionRegistration,
         local: BrokerId,
     ) -> Result<(), storage::Error> {
-        let leadership = Leadership::new(metadata, local);
+        let mut leadership = Leadership::new(metadata, local);
         if self.leadership.load().is_same(&leadership) {
             return Ok(());
         }
@@ -171,7 +171,8 @@ impl Partition {
                 }
                 followers.reset_departed(&before.isr, &leadership.isr);
             }
-            if leadership.is_local {
+            leadership.is_behind_logs = self.is_behind_own_log(&leadership);
+            if leadership.is_local && !leadership.is_behind_logs {
                 log.assign_epoch(leadership.epoch)?;
             }
             self.update_match(metadata, local);
@@ -276,7 +277,7 @@ impl Partition {
         let (before, after, appended, sync) = {
             let mut log = self.log.lock();
             let leadership = self.leadership.load();
-            if !leadership.is_local {
+            if !leadership.is_local || leadership.is_behind_logs {
                 return Err(AppendError::NotLeader);
             }
             // `min.insync.replicas` may exceed the number of replicas (Kafka's `Partition.effectiveMinIsr`).

@@ -41,6 +41,7 @@ impl Partition {
             // The fetch needs the append lock.
             return Err(ReadError::NotLeader);
         }
+        self.check_follower_epoch(read, fetcher.id);
         let mut found = self.read(read)?;
         if let ReadOutcome::Records(records) = &mut found {
             let log_end = records.positions.log_end.offset;
@@ -123,7 +124,7 @@ impl Partition {
     /// Advances the high watermark to the smallest log end offset of the replicas that it waits for (`Partition.maybeIncrementLeaderHW`).
     pub(super) fn advance_by_followers(&self, log: &mut storage::Appender<'_>, own: Position) {
         let leadership = self.leadership();
-        if !leadership.is_local || !self.has_min_insync_replicas(&leadership) {
+        if !leadership.is_local || leadership.is_behind_logs || !self.has_min_insync_replicas(&leadership) {
             return;
         }
         let is_about_to_join = |follower: &Follower| {
@@ -170,7 +171,7 @@ impl Partition {
     pub fn isr_change(&self) -> Option<IsrChange> {
         let log = self.log().lock();
         let leadership = self.leadership();
-        let leader = leadership.leader.filter(|_| leadership.is_local)?;
+        let leader = leadership.leader.filter(|_| leadership.is_local && !leadership.is_behind_logs)?;
         let positions = log.positions();
         let mut followers = self.followers().lock();
         match std::mem::replace(&mut followers.proposal, Proposal::Pending) {

@@ -23,6 +23,8 @@ pub struct Leadership {
     pub(super) adding: Vec<BrokerId>,
     /// Whether this broker is the leader.
     pub is_local: bool,
+    /// This broker is the leader, but a replica has records of a later epoch. It serves nothing (`old_metadata`).
+    pub(super) is_behind_logs: bool,
 }
 
 impl Leadership {
@@ -37,6 +39,7 @@ impl Leadership {
             replicas: Arc::default(),
             adding: Vec::new(),
             is_local: false,
+            is_behind_logs: false,
         }
     }
 
@@ -55,12 +58,23 @@ impl Leadership {
             replicas: partition.replicas.clone(),
             adding: partition.placement.adding.to_vec(),
             is_local: partition.leader == Some(local),
+            is_behind_logs: false,
         }
     }
 
-    /// Whether both come from the same metadata. The maximal ISR is not part of it.
+    /// Whether both come from the same metadata. The maximal ISR and `is_behind_logs` are not part of it.
     pub(super) fn is_same(&self, other: &Leadership) -> bool {
-        let Leadership { leader, epoch, partition_epoch, isr, maximal_isr: _, replicas, adding, is_local } = self;
+        let Leadership {
+            leader,
+            epoch,
+            partition_epoch,
+            isr,
+            maximal_isr: _,
+            replicas,
+            adding,
+            is_local,
+            is_behind_logs: _,
+        } = self;
         (leader, epoch, partition_epoch, is_local)
             == (&other.leader, &other.epoch, &other.partition_epoch, &other.is_local)
             && (isr, replicas, adding) == (&other.isr, &other.replicas, &other.adding)

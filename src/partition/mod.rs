@@ -29,6 +29,7 @@ mod leadership;
 mod maintenance;
 mod manager;
 mod matching;
+mod old_metadata;
 mod opening;
 mod registration;
 mod session_wait;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::config::BrokerConfig;
 use crate::metadata::PartitionRegistration;
-use crate::record::BatchBuilder;
+use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::Clock;
 use crate::storage::DataDirectory;
 use crate::types::{
@@ -74,4 +74,55 @@ fn a_leader_deletes_by_age_unless_it_was_replaced() {
         partition.delete_old_segments(NEXT_YEAR).unwrap();
         assert_eq!(partition.log_start(), Offset(log_start));
     }
+}
+
+fn append(partition: &Arc<Partition>) -> Result<(), AppendError> {
+    let bytes = batches(&[0]);
+    let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());
+    partition.append_as_leader(&mut [batch], Acks::Leader, NOW)
+}
+
+#[test]
+fn a_leader_in_an_earlier_epoch_than_its_log_serves_nothing_until_it_gets_a_later_one() {
+    let (_root, partition) = follower();
+    partition.apply_metadata(&state(3, &[1, 2]), LOCAL).unwrap();
+    assert!(matches!(append(&partition), Err(AppendError::NotLeader)));
+    assert!(matches!(partition.read(&Read::own(Offset(0), 100)), Err(ReadError::NotLeader)));
+    assert_eq!(partition.isr_change(), None);
+    partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
+    assert_eq!(partition.last_record_epoch(), Some(LeaderEpoch(4)));
+    append(&partition).unwrap();
+}
+
+#[test]
+fn the_only_replica_leads_in_any_epoch() {
+    let (_root, partition) = follower();
+    partition.apply_metadata(&state(3, &[1]), LOCAL).unwrap();
+    append(&partition).unwrap();
+}
+
+#[test]
+fn a_later_epoch_that_no_batch_has_does_not_stop_a_leader() {
+    let (_root, partition) = follower();
+    partition.log().lock().assign_epoch(LeaderEpoch(9)).unwrap();
+    partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
+    append(&partition).unwrap();
+}
+
+#[test]
+fn a_leader_stops_while_a_follower_in_the_isr_has_a_later_epoch() {
+    let (_root, partition) = follower();
+    let fetch = |id| {
+        let (current_epoch, last_fetched_epoch) = (Some(LeaderEpoch(5)), Some(LeaderEpoch(6)));
+        let read = Read { current_epoch, last_fetched_epoch, ..Read::own(Offset(2), 100) };
+        partition.read_for_follower(&read, Fetcher { id: BrokerId(id), epoch: None }, Offset(0)).unwrap_err();
+    };
+    let with_isr = |isr: &[i32]| PartitionRegistration { isr: state(5, isr).isr, ..state(5, &[1, 2, 3]) };
+    partition.apply_metadata(&with_isr(&[1, 2]), LOCAL).unwrap();
+    fetch(3);
+    append(&partition).unwrap();
+    fetch(2);
+    assert!(matches!(append(&partition), Err(AppendError::NotLeader)));
+    partition.apply_metadata(&with_isr(&[1]), LOCAL).unwrap();
+    append(&partition).unwrap();
 }

@@ -18,7 +18,7 @@ use crate::storage::positions::{Bound, Positions};
 use crate::storage::segment::Segment;
 use crate::storage::segment_list::index_of;
 use crate::storage::segment_reader::SegmentReader;
-use crate::types::{Offset, TimestampMs};
+use crate::types::{LeaderEpoch, Offset, TimestampMs};
 
 impl Log {
     /// Returns whole batches from `from` on, of at most `bytes_max` bytes unless `minimum` asks for the first batch. Waits for the
@@ -161,6 +161,23 @@ impl Log {
         let Some((position, batch)) = reader.find(last_offset)? else { return Ok(None) };
         let found = reader.record_in(position, &batch, timestamp, positions.log_start)?;
         Ok(found.filter(|f| f.offset < positions.bound(bound).offset))
+    }
+
+    /// The leader epoch in the header of the last batch; `None` if the log has no records. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn last_batch_epoch(&self) -> Result<Option<LeaderEpoch>, LogReadError> {
+        let positions = self.positions();
+        let last = Offset(positions.log_end.offset.0 - 1);
+        if last < positions.log_start {
+            return Ok(None);
+        }
+        let segments = self.segments.load();
+        let reader = FileReader::new(&self.shared.disk, Reach::Disk);
+        let reader = self.segment_reader(&segments[index_of(&segments, last)], positions.log_end.bytes, &reader)?;
+        let Some(reader) = reader else { return Ok(None) };
+        Ok(reader.find(last)?.map(|(_, batch)| batch.leader_epoch))
     }
 
     /// The number of bytes appended below `offset`, which must be between log start and log end.
