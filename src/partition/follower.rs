@@ -5,6 +5,8 @@
 //! * a fetch names the leader epoch of the last record. Later epochs without records are no divergence; the next append drops them;
 //! * a response with a batch of a later epoch than the fetch is dropped. The leader was replaced, and may have truncated and refilled its
 //!   file while it sent it. Records of both branches would then end in the new epoch, where no leader finds a divergence (KAFKA-18723);
+//! * the other branch may have earlier epochs too. Two consecutive records of one epoch are of one branch, and so is a record of the
+//!   leader's own epoch. A response that changes to any other epoch is appended only if the leader still leads after it has arrived;
 //! * outside the ISR, a log whose records were all deleted names its last epoch too. So the leader finds a divergence before it counts the
 //!   fetch, and the follower does not start again at a lower offset while it joins the ISR. If it knows no epoch, it first asks for the
 //!   leader's log start (`matching`).
@@ -62,17 +64,35 @@ impl FetchedRecords<'_> {
         false
     }
 
-    /// Whether a batch was written in a later leader epoch than this one.
-    fn has_epoch_after(&self, epoch: LeaderEpoch) -> bool {
+    /// Whether the leader epochs show that all batches are from the log of the leader that `from` has asked.
+    pub fn branch(&self, from: &FetchState) -> Branch {
         let mut records = self.records;
+        let mut previous = from.last_epoch;
+        let mut branch = Branch::Leaders;
         while let Ok(batch) = BatchView::parse(records) {
-            if batch.info().leader_epoch > epoch {
-                return true;
+            let epoch = batch.info().leader_epoch;
+            if epoch > from.epoch {
+                return Branch::Later;
             }
+            if epoch < from.epoch && previous.is_some_and(|previous| previous != epoch) {
+                branch = Branch::Uncertain;
+            }
+            previous = Some(epoch);
             records = &records[batch.bytes().len()..];
         }
-        false
+        branch
     }
+}
+
+/// The branch of a partition's history that the records in a response belong to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Branch {
+    /// That of the leader.
+    Leaders,
+    /// That of the leader, if it has not been replaced while it sent them.
+    Uncertain,
+    /// Some are from a later leader epoch than the fetch. None can be appended.
+    Later,
 }
 
 /// How the records in a response continue the log of a follower.
@@ -86,8 +106,6 @@ pub enum Continuation {
     NewStart(Offset),
     /// They cannot be appended. The log needs this truncation, and another fetch.
     Refetch(Truncation),
-    /// Some are from a later leader epoch than the fetch. None can be appended.
-    LaterEpoch,
 }
 
 impl Partition {
@@ -136,9 +154,6 @@ impl Partition {
         let Ok(first) = BatchView::parse(fetched.records).map(|batch| *batch.info()) else {
             return Continuation::Direct;
         };
-        if fetched.has_epoch_after(epoch) {
-            return Continuation::LaterEpoch;
-        }
         // The append rejects a batch that lies below the end, or has an invalid offset.
         if (Offset::ZERO..end).contains(&first.base_offset) && end < first.next_offset() {
             return if end <= leader_start.max(positions.log_start) {

@@ -69,8 +69,7 @@ mod tests {
     use super::*;
     use crate::config::BrokerConfig;
     use crate::metadata::Placement;
-    use crate::partition::{Continuation, FetchedRecords, PartitionManager, Truncation};
-    use crate::record::BatchBuilder;
+    use crate::partition::{FetchedRecords, PartitionManager, Truncation};
     use crate::runtime::Clock;
     use crate::storage::DataDirectory;
     use crate::types::{PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
@@ -138,22 +137,6 @@ mod tests {
         let cancelled = state(5, &[3], &[3]);
         assert!(replica(&moving(&[1, 3])).1.matches_after(&cancelled));
         assert!(!replica(&moving(&[1])).1.matches_after(&cancelled));
-    }
-
-    #[test]
-    fn a_response_that_ends_with_records_of_the_next_leader_is_dropped() {
-        let (_root, partition) = replica(&state(4, &[1, 2], &[2, 1]));
-        let continuation = |epochs: [i32; 2]| {
-            let mut records = Vec::new();
-            for (offset, epoch) in (100..).zip(epochs) {
-                let mut builder = BatchBuilder::new(Offset(offset)).leader_epoch(LeaderEpoch(epoch));
-                records.extend_from_slice(&builder.append(TimestampMs(1), None, Some(b"x"), &[]).build());
-            }
-            let fetched = FetchedRecords { records: &records, high_watermark: Offset(100), log_start: Offset(100) };
-            partition.continuation(LeaderEpoch(4), &fetched, TimestampMs(1))
-        };
-        assert_eq!(continuation([3, 4]), Continuation::Direct);
-        assert_eq!(continuation([4, 5]), Continuation::LaterEpoch);
     }
 
     #[test]

@@ -47,7 +47,7 @@ pub use crate::storage::{
 };
 pub use error::{AppendError, Error, LookupError, ReadError};
 pub use fetch_wait::FetchWait;
-pub use follower::{Continuation, FetchState, FetchedRecords};
+pub use follower::{Branch, Continuation, FetchState, FetchedRecords};
 pub use follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};

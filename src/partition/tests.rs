@@ -126,3 +126,20 @@ fn a_leader_stops_while_a_follower_in_the_isr_has_a_later_epoch() {
     partition.apply_metadata(&with_isr(&[1]), LOCAL).unwrap();
     append(&partition).unwrap();
 }
+
+#[test]
+fn a_response_that_changes_to_another_epoch_than_the_leaders_may_be_of_another_branch() {
+    let branch = |last_epoch: Option<i32>, epochs: &[i32]| {
+        let last_epoch = last_epoch.map(LeaderEpoch);
+        let from =
+            FetchState { leader: BrokerId(2), epoch: LeaderEpoch(4), end: Offset(0), last_epoch, log_start: Offset(0) };
+        FetchedRecords { records: &batches(epochs), high_watermark: Offset(0), log_start: Offset(0) }.branch(&from)
+    };
+    assert_eq!(branch(Some(4), &[4, 4]), Branch::Leaders);
+    assert_eq!(branch(Some(2), &[2, 4]), Branch::Leaders);
+    assert_eq!(branch(None, &[2, 2]), Branch::Leaders);
+    assert_eq!(branch(Some(2), &[2, 3]), Branch::Uncertain);
+    assert_eq!(branch(Some(2), &[3, 4]), Branch::Uncertain);
+    assert_eq!(branch(None, &[4, 3]), Branch::Uncertain);
+    assert_eq!(branch(Some(2), &[3, 5]), Branch::Later);
+}

@@ -1,4 +1,4 @@
-//! Asks a leader for the start and the end of its logs, after fetches were out of range or while followers wait for disk space.
+//! Asks a leader for the start and the end of its logs, which also shows that it still leads.
 //!
 //! Source: `AbstractFetcherThread.fetchOffsetAndTruncate`, `RemoteLeaderEndPoint`.
 

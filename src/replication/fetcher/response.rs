@@ -7,7 +7,7 @@
 
 use super::{FIRST_RETRY_PAUSE, Fetcher, RETRY_PAUSE, is_throttled};
 use crate::client::{Connection, Error};
-use crate::partition::{Continuation, FetchState, FetchedRecords, FollowerTruncation, Partition, Truncation};
+use crate::partition::{Branch, Continuation, FetchState, FetchedRecords, FollowerTruncation, Partition, Truncation};
 use crate::replication::session::Key;
 use crate::replication::stalls::Cause;
 use crate::replication::{key, leader_offsets};
@@ -44,6 +44,8 @@ impl Fetched<'_> {
 #[derive(Default)]
 struct Work<'a> {
     appends: Vec<Fetched<'a>>,
+    /// Records that are usable only if the leader still leads.
+    uncertain: Vec<Fetched<'a>>,
     out_of_range: Vec<Fetched<'a>>,
     truncations: Vec<FollowerTruncation>,
     /// Records for logs that start again first.
@@ -65,6 +67,10 @@ impl Fetcher {
                     self.sort(fetched, &mut work);
                 }
             }
+        }
+        self.append(&std::mem::take(&mut work.appends));
+        for fetched in self.confirm_leader(connection, std::mem::take(&mut work.uncertain)).await? {
+            self.sort_records(fetched, &mut work);
         }
         self.append(&work.appends);
         work.truncations.extend(self.find_range(connection, &work.out_of_range).await?);
@@ -111,20 +117,47 @@ impl Fetcher {
                     self.stall(partition, Cause::NothingToTruncate);
                 }
             }
-            None => {
-                let now = self.replication.partitions.now();
-                match partition.continuation(fetched.from.epoch, &fetched.records(), now) {
-                    Continuation::Direct => work.appends.push(fetched),
-                    Continuation::WithGaps => work.with_gaps.push(fetched),
-                    Continuation::NewStart(start) => {
-                        work.truncations.push(fetched.truncation(Truncation::FullyAndStartAt(start)));
-                        work.after_truncation.push(fetched);
-                    }
-                    Continuation::Refetch(truncation) => work.truncations.push(fetched.truncation(truncation)),
-                    Continuation::LaterEpoch => self.stall(partition, Cause::LaterBatch),
-                }
+            None => match fetched.records().branch(&fetched.from) {
+                Branch::Leaders => self.sort_records(fetched, work),
+                Branch::Uncertain => work.uncertain.push(fetched),
+                Branch::Later => self.stall(partition, Cause::LaterBatch),
+            },
+        }
+    }
+
+    fn sort_records<'a>(&self, fetched: Fetched<'a>, work: &mut Work<'a>) {
+        let now = self.replication.partitions.now();
+        match fetched.partition.continuation(fetched.from.epoch, &fetched.records(), now) {
+            Continuation::Direct => work.appends.push(fetched),
+            Continuation::WithGaps => work.with_gaps.push(fetched),
+            Continuation::NewStart(start) => {
+                work.truncations.push(fetched.truncation(Truncation::FullyAndStartAt(start)));
+                work.after_truncation.push(fetched);
+            }
+            Continuation::Refetch(truncation) => work.truncations.push(fetched.truncation(truncation)),
+        }
+    }
+
+    /// The partitions that the leader still leads in the epoch of the fetch, so that it cannot have truncated them.
+    async fn confirm_leader<'a>(
+        &mut self,
+        connection: &mut Connection,
+        all: Vec<Fetched<'a>>,
+    ) -> Result<Vec<Fetched<'a>>, Error> {
+        let mut confirmed = Vec::new();
+        if all.is_empty() {
+            return Ok(confirmed);
+        }
+        let names: Vec<_> = all.iter().map(|one| (one.partition.topic_partition(), one.from.epoch)).collect();
+        let starts = leader_offsets::starts(connection, self.replication.member.membership().node_id, &names).await?;
+        for (fetched, start) in all.into_iter().zip(starts) {
+            match start {
+                // A broker whose user has only ClusterAction must still be able to copy.
+                Ok(_) | Err(ErrorCode::TopicAuthorizationFailed) => confirmed.push(fetched),
+                Err(code) => self.stall(&fetched.partition, Cause::Refused(code)),
             }
         }
+        Ok(confirmed)
     }
 
     fn append(&mut self, all: &[Fetched<'_>]) {
