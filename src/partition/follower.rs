@@ -194,7 +194,8 @@ impl Partition {
         let (before, after) = {
             let mut log = self.log().lock();
             let leadership = self.leadership();
-            if leadership.is_local || leadership.epoch != epoch {
+            // A replica that was moved away or deleted has no replicas.
+            if leadership.is_local || leadership.epoch != epoch || leadership.replicas.is_empty() {
                 return Ok(());
             }
             let before = log.positions();
@@ -205,7 +206,7 @@ impl Partition {
                 self.request_sync();
             }
             if log.positions().log_end.offset > before.log_end.offset {
-                self.mark_unsynced(now);
+                self.mark_unsynced();
             }
             appended?;
             if self.matched_in.get() != epoch {

@@ -299,7 +299,7 @@ impl Partition {
             }
             let after = log.positions();
             if after.log_end.offset > before.log_end.offset {
-                self.mark_unsynced(now);
+                self.mark_unsynced();
             }
             (before, after, appended, sync)
         };

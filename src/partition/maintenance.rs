@@ -142,14 +142,14 @@ impl Maintenance {
     }
 
     fn age(&self, since: TimestampMs) -> Duration {
-        let now = self.partitions.clock.now();
+        let now = self.partitions.clock.steady();
         Duration::from_millis(u64::try_from(now.0.saturating_sub(since.0)).unwrap_or(0))
     }
 
     /// Requests syncs for partitions whose records have reached the age `flush.ms`. Returns the time until the next check; `None` if no
     /// setting demands one.
     pub fn find_old_records(&self) -> Option<Duration> {
-        let now = self.partitions.clock.now();
+        let now = self.partitions.clock.steady();
         let due_in = self.partitions.online().iter().filter_map(|partition| partition.sync_if_old(now)).min();
         self.partitions.config().storage.flush_check_interval.or(due_in)
     }

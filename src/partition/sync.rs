@@ -87,8 +87,7 @@ impl Partition {
             return Some(age_max);
         }
         let elapsed = now.0.saturating_sub(self.log.last_sync().0);
-        // If the clock was set back, the age is unknown: sync now.
-        let elapsed = u64::try_from(elapsed).map_or(age_max, Duration::from_millis);
+        let elapsed = Duration::from_millis(u64::try_from(elapsed).unwrap_or(0));
         if elapsed < age_max {
             return Some(age_max - elapsed);
         }
@@ -116,16 +115,16 @@ impl Partition {
         self.durability.appended(log.positions().log_end, self.log.synced(), log.config().flush_records)
     }
 
-    /// When the oldest unsynced record was appended; `None` if all records are synced.
+    /// When the oldest unsynced record was appended, by the steady clock; `None` if all records are synced.
     pub(super) fn unsynced_since(&self) -> Option<TimestampMs> {
         Some(self.unsynced_since.load(Ordering::Relaxed)).filter(|since| *since != ALL_SYNCED).map(TimestampMs)
     }
 
     /// Notes an append. Only for the holder of the append lock.
     #[inline]
-    pub(super) fn mark_unsynced(self: &Arc<Self>, now: TimestampMs) {
+    pub(super) fn mark_unsynced(self: &Arc<Self>) {
         if self.unsynced_since().is_none() {
-            self.set_unsynced_since(now);
+            self.set_unsynced_since(self.log.clock().steady());
         }
     }
 

@@ -143,3 +143,11 @@ fn a_response_that_changes_to_another_epoch_than_the_leaders_may_be_of_another_b
     assert_eq!(branch(None, &[4, 3]), Branch::Uncertain);
     assert_eq!(branch(Some(2), &[3, 5]), Branch::Later);
 }
+
+#[test]
+fn a_response_for_a_removed_replica_is_no_error() {
+    let (_root, partition) = follower();
+    partition.deactivate();
+    let fetched = FetchedRecords { records: &batches(&[4]), high_watermark: Offset(2), log_start: Offset(0) };
+    partition.append_as_follower(LeaderEpoch(4), fetched, NOW).unwrap();
+}

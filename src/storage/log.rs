@@ -125,7 +125,7 @@ impl Log {
     ) -> Log {
         let LogIdentity { topic_partition, topic_id, folder } = identity;
         let Recovered { segments, positions, recovery_point, saved_index, snapshots, .. } = recovered;
-        let opened = clock.now();
+        let durability = Durability::new(recovery_point, saved_index, snapshots, clock.steady());
         let state = AppendState {
             config: config.clone(),
             positions,
@@ -137,7 +137,7 @@ impl Log {
             writer: None,
             progress: recovered.progress,
             first_timestamp: recovered.first_timestamp,
-            created: opened,
+            created: clock.now(),
             jitter: random_jitter(),
         };
         Log {
@@ -151,7 +151,7 @@ impl Log {
             segments: SegmentList::new(segments),
             epochs: DiskRwLock::new(recovered.epochs),
             state: DiskMutex::new(state),
-            durability: Durability::new(recovery_point, saved_index, snapshots, opened),
+            durability,
             aborted: recovered.aborted,
             deletions: PendingDeletions::default(),
             offline: AtomicBool::new(false),
@@ -259,10 +259,15 @@ impl Log {
         self.durability.recovery_point()
     }
 
-    /// When the last sync began, or when the log was opened. Records that are not synced were appended later, or before the log
-    /// was opened.
+    /// When the last sync began, or when the log was opened, by the steady clock. Records that are not synced were appended later, or
+    /// before the log was opened.
     pub fn last_sync(&self) -> TimestampMs {
         self.durability.last_sync()
+    }
+
+    /// The clock of the log.
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
     }
 
     /// The number of syncs since the log was opened.

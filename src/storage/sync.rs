@@ -38,7 +38,7 @@ impl Log {
     pub fn flush(&self) -> Result<Position, Error> {
         let mut saved = self.durability.lock();
         self.check_online()?;
-        let began = self.clock.now();
+        let began = self.clock.steady();
         let log_end = self.positions().log_end;
         let is_far = log_end.bytes - self.durability.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max;
         if is_far && self.synced() < log_end.offset {
@@ -61,7 +61,7 @@ impl Log {
 
     fn move_recovery_point(&self, saved: &mut SavedIndex) -> Result<Position, Error> {
         // Before the copy: records that are appended from now on are not older than this.
-        let began = self.clock.now();
+        let began = self.clock.steady();
         let state = self.copy_recovery_state(saved);
         let position = state.position;
         match self.write_recovery_state(&state) {
@@ -272,7 +272,7 @@ impl Log {
         if !self.epochs.read().is_saved() {
             return Err(self.epochs.read().no_room());
         }
-        self.durability.set_synced(log_end.offset, self.clock.now());
+        self.durability.set_synced(log_end.offset, self.clock.steady());
         self.durability.set_recovery_point(log_end);
         Ok(())
     }

@@ -57,6 +57,8 @@ async fn without_a_delay_housekeeping_flushes_and_the_age_is_still_known() {
     clock.advance(Duration::from_secs(50));
     store(&broker, "other").await;
     assert_eq!(broker.maintenance.oldest_unsynced(), Some(Duration::from_secs(50)));
+    clock.set(crate::types::TimestampMs(clock.now().0 + 3_600_000));
+    assert_eq!(broker.maintenance.oldest_unsynced(), Some(Duration::from_secs(50)), "a clock jump is no delay");
     broker.maintenance.move_recovery_points();
     assert_eq!(broker.maintenance.oldest_unsynced(), None);
     store(&broker, "other").await;

@@ -46,7 +46,7 @@ pub enum Truncation {
     },
     /// Delete all records and start at this offset.
     FullyAndStartAt(Offset),
-    /// Set all records aside and start at this offset.
+    /// Set all records aside and start at this offset, to copy a compacted log again.
     SetAsideAndStartAt(Offset),
 }
 
@@ -103,7 +103,7 @@ impl DataDirectory {
                 (end, leader_start)
             }
             Truncation::FullyAndStartAt(start) => return self.delete_whole_log(log, start),
-            Truncation::SetAsideAndStartAt(start) => return self.set_whole_log_aside(log, start, TRUNCATED),
+            Truncation::SetAsideAndStartAt(start) => return self.set_outdated_log_aside(log, start),
         };
         let end = {
             let _removals = log.segments.lock_removals();
@@ -132,6 +132,19 @@ impl DataDirectory {
         complete_files(log)?;
         let aside = self.rename_log(log, suffix)?;
         Ok(Step::Create { start, set_aside: report_set_aside(log, log.log_start(), &aside, suffix) })
+    }
+
+    fn set_outdated_log_aside(&self, log: &Log, start: Offset) -> Result<Step, Error> {
+        complete_files(log)?;
+        let aside = self.rename_log(log, TRUNCATED)?;
+        let TopicPartition { topic, partition } = log.topic_partition();
+        let (offset, log_end) = (log.log_start(), log.positions().log_end.offset);
+        warn!(
+            %topic, %partition, %offset, %log_end, path = %aside.display(),
+            "set aside an outdated replica of a compacted log before copying it again, because only the leader is in sync. Remove the \
+             folder when this replica is in sync"
+        );
+        Ok(Step::Create { start, set_aside: log_end.0.abs_diff(offset.0) })
     }
 
     /// Creates the log that replaces `old`, whose folder was renamed.

@@ -59,15 +59,17 @@ impl SyncedPart {
         let mut index = segment.read_index_files(folder)?;
         index.keep_below(index::relative(segment.base_offset, recovery_point).unwrap_or(u32::MAX));
         let mut found = Err(NotFound { position: 0, offset: segment.base_offset, what: String::new() });
-        if !index.offsets.is_empty() {
+        let has_entries = !index.offsets.is_empty();
+        if has_entries {
             found = search.from(index)?;
         }
         if found.is_err() {
-            if segment.end() > u64::from(interval_bytes) {
-                let path = segment.path(folder, segment::INDEX);
-                warn!(path = %path.display(), "index does not lead to the recovery point; searching from the start of the segment");
-            }
             found = search.from(Index::default())?;
+            // The first batches of a segment have no entries.
+            if has_entries || found.as_ref().is_ok_and(|part| !part.index.offsets.is_empty()) {
+                let path = segment.path(folder, segment::INDEX);
+                warn!(path = %path.display(), "index does not lead to the recovery point; searched from the start of the segment");
+            }
         }
         match found {
             Ok(part) => Ok(SyncedPart { first_timestamp, ..part }),

@@ -9,6 +9,7 @@ mod follower;
 mod kills;
 mod logs;
 mod memory;
+mod messages;
 mod metadata_log;
 mod model;
 mod recoveries;
