@@ -16,7 +16,7 @@ use super::full_copy::FULL_COPY_PAUSE_MAX;
 use super::hosted::{Partition, Read, ReadOutcome};
 use super::leadership::Leadership;
 use crate::storage::{self, Bound, Position};
-use crate::types::{BrokerId, Offset, TopicPartition};
+use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +46,7 @@ impl Partition {
         if let ReadOutcome::Records(records) = &mut found {
             let log_end = records.positions.log_end.offset;
             // Old versions of Fetch have no log start offset.
-            if !self.handle_fetch(fetcher, log_start.max(Offset::ZERO)..read.from, log_end, Instant::now()) {
+            if !self.handle_fetch(fetcher, log_start.max(Offset::ZERO)..read.from, log_end, read.current_epoch) {
                 return Err(ReadError::UnknownEpoch);
             }
             // This fetch may have advanced the high watermark, and with it the last stable offset.
@@ -58,13 +58,23 @@ impl Partition {
     }
 
     /// Handles a fetch: the follower has the offsets `has`, and the local log ended at `log_end` when it was read. Returns `false` if the
-    /// broker is not a replica.
-    fn handle_fetch(self: &Arc<Self>, fetcher: Fetcher, has: Range<Offset>, log_end: Offset, now: Instant) -> bool {
+    /// broker is not a replica, or the leader `epoch` has ended during the read: the follower may have truncated its log since.
+    fn handle_fetch(
+        self: &Arc<Self>,
+        fetcher: Fetcher,
+        has: Range<Offset>,
+        log_end: Offset,
+        epoch: Option<LeaderEpoch>,
+    ) -> bool {
         let from = has.end;
+        let now = Instant::now();
         let (before, after, may_join, has_deleted) = {
             let mut log = self.log().lock();
             let before = log.positions();
             let leadership = self.leadership();
+            if epoch.is_some_and(|epoch| epoch != leadership.epoch) {
+                return false;
+            }
             let mut followers = self.followers().lock();
             let has_proposal = !matches!(followers.proposal, Proposal::None);
             let is_current = from.0 >= followers.epoch_start && has.start >= followers.required_start;
@@ -257,7 +267,7 @@ mod tests {
     use crate::record::{BatchBuilder, BatchInfo};
     use crate::runtime::{Clock, Reach};
     use crate::storage::{DataDirectory, LeaderBatch};
-    use crate::types::{BrokerEpoch, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName};
+    use crate::types::{BrokerEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName};
 
     const EPOCH: BrokerEpoch = BrokerEpoch(70);
 
@@ -475,7 +485,7 @@ mod tests {
     fn fetch_having(partition: &Arc<Partition>, id: i32, has: Range<i64>) {
         let (fetcher, log_end) =
             (Fetcher { id: BrokerId(id), epoch: Some(EPOCH) }, partition.positions().log_end.offset);
-        assert!(partition.handle_fetch(fetcher, Offset(has.start)..Offset(has.end), log_end, Instant::now()));
+        assert!(partition.handle_fetch(fetcher, Offset(has.start)..Offset(has.end), log_end, None));
     }
 
     #[test]
@@ -565,6 +575,17 @@ mod tests {
         assert!(!partition.waits_for_space(BrokerId(2)));
         partition.refused_in.set(LeaderEpoch(4));
         assert!(partition.waits_for_space(BrokerId(2)), "each fetch would bring it back into the ISR");
+    }
+
+    #[test]
+    fn a_fetch_whose_read_has_outlasted_its_epoch_commits_nothing() {
+        let (_root, _directory, partition) = led(&[1, 2]);
+        append(&partition, Acks::All).unwrap();
+        let elected_again = metadata::PartitionRegistration { leader_epoch: LeaderEpoch(6), ..metadata(&[1, 2], 2) };
+        partition.apply_metadata(&elected_again, BrokerId(1)).unwrap();
+        let fetcher = Fetcher { id: BrokerId(2), epoch: Some(EPOCH) };
+        partition.handle_fetch(fetcher, Offset(0)..Offset(1), Offset(1), Some(LeaderEpoch(4)));
+        assert_eq!(high_watermark(&partition), 0);
     }
 
     #[test]
