@@ -42,7 +42,9 @@ impl Partition {
     /// Whether the leader in this new metadata has all committed records of the local replica.
     pub(super) fn matches_after(&self, next: &PartitionRegistration) -> bool {
         let leadership = self.leadership();
-        self.matched_in.get() == leadership.epoch && is_clean_change(&leadership, next)
+        // The ISR proves nothing if the metadata is older than the log.
+        let is_known = self.last_record_epoch() <= Some(leadership.epoch);
+        is_known && self.matched_in.get() == leadership.epoch && is_clean_change(&leadership, next)
     }
 }
 

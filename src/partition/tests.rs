@@ -151,3 +151,11 @@ fn a_response_for_a_removed_replica_is_no_error() {
     let fetched = FetchedRecords { records: &batches(&[4]), high_watermark: Offset(2), log_start: Offset(0) };
     partition.append_as_follower(LeaderEpoch(4), fetched, NOW).unwrap();
 }
+
+#[test]
+fn a_moved_replica_is_kept_if_it_has_a_later_epoch_than_the_metadata() {
+    let (_root, partition) = follower();
+    assert!(partition.matches_after(&state(5, &[2])));
+    partition.apply_metadata(&state(1, &[2, 1]), LOCAL).unwrap();
+    assert!(!partition.matches_after(&state(2, &[2])));
+}
