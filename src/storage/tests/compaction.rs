@@ -402,3 +402,18 @@ fn an_expired_tombstone_stays_while_a_replica_still_has_to_copy_it() {
     log.keep_tombstones_from(Some(Offset(1)));
     assert!(!round(b"other", Some(b"x"), 2 * RETENTION_MS));
 }
+
+#[test]
+fn a_tombstone_that_is_cleaned_while_a_clock_jump_is_ignored_gets_its_whole_retention() {
+    let disk = compacted(1 << 20);
+    let (_directory, log) = disk.open();
+    let round = |key: &[u8], value: Option<&[u8]>, now: TimestampMs| {
+        append(&log, &[BatchBuilder::new(Offset(0)).append(NOW, Some(key), value, &[]).build()]);
+        log.lock().roll(NOW).unwrap();
+        log.flush_and_move_recovery_point().unwrap();
+        log.clean(log.prepare_compaction(), &LIMITS, now).unwrap().unwrap();
+    };
+    round(b"deleted", None, TimestampMs(NOW.0 - 2 * RETENTION_MS));
+    round(b"other", Some(b"x"), NOW);
+    assert!(records_from(&log, Offset(0)).iter().any(|(_, _, _, value)| value.is_none()));
+}

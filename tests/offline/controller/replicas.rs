@@ -135,7 +135,7 @@ fn a_log_that_starts_inside_a_batch_is_copied_and_its_start_survives_kills() {
 #[test]
 fn a_follower_that_retention_has_emptied_before_its_leader_keeps_its_end() {
     let mut pair = Pair::start();
-    let topic = pair.create(&[("retention.ms", "1"), ("retention.bytes", "0")]);
+    let topic = pair.create(&[("retention.bytes", "0")]);
     write(&pair.one, &topic, Batch::of(&["a", "b"]));
     pair.two.stop();
     pair.two.restart_with(&["log.retention.check.interval.ms=100"]);
@@ -147,6 +147,17 @@ fn a_follower_that_retention_has_emptied_before_its_leader_keeps_its_end() {
     write(&pair.one, &topic, Batch::of(&["c"]));
     assert_eq!(cat(&pair.one, &topic, "-0"), "0:0=a 0:1=b 0:2=c ");
     assert_eq!(cat(&pair.two, &topic, "-0"), "0:2=c ");
+}
+
+#[test]
+fn a_follower_deletes_expired_records_after_its_leader() {
+    let cluster = quick_cluster().on_brokers(["log.retention.check.interval.ms=100"]);
+    let [controller, one, two] = cluster.start([CONTROLLER, 1, 2]);
+    let pair = Pair { cluster, _controller: controller, one, two };
+    let topic = pair.create(&[("retention.ms", "1")]);
+    write(&pair.one, &topic, Batch::of(&["a", "b"]));
+    wait_until("the follower has deleted its records", || pair.two.log().contains("deleted a segment"));
+    assert_eq!(offset(&mut connect(&pair.one), &topic, 0, EARLIEST), 2);
 }
 
 #[test]
