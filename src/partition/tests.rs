@@ -102,9 +102,11 @@ fn the_only_replica_leads_in_any_epoch() {
 }
 
 #[test]
-fn a_later_epoch_that_no_batch_has_does_not_stop_a_leader() {
+fn a_later_epoch_that_the_last_batch_does_not_have_stops_no_leader() {
     let (_root, partition) = follower();
-    partition.log().lock().assign_epoch(LeaderEpoch(9)).unwrap();
+    let records = batches(&[2, 4, 9, 4]);
+    partition.log().lock().append_as_follower(&records[records.len() / 2..], NOW).unwrap();
+    assert_eq!(partition.last_record_epoch(), Some(LeaderEpoch(9)));
     partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
     append(&partition).unwrap();
 }
