@@ -3,11 +3,13 @@
 //! Invariants:
 //! * a controller that still responds at its address keeps it. A second process with a copy of its directory has to stop;
 //! * a directory that another one has replaced never returns to the quorum;
+//! * logs that were founded separately never mix, even if they have the same cluster ID;
 //! * after `klamm cluster recover`, no log from before takes part in the quorum, except that of the survivor.
 
 use super::engine::{Voter, node_id};
 use super::messages::{Header, Request, Sender, Status};
 use super::node::{Node, is_voter};
+use crate::storage::LogOrigin;
 use crate::types::{BrokerId, ClusterId};
 use futures_util::future::join_all;
 use tokio::time::timeout;
@@ -21,6 +23,10 @@ pub(super) const START_AGAIN: &str =
 pub(super) enum Rejection {
     #[error("node {0} belongs to another cluster, {1}")]
     OtherCluster(BrokerId, ClusterId),
+    #[error(
+        "node {0} belongs to another cluster with the same ID. See \"A cluster was founded twice\" in docs/recovery.md"
+    )]
+    OtherFounding(BrokerId),
     #[error("node {0} has another data directory than the expected controller")]
     OtherDirectory(BrokerId),
     #[error("the disk of node {0} is full")]
@@ -75,7 +81,7 @@ impl Rejection {
 impl Node {
     /// Checks the recipient and the sender of a request.
     pub(super) async fn check_header(&self, header: &Header) -> Result<(), Rejection> {
-        let Header { cluster, directory, request, sender, recovered_at } = header;
+        let Header { cluster, directory, request, sender, recovered_at, origin } = header;
         let (id, log) = (node_id(self.id), self.peers.log.state());
         let is_status = matches!(request, Request::Status);
         if cluster.as_ref().map_or(!is_status, |cluster| *cluster != self.peers.cluster_id) {
@@ -83,6 +89,13 @@ impl Node {
         }
         let have_logs =
             cluster.is_some() && log.last.is_some() && !matches!(request, Request::Join { has_log: false, .. });
+        let own_origin = self.peers.log.origin();
+        if have_logs && self.is_of_other_founding(header, own_origin.founded_at) {
+            if let Some(voter) = sending_voter(header) {
+                self.peers.namesakes.record(&voter.address());
+            }
+            return Err(Rejection::OtherFounding(id));
+        }
         if have_logs && *recovered_at != log.recovered_at {
             return Err(match *recovered_at {
                 time if time > log.recovered_at => Rejection::NotRecovered(id),
@@ -100,11 +113,28 @@ impl Node {
         if let Some(sender) = sender.as_ref().filter(|_| !is_for_any) {
             self.check_sender(sender).await?;
         }
-        if matches!(request, Request::Append { .. } | Request::Snapshot { .. }) && *recovered_at != log.recovered_at {
-            // The log is empty, and begins as a copy of the sender's.
-            self.peers.log.save_recovered_at(*recovered_at).await.map_err(|_| Rejection::NotStored(id))?;
+        // The log begins as a copy of the sender's, or an earlier version has copied it without its origin.
+        let lacks_origin = log.last.is_none() || own_origin == LogOrigin::default();
+        let differs = *recovered_at != log.recovered_at || *origin != own_origin;
+        if matches!(request, Request::Append { .. } | Request::Snapshot { .. }) && lacks_origin && differs {
+            self.peers.log.save_origin(origin, *recovered_at).await.map_err(|_| Rejection::NotStored(id))?;
         }
         Ok(())
+    }
+
+    /// Whether the sender's log was founded separately from this one.
+    fn is_of_other_founding(&self, header: &Header, founded_at: i64) -> bool {
+        if header.origin.founded_at == founded_at {
+            return false;
+        }
+        if header.origin.founded_at != 0 && founded_at != 0 {
+            return true;
+        }
+        // An earlier version has founded or copied one of the logs. Within one cluster, at least one of them names the other's directory.
+        let members = self.members();
+        let is_stranger = |voter: &Voter| members.nodes().all(|(_, member)| member.directory_id != voter.directory_id);
+        header.directory.is_none_or(|directory| directory.0 != self.voter.directory_id)
+            && sending_voter(header).is_some_and(is_stranger)
     }
 
     /// Checks the request of a controller to join. `was_member` says whether its log has its own directory among the members.
@@ -154,4 +184,12 @@ impl Node {
             None => Ok(!addresses.is_empty()),
         }
     }
+}
+
+/// The sender of a request. Earlier versions name themselves only when they join.
+fn sending_voter(header: &Header) -> Option<&Voter> {
+    if let Request::Join { voter, .. } = &header.request {
+        return Some(voter);
+    }
+    header.sender.as_ref().map(|sender| &sender.voter)
 }

@@ -11,11 +11,13 @@ use super::engine::{Voter, node_id};
 use super::messages::{Joined, Request, Status};
 use super::node::Node;
 use super::settings::FailureKind;
+use crate::runtime::Clock;
+use crate::storage::LogOrigin;
 use crate::types::BrokerId;
 use futures_util::StreamExt;
 use std::collections::BTreeMap;
 use tokio::time::sleep;
-use tracing::info;
+use tracing::{info, warn};
 
 impl Node {
     /// Joins the quorum, and again whenever no leader sends the log: this node may have been removed. Also joins again if the
@@ -93,6 +95,10 @@ impl Node {
                 self.report_other_cluster(&status, waiting);
                 continue;
             }
+            // This node must also get to the leader of its own cluster.
+            if self.peers.namesakes.was_just_at(&status.voter.address()) {
+                continue;
+            }
             self.record_address(address, &status);
             match status {
                 Status { leader: Some(leader), .. } => return Some(leader),
@@ -159,6 +165,12 @@ impl Node {
         }
         if voters.len() > 1 {
             info!(cluster_id = %self.peers.cluster_id, "all initial voters have started; founding the cluster");
+        }
+        if settings.transport.is_some() {
+            let origin = LogOrigin { founded_at: Clock::system().now().0, recoveries: Vec::new() };
+            if let Err(error) = self.peers.log.save_origin(&origin, 0).await {
+                warn!(%error, "could not store when the cluster was founded");
+            }
         }
         // A failure of openraft is reported elsewhere.
         let _ = self.raft.initialize(voters).await;

@@ -16,7 +16,7 @@ use super::leaders::TermLeaders;
 use super::supervision::{Failure, Lifeline};
 use crate::record::BatchView;
 use crate::runtime::is_disk_full;
-use crate::storage::{self, MetadataLog, MetadataSnapshots, QuorumStateFile};
+use crate::storage::{self, LogOrigin, MetadataLog, MetadataSnapshots, QuorumStateFile};
 use crate::types::{Offset, OffsetAndEpoch};
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftLogReader};
@@ -134,11 +134,19 @@ impl LogHandle {
         DurableState { vote, last, end: log.stored.end().offset, is_full: log.is_full, recovered_at }
     }
 
-    /// Stores the last recovery of the log that this empty one is about to copy.
-    pub(super) async fn save_recovered_at(&self, time: i64) -> io::Result<()> {
+    pub(super) fn origin(&self) -> LogOrigin {
+        let origin = self.0.upgrade().and_then(|log| Some(log.lock().state.klamm.as_ref()?.origin.clone()));
+        origin.unwrap_or_default()
+    }
+
+    /// Stores the origin and the last recovery of the log that this one begins, or is a copy of.
+    pub(super) async fn save_origin(&self, origin: &LogOrigin, recovered_at: i64) -> io::Result<()> {
         let save = |log: &mut Log| {
             let mut state = log.state.clone();
-            state.klamm.iter_mut().for_each(|owner| owner.recovered_at = time);
+            if let Some(owner) = &mut state.klamm {
+                owner.origin = origin.clone();
+                owner.recovered_at = recovered_at;
+            }
             state.write(log.stored.disk(), log.stored.folder()).map_err(to_io)?;
             log.state = state;
             Ok(())

@@ -6,6 +6,7 @@ use super::batches::{log_id, to_batch, to_entry};
 use super::engine::{Entry, LogId, Vote, Voter};
 use super::leaders::TermLeaders;
 use crate::record::BatchView;
+use crate::storage::LogOrigin;
 use crate::types::{BrokerId, ClusterId, Offset, TopicId};
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::EntryPayload;
@@ -37,6 +38,9 @@ pub(super) struct Header {
     /// When `klamm cluster recover` last continued the sender's log; 0 if never.
     #[serde(default)]
     pub(super) recovered_at: i64,
+    /// The origin of the sender's log.
+    #[serde(default)]
+    pub(super) origin: LogOrigin,
 }
 
 /// The controller that sends a request.

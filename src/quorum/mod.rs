@@ -28,6 +28,7 @@ mod json_log;
 mod leaders;
 mod log_store;
 mod messages;
+mod namesakes;
 mod network;
 mod node;
 mod recovery;
@@ -331,6 +332,16 @@ impl Quorum {
         self.0.node.describe_members()
     }
 
+    /// When the cluster was founded, if that is known. It distinguishes clusters with one ID.
+    pub fn founded_at(&self) -> Option<TimestampMs> {
+        Some(self.0.node.peers.log.origin().founded_at).filter(|time| *time != 0).map(TimestampMs)
+    }
+
+    /// The addresses of running controllers that belong to another cluster with the same ID.
+    pub fn namesakes(&self) -> Vec<String> {
+        self.0.node.peers.namesakes.addresses()
+    }
+
     /// Subscribes to the images, starting with the current one.
     pub fn subscribe(&self) -> watch::Receiver<Arc<ClusterImage>> {
         self.0.node.published.subscribe()
@@ -460,7 +471,12 @@ impl Quorum {
             return Fetched::Snapshot;
         }
         let committed = self.0.node.committed.as_ref().expect("only a controller's listener serves the log");
-        committed.fetch(from, bytes_max)
+        match committed.fetch(from, bytes_max) {
+            // The log no longer shows whether the node has metadata that a recovery has given up.
+            Fetched::Snapshot => recovery::find_divergence(&self.0.node.peers.log.origin(), from)
+                .map_or(Fetched::Snapshot, Fetched::Diverging),
+            fetched => fetched,
+        }
     }
 
     /// The end of the newest snapshot, if there is one.

@@ -10,6 +10,7 @@ use super::engine::{Engine, Snapshot, Vote, Voter, node_id};
 use super::leaders::TermLeaders;
 use super::log_store::LogHandle;
 use super::messages::{self, Appended, Ballot, Header, Request, Sender, Voted};
+use super::namesakes::Namesakes;
 use super::settings::{FailureKind, PeerSettings};
 use super::supervision::Failure;
 use crate::types::{ClusterId, Offset, TopicId};
@@ -40,6 +41,7 @@ pub(super) struct Peers {
     pub(super) log: LogHandle,
     /// By log directory.
     pub(super) contacts: Mutex<BTreeMap<Uuid, Contact>>,
+    pub(super) namesakes: Namesakes,
 }
 
 /// The responses of a follower to this node as its leader.
@@ -86,7 +88,14 @@ impl Peers {
     /// The header of a request for any controller of this cluster.
     pub(super) fn header(&self, request: Request) -> Header {
         let (cluster, sender) = (Some(self.cluster_id.clone()), Some(self.sender.clone()));
-        Header { cluster, directory: None, request, sender, recovered_at: self.log.state().recovered_at }
+        Header {
+            cluster,
+            directory: None,
+            request,
+            sender,
+            recovered_at: self.log.state().recovered_at,
+            origin: self.log.origin(),
+        }
     }
 
     /// Sends a request to an address. Stops this node if the response shows that it does not belong to the quorum.
@@ -97,8 +106,10 @@ impl Peers {
         body: &[u8],
     ) -> Result<T, String> {
         self.settings.send(address, header, body).await.map_err(|failure| {
-            if failure.kind == FailureKind::Dismissed {
-                self.failure.report(failure.reason.as_str());
+            match failure.kind {
+                FailureKind::Dismissed => self.failure.report(failure.reason.as_str()),
+                FailureKind::OtherFounding => self.namesakes.record(address),
+                FailureKind::WithoutCluster | FailureKind::Other => {}
             }
             failure.reason
         })

@@ -17,8 +17,10 @@ use super::files::{OpenedFiles, read_files_unchecked};
 use crate::metadata::records::{MetadataRecord, ProducerIdsRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::record::{BatchBuilder, BatchView};
-use crate::storage;
-use crate::types::{BrokerEpoch, BrokerId, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs};
+use crate::storage::{self, LogOrigin, RecoveryPoint};
+use crate::types::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs,
+};
 use openraft::EntryPayload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -108,6 +110,9 @@ impl Recovery {
         state.vote(epoch, Some(own));
         if let Some(owner) = &mut state.klamm {
             owner.recovered_at = now.0.max(owner.recovered_at.saturating_add(1));
+            let point =
+                RecoveryPoint { end: image.position.offset, last_epoch: image.position.epoch.0, next_epoch: epoch };
+            owner.origin.recoveries.push(point);
         }
         state.write(&self.config.disk, &self.folder)?;
         let (mut log, _) = stored.open(self.config.disk.clone())?;
@@ -158,6 +163,13 @@ impl Recovery {
             nodes.remove(&other);
         }
     }
+}
+
+/// The end of what a node at `position` can share with this log, if it has records that a recovery of this log has given up.
+pub(super) fn find_divergence(origin: &LogOrigin, position: OffsetAndEpoch) -> Option<OffsetAndEpoch> {
+    let point = origin.recoveries.iter().find(|point| position.epoch.0 < point.next_epoch)?;
+    let shared = OffsetAndEpoch { offset: point.end, epoch: LeaderEpoch(point.last_epoch) };
+    (position.offset > shared.offset || position.epoch > shared.epoch).then_some(shared)
 }
 
 /// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.

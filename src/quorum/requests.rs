@@ -10,7 +10,7 @@ use super::error::VoterError;
 use super::identity::{Rejection, START_AGAIN};
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
 use super::node::Node;
-use super::settings::DISMISSED;
+use super::settings::{DISMISSED, OTHER_FOUNDING};
 use super::state_machine::snapshot_of;
 use bytes::Bytes;
 use openraft::entry::RaftPayload;
@@ -27,7 +27,12 @@ pub(super) fn response<T: Serialize>(result: Result<T, impl Display>) -> Bytes {
 }
 
 fn rejected(rejection: &Rejection) -> Bytes {
-    messages::encode(&Err::<(), _>(rejection.to_string()), if rejection.is_final() { DISMISSED } else { &[] })
+    let kind = match rejection {
+        Rejection::OtherFounding(_) => OTHER_FOUNDING,
+        _ if rejection.is_final() => DISMISSED,
+        _ => &[],
+    };
+    messages::encode(&Err::<(), _>(rejection.to_string()), kind)
 }
 
 impl Node {

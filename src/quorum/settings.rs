@@ -14,6 +14,7 @@ use std::time::Duration;
 const BYTES_PER_MS_MIN: u64 = 100;
 /// The bodies of refusals that stand for a [`FailureKind`]. Earlier versions ignore them.
 pub(super) const DISMISSED: &[u8] = b"dismissed";
+pub(super) const OTHER_FOUNDING: &[u8] = b"other founding";
 const WITHOUT_CLUSTER: &[u8] = b"without cluster";
 
 /// Carries messages to other controllers: over the network, or in a simulation.
@@ -47,6 +48,8 @@ pub(super) enum FailureKind {
     WithoutCluster,
     /// The sender must stop.
     Dismissed,
+    /// The recipient belongs to another cluster with the same ID.
+    OtherFounding,
     Other,
 }
 
@@ -112,7 +115,14 @@ impl PeerSettings {
 
     /// Asks whichever controller is at this address for its state.
     pub(super) async fn ask_status(&self, address: &str) -> Result<Status, SendFailure> {
-        let header = Header { cluster: None, directory: None, request: Request::Status, sender: None, recovered_at: 0 };
+        let header = Header {
+            cluster: None,
+            directory: None,
+            request: Request::Status,
+            sender: None,
+            recovered_at: 0,
+            origin: Default::default(),
+        };
         self.send(address, &header, &[]).await
     }
 
@@ -133,6 +143,7 @@ impl PeerSettings {
             self.disconnect(address);
             let kind = match kind {
                 DISMISSED => FailureKind::Dismissed,
+                OTHER_FOUNDING => FailureKind::OtherFounding,
                 WITHOUT_CLUSTER => FailureKind::WithoutCluster,
                 _ => FailureKind::Other,
             };

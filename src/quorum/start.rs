@@ -5,6 +5,7 @@ use super::engine::{self, Raft, Retention, Voter};
 use super::error::Error;
 use super::files::open_files;
 use super::messages::Sender;
+use super::namesakes::Namesakes;
 use super::network::Peers;
 use super::node::{Node, Role};
 use super::settings::PeerSettings;
@@ -95,6 +96,7 @@ impl Start {
             leaders: machine.leaders.clone(),
             log: log.handle(),
             contacts: Default::default(),
+            namesakes: Namesakes::new(peers.timeout),
         });
         let (published, committed, snapshots) =
             (machine.published.clone(), machine.committed.clone(), machine.snapshots.clone());

@@ -105,7 +105,7 @@ pub use page_cache::evict_folder_from_page_cache;
 pub use partition_folder::FoundPartition;
 pub use positions::{Bound, Position, Positions};
 pub use producers::{ProducerRefusal, Verification};
-pub use quorum_state::{MetadataOwner, QuorumStateFile, StaticVoter};
+pub use quorum_state::{LogOrigin, MetadataOwner, QuorumStateFile, RecoveryPoint, StaticVoter};
 pub use registration::{Registration, RegistrationFile};
 pub use release::StoppedDirectory;
 pub use tuning::{Allocation, Tuning};

@@ -83,6 +83,32 @@ pub struct MetadataOwner {
     /// When `klamm cluster recover` last continued the log, in milliseconds since 1970; 0 if never.
     #[serde(default, skip_serializing_if = "is_default")]
     pub recovered_at: i64,
+    /// What distinguishes the log from others with the same cluster ID.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub origin: LogOrigin,
+}
+
+/// Where a metadata log comes from. All its copies have the same origin, unless an earlier version has made them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LogOrigin {
+    /// When the cluster was founded, in milliseconds since 1970; 0 if that is unknown.
+    pub founded_at: i64,
+    /// Each run of `klamm cluster recover`, the oldest first. Only controllers store them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recoveries: Vec<RecoveryPoint>,
+}
+
+/// The place at which `klamm cluster recover` has continued a log. Other copies may have other records from there on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoveryPoint {
+    /// The end of the log before.
+    pub end: Offset,
+    /// The epoch of its last record.
+    pub last_epoch: i32,
+    /// The epoch with which it continues.
+    pub next_epoch: i32,
 }
 
 impl QuorumStateFile {
@@ -151,6 +177,7 @@ impl MetadataOwner {
             was_formatted: false,
             voter_directory: None,
             recovered_at: 0,
+            origin: LogOrigin::default(),
         }
     }
 }

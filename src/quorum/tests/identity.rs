@@ -287,3 +287,105 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
         network.finish().await;
     }
 }
+
+/// Removes the origin from the log of a stopped controller, as if an earlier version had written it.
+fn remove_origin(network: &Network, name: &str) {
+    let mut state = QuorumStateFile::read(&network.folder(name)).unwrap().unwrap();
+    state.klamm.as_mut().unwrap().origin = Default::default();
+    state.write(&Disk::system(), &network.folder(name)).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn controllers_never_follow_a_node_that_has_founded_their_cluster_again() {
+    for is_of_earlier_version in [false, true] {
+        let network = Network::new();
+        let first =
+            || PeerSettings { initial_voters: [(BrokerId(1), String::new())].into(), ..network.bootstrap("a1", &A) };
+        network.start("a1", first()).await;
+        network.expect_agreement(&["a1"]).await;
+        for name in &A[1..] {
+            network.start(name, network.bootstrap(name, &A)).await;
+        }
+        network.expect_agreement(&A).await;
+        let topics = names(&network.node("a2"));
+        for name in ["a3", "a2", "a1"] {
+            network.stop(name).await;
+            if is_of_earlier_version {
+                remove_origin(&network, name);
+            }
+        }
+        network.wipe("a1");
+        let second = network.start("a1", first()).await;
+        for _ in 0..8 {
+            network.expect_agreement(&["a1"]).await;
+        }
+        let of_second = second.image();
+
+        // Alone, this node has no other leader to turn to.
+        let two = network.start("a2", network.bootstrap("a2", &A)).await;
+        sleep(TIMEOUT * 20).await;
+        assert_eq!(two.leader(), None);
+        assert_eq!((second.namesakes(), two.namesakes()), (vec![address("a2")], vec![address("a1")]));
+
+        network.start("a3", network.bootstrap("a3", &A)).await;
+        network.expect_agreement(&A[1..]).await;
+        sleep(TIMEOUT * 20).await;
+        let active = network.node(network.expect_agreement(&A[1..]).await);
+        assert_eq!(names(&active), topics + 2);
+        assert!(active.namesakes() == [address("a1")] && !second.namesakes().is_empty());
+        assert_eq!(second.image(), of_second);
+
+        // The steps in the manual.
+        network.stop("a1").await;
+        network.wipe("a1");
+        network.start("a1", first()).await;
+        network.expect_agreement(&A).await;
+        assert_eq!(names(&network.node("a1")), topics + 3);
+        sleep(TIMEOUT * 6).await;
+        assert!(A.iter().all(|name| network.node(name).namesakes().is_empty()));
+        network.finish().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_controller_whose_log_an_earlier_version_has_copied_stays_a_member_and_gets_the_origin() {
+    let network = Network::with_cluster(&A).await;
+    network.stop("a2").await;
+    remove_origin(&network, "a2");
+    let two = network.start("a2", network.settings("a2", &A)).await;
+    network.expect_agreement(&A).await;
+    assert!(two.founded_at().is_some() && two.founded_at() == network.node("a1").founded_at());
+    assert!(A.iter().all(|name| network.node(name).namesakes().is_empty()));
+    network.finish().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_with_metadata_that_a_recovery_gave_up_gets_no_snapshot() {
+    let network = Network::with_cluster(&A).await;
+    let shared = network.node("a2").image().position;
+    network.stop("a2").await;
+    let of_former_voters = network.node(network.expect_agreement(&["a1", "a3"]).await).image().position;
+    for name in ["a1", "a3"] {
+        network.stop(name).await;
+    }
+    for (name, time) in [("a1", 1), ("a2", 2)] {
+        Recovery::read(&network.folder(name), network.identity(name)).unwrap().apply(TimestampMs(time)).unwrap();
+    }
+    let of_other_recovery = network.start("a1", network.settings("a1", &A)).await.image().position;
+    network.stop("a1").await;
+    let recovered = network.start("a2", network.settings("a2", &A)).await.image().position;
+    network.wipe("a3");
+    network.start("a3", network.settings("a3", &A)).await;
+    for _ in 0..60 {
+        network.expect_agreement(&["a2", "a3"]).await;
+    }
+    for node in ["a2", "a3"].map(|name| network.node(name)) {
+        for behind in [shared, recovered] {
+            assert_eq!(node.fetch(behind, 1000), Fetched::Snapshot);
+        }
+        for foreign in [of_former_voters, of_other_recovery] {
+            assert_eq!(node.fetch(foreign, 1000), Fetched::Diverging(shared));
+        }
+    }
+    network.finish().await;
+}

@@ -43,7 +43,8 @@ async fn contradictory_requests_are_refused_and_change_nothing() {
         ];
         for (request, body) in requests {
             let (cluster, directory) = (Some(config().cluster_id), Some(TopicId(node.voter.directory_id)));
-            let header = Header { cluster, directory, request, sender: None, recovered_at: 0 };
+            let header =
+                Header { cluster, directory, request, sender: None, recovered_at: 0, origin: Default::default() };
             let response = quorum.receive(encode(&header, &body)).await;
             let (response, _) = decode::<Result<serde_json::Value, String>>(&response).unwrap();
             assert!(response.is_err() && !node.failure.has_failed(), "{header:?}: {response:?}");
