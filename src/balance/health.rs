@@ -16,6 +16,8 @@ pub struct Survey {
     pub partitions: BTreeMap<(String, i32), PartitionState>,
     /// The metadata quorum.
     pub quorum: QuorumAnswer,
+    /// The addresses of controllers that belong to another cluster with the same ID.
+    pub namesakes: Vec<String>,
 }
 
 /// The answer to a request for the active controller.
@@ -64,6 +66,8 @@ pub enum Cause {
     NoController,
     /// This voter does not follow the active controller.
     Voter(i32),
+    /// The controller at this address belongs to another cluster with the same ID.
+    SecondCluster(String),
 }
 
 /// What clients notice of a partition's problem.
@@ -95,7 +99,7 @@ pub struct IllPartition {
 /// Everything that is wrong with a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnosis {
-    /// The faults of brokers by id, then those of controllers.
+    /// A second cluster, the faults of brokers by id, then those of controllers.
     pub causes: Vec<Cause>,
     /// The partitions with problems, by topic and number.
     pub partitions: Vec<IllPartition>,
@@ -126,7 +130,8 @@ impl Survey {
             }
             partitions.push(ill);
         }
-        let mut causes: Vec<Cause> = faults.into_iter().map(|(id, fault)| Cause::Broker(id, fault)).collect();
+        let mut causes: Vec<Cause> = self.namesakes.iter().cloned().map(Cause::SecondCluster).collect();
+        causes.extend(faults.into_iter().map(|(id, fault)| Cause::Broker(id, fault)));
         causes.extend(self.quorum_causes());
         Diagnosis { causes, partitions }
     }
@@ -196,7 +201,7 @@ mod tests {
             (("t".into(), index), state)
         });
         let brokers = (1..=3).map(|id| (id, None)).collect();
-        Survey { brokers, partitions: partitions.collect(), quorum: QuorumAnswer::Hidden }
+        Survey { brokers, partitions: partitions.collect(), quorum: QuorumAnswer::Hidden, namesakes: Vec::new() }
     }
 
     fn impacts(survey: &Survey) -> Vec<Impact> {

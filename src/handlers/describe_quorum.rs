@@ -15,8 +15,8 @@ use super::{Call, Services};
 use crate::controller::{QuorumMember, QuorumState};
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
-use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
+use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::describe_quorum_request;
 use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
@@ -102,7 +102,9 @@ fn described(services: &Services, version: i16, quorum_state: &QuorumState, memb
             .with_last_fetch_timestamp(observer.fetched_at.0)
             .with_last_caught_up_timestamp(observer.caught_up_at.0)
     });
+    let namesakes = services.controller.quorum().map(|quorum| quorum.namesakes()).unwrap_or_default();
     PartitionData::default()
+        .with_unknown_tagged_fields(founding::encode_namesakes(&namesakes))
         .with_partition_index(METADATA_PARTITION)
         .with_leader_id(leader)
         .with_leader_epoch(quorum_state.epoch.0)

@@ -19,7 +19,7 @@ use super::{Call, Services};
 use crate::controller::{Fetched, Leader, Quorum, VoterEndpoint};
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
-use crate::wire::ErrorCode;
+use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{
     self, EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, PartitionData,
@@ -90,7 +90,10 @@ pub(super) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRe
         .with_topic(topic.topic.clone())
         .with_topic_id(topic.topic_id)
         .with_partitions(vec![partition]);
-    FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints.into_iter().collect())
+    FetchResponse::default()
+        .with_unknown_tagged_fields(founding::encode_founded_at(quorum(services).founded_at()))
+        .with_responses(vec![topic])
+        .with_node_endpoints(endpoints.into_iter().collect())
 }
 
 fn quorum(services: &Services) -> &Quorum {

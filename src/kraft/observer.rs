@@ -4,6 +4,7 @@
 //! * it fetches from the active controller. Without one, it tries all known addresses: each controller names the current leader;
 //! * if the controllers have deleted the log at its position, it loads a snapshot and starts a new image;
 //! * it publishes nothing from controllers whose log lacks metadata that this broker has applied, in this process or the previous one;
+//! * it takes neither metadata nor a leader from a cluster that was founded separately with the same ID;
 //! * an [`ObserverError`] stops the broker; unavailable controllers do not.
 //!
 //! Source: `KafkaRaftClient` (KIP-595, KIP-630), `MetadataLoader`.
@@ -18,8 +19,8 @@ use super::tail::Tail;
 use super::{RepeatedErrors, StoredLog, refusal};
 use crate::client::{Connection, Error, Settings, address, check};
 use crate::metadata::{ClusterImage, Published, Replay};
-use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
-use crate::wire::ErrorCode;
+use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs};
+use crate::wire::{ErrorCode, founding};
 use error::{FetchFailure, ObserverError};
 use kafka_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use std::collections::HashSet;
@@ -27,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tracing::{debug, info, warn};
+use tracing::{debug, error, info, warn};
 
 /// How long to wait for a response before trying another controller (`controller.quorum.fetch.timeout.ms`).
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -100,6 +101,7 @@ impl Observer {
     /// Follows the metadata log until that is no longer possible.
     pub(super) async fn run(mut self) -> ObserverError {
         let (mut next, mut silent, mut brokers) = (0, None, HashSet::new());
+        let mut namesakes = HashSet::new();
         loop {
             let active = self.controllers.active();
             let address = match &active {
@@ -111,7 +113,11 @@ impl Observer {
                     self.addresses[next % self.addresses.len()].clone()
                 }
             };
-            match self.follow(&address).await {
+            let followed = self.follow(&address).await;
+            if followed.is_ok() {
+                namesakes.remove(&address);
+            }
+            match followed {
                 Ok(()) => continue,
                 Err(FetchFailure::Fatal(why)) => return why,
                 Err(FetchFailure::NotController) => {
@@ -119,6 +125,21 @@ impl Observer {
                     if self.addresses.iter().all(|address| brokers.contains(address)) {
                         return ObserverError::NoController(refusal::of_brokers(&self.addresses));
                     }
+                }
+                Err(FetchFailure::OtherFounding) => {
+                    if namesakes.insert(address.clone()) {
+                        error!(
+                            peer = address,
+                            "a controller belongs to a second cluster with the same ID; not following it. See \"A cluster was founded \
+                             twice\" in docs/recovery.md"
+                        );
+                    }
+                    if self.addresses.iter().all(|address| namesakes.contains(address)) {
+                        let (controllers, applied) = (self.addresses.join(","), self.tail.end());
+                        let found = "they have founded a second cluster with the same ID".into();
+                        return ObserverError::OlderLog { controllers, applied, found };
+                    }
+                    self.controllers.set_active(None);
                 }
                 Err(FetchFailure::Unavailable(error)) => {
                     // After the loss of an active controller, errors of the others are expected until the next election.
@@ -188,6 +209,9 @@ impl Observer {
             return Err(FetchFailure::Fatal(ObserverError::OtherCluster { controllers, cluster_id }));
         }
         check_log(response.error_code)?;
+        if let Some(founded_at) = founding::decode_founded_at(&response.unknown_tagged_fields) {
+            self.check_founding(founded_at).await?;
+        }
         let partition = response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
         let Some(partition) = partition else {
             let (address, reason) = (connection.address().to_owned(), "the metadata log is missing".into());
@@ -236,6 +260,20 @@ impl Observer {
         let changed = self.replay.changed_image();
         self.stored.append(batches, &self.replay, changed.is_some()).await;
         self.publish(changed)
+    }
+
+    /// Checks that the metadata so far comes from the cluster that was founded at this time. Epochs and offsets cannot show that.
+    async fn check_founding(&self, founded_at: TimestampMs) -> Result<(), FetchFailure> {
+        let (known, last_record) = (self.stored.founded_at(), self.replay.last_time());
+        if known == Some(founded_at) {
+            return Ok(());
+        }
+        // Earlier versions do not store the time, but no record is older than its cluster.
+        if last_record > TimestampMs(0) && (known.is_some() || last_record < founded_at) {
+            return Err(FetchFailure::OtherFounding);
+        }
+        self.stored.save_founded_at(founded_at).await;
+        Ok(())
     }
 
     /// Checks that the controllers have everything that the previous process has applied. Afterwards the log is read from where the stored

@@ -10,7 +10,7 @@ use super::RepeatedErrors;
 use crate::metadata::{Replay, SnapshotWriter};
 use crate::runtime::{Disk, with_awaited_syncs};
 use crate::storage::{self, MetadataLog, MetadataOwner, MetadataSnapshots, QuorumStateFile, StoredMetadata};
-use crate::types::OffsetAndEpoch;
+use crate::types::{OffsetAndEpoch, TimestampMs};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::path::Path;
@@ -28,6 +28,7 @@ pub struct StoredLog(Arc<Mutex<Files>>);
 struct Files {
     log: MetadataLog,
     snapshots: MetadataSnapshots,
+    state: QuorumStateFile,
     /// Batches that are not stored yet, and the position after them.
     pending: Vec<u8>,
     end: OffsetAndEpoch,
@@ -43,9 +44,9 @@ impl StoredLog {
     pub fn open(disk: &Disk, folder: &Path, owner: MetadataOwner, new: Replay) -> Result<(StoredLog, Replay), String> {
         let text = |error: storage::Error| error.to_string();
         let state = QuorumStateFile::read(folder).ok().flatten();
-        let is_known = state
-            .and_then(|state| state.klamm)
-            .is_some_and(|found| found.cluster_id == owner.cluster_id && !found.is_voter);
+        let is_own = |found: &MetadataOwner| found.cluster_id == owner.cluster_id && !found.is_voter;
+        let state = state.filter(|state| state.klamm.as_ref().is_some_and(is_own));
+        let is_known = state.is_some();
         let stored = match StoredMetadata::read(folder) {
             Ok(stored) if is_known => stored,
             Ok(_) => StoredMetadata::replace(disk, folder).map_err(text)?,
@@ -60,17 +61,36 @@ impl StoredLog {
         }
         replay.batches(&stored.batches).map_err(|error| error.to_string())?;
         let (log, snapshots) = stored.open(disk.clone()).map_err(text)?;
+        let state = state.unwrap_or_else(|| QuorumStateFile::new(owner));
         if !is_known {
-            QuorumStateFile::new(owner).write(disk, folder).map_err(text)?;
+            state.write(disk, folder).map_err(text)?;
         }
         let end = log.end();
         let (pending, repeated_errors) = (Vec::new(), RepeatedErrors::default());
-        Ok((StoredLog(Arc::new(Mutex::new(Files { log, snapshots, pending, end, repeated_errors }))), replay))
+        Ok((StoredLog(Arc::new(Mutex::new(Files { log, snapshots, state, pending, end, repeated_errors }))), replay))
     }
 
     /// The position after the last batch.
     pub(super) fn end(&self) -> OffsetAndEpoch {
         self.0.lock().end
+    }
+
+    /// When the cluster of this log was founded, if a controller has reported that.
+    pub(super) fn founded_at(&self) -> Option<TimestampMs> {
+        let time = self.0.lock().state.klamm.as_ref()?.origin.founded_at;
+        (time != 0).then_some(TimestampMs(time))
+    }
+
+    pub(super) async fn save_founded_at(&self, time: TimestampMs) {
+        let files = self.0.clone();
+        run(move || {
+            let mut files = files.lock();
+            files.state.klamm.iter_mut().for_each(|owner| owner.origin.founded_at = time.0);
+            if let Err(error) = files.state.write(files.log.disk(), files.log.folder()) {
+                warn!(%error, "could not store when the cluster was founded");
+            }
+        })
+        .await;
     }
 
     /// Stores committed batches. They have been applied to `replay`, of which a snapshot is written if the log has become too large.

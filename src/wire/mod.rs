@@ -18,6 +18,7 @@ pub mod dead_letter_headers;
 mod definitions;
 pub mod error;
 pub mod fetch;
+pub mod founding;
 mod frame;
 #[cfg(test)]
 pub(crate) mod golden;

@@ -50,6 +50,8 @@ pub(super) enum FetchFailure {
     Unavailable(Error),
     /// The node is a broker, not a controller.
     NotController,
+    /// The controller belongs to another cluster with the same ID.
+    OtherFounding,
     /// The metadata log cannot be followed at all.
     Fatal(ObserverError),
 }

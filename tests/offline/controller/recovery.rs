@@ -298,3 +298,59 @@ fn a_follower_closes_a_connection_if_the_name_of_its_leader_leads_to_another_bro
     replicated(&[&one], 2);
     wait_until("broker 1 detects it", || one.log().contains("another node than broker 2 is there"));
 }
+
+#[test]
+fn a_cluster_that_is_founded_again_is_named_by_both_sides_and_keeps_its_records() {
+    let site = Cluster::dynamic().on_all(QUICK).on_all(["controller.quorum.auto.join.enable=true"]);
+    let standalone = || site.node(1).format(&["-t", "ours", "--standalone"]);
+    let one = standalone().start();
+    let [two, three] = site.start([2, 3]);
+    let topic = replicated(&[&one], 3);
+    write(&[&one, &two, &three], &topic, "first");
+    wait_until("all vote", || klamm(&["cluster", "quorum", "-b", one.address()]).output.matches("voter").count() >= 2);
+    wait_until_in_sync(&one, &topic, 3);
+    let [_, two, three] = [one, two, three].map(Broker::into_directory);
+
+    let second = standalone().start();
+    let [two, three] = start_in(&site, [(2, two), (3, three)]);
+    for node in [&second, &two] {
+        wait_until("health names the cause", || {
+            let health = klamm(&["cluster", "health", "-b", node.address()]);
+            health.code == Some(1) && health.output.starts_with("two clusters have this ID")
+        });
+    }
+    assert!(second.log().contains("belongs to a second cluster with the same ID"), "{}", second.log());
+    drop(second);
+    let one = standalone().start();
+    expect_records(&[&one, &two, &three], &topic, &["first"]);
+}
+
+#[test]
+fn a_broker_stops_instead_of_following_a_controller_that_has_founded_its_cluster_again() {
+    let cluster = quick_cluster();
+    let found = || cluster.node(CONTROLLER).env("CLUSTER_ID", "ours").start();
+    let controller = found();
+    let mut one = cluster.node(1).start();
+    klamm(&["topic", "create", "kept", "-b", one.address()]).expect_success("topic create");
+    let folder = one.data().join("kept-0");
+    wait_until("the replica exists", || folder.exists());
+    assert!(one.stop().0.success());
+    drop(controller);
+    // The new log has the same epoch, and grows beyond the broker's.
+    let _controller = found();
+    let two = cluster.node(2).start();
+    klamm(&["topic", "create", "other", "-p", "40", "-b", two.address()]).expect_success("topic create");
+
+    let state = one.directory().join(METADATA).join("quorum-state");
+    let current = std::fs::read_to_string(&state).unwrap();
+    let of_earlier_version = current.replace("origin", "unknown");
+    assert_ne!(current, of_earlier_version);
+    let mut directory = one.into_directory();
+    for content in [current, of_earlier_version] {
+        std::fs::write(&state, content).unwrap();
+        let log;
+        (directory, log) = cluster.node(1).in_directory(directory).expect_failure();
+        assert!(log.contains("they have founded a second cluster with the same ID"), "{log}");
+        assert!(folder.exists());
+    }
+}

@@ -109,6 +109,7 @@ fn text(diagnosis: &Diagnosis, output: Output) -> String {
     }
     lines.extend([String::new(), "What to do:".into()]);
     let mut steps: Vec<String> = diagnosis.causes.iter().map(advice).collect();
+    steps.dedup();
     if !with(Impact::NoLeader).is_empty() {
         steps.push(
             "A partition gets a leader when a replica with all its records returns. If none will, run `klamm cluster elect`: it \
@@ -149,6 +150,9 @@ fn describe(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
         Cause::NoController => "no controller is active, so no leader is elected and topics cannot change".into(),
         Cause::Voter(id) => format!("controller {id} is down or behind"),
+        Cause::SecondCluster(address) => {
+            format!("two clusters have this ID: the controller at {address} belongs to the other one")
+        }
     }
 }
 
@@ -175,6 +179,11 @@ fn advice(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::DiskFull) => format!("Free disk space on broker {id}, or shorten the retention."),
         Cause::Broker(id, BrokerFault::Behind) => {
             format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log.")
+        }
+        Cause::SecondCluster(_) => {
+            "A node with an empty disk has founded the cluster again, and clients may write to either. Stop that node, and follow \
+             \"A cluster was founded twice\" in docs/recovery.md before any other step."
+                .into()
         }
         Cause::NoController => {
             "Start a majority of the controllers. If most of them are gone for good, see `klamm cluster recover --help`.".into()

@@ -7,7 +7,7 @@
 use crate::balance::{BrokerFault, PartitionState, QuorumAnswer, Survey};
 use crate::cli::cluster_commands::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
-use crate::wire::ErrorCode;
+use crate::wire::{ErrorCode, founding};
 use futures_util::future::{join, join_all, select_ok};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
@@ -70,6 +70,9 @@ pub(super) async fn survey(settings: &Settings) -> Result<Survey, Error> {
         view = newer;
         survey = ask_nodes(&view, settings).await.0;
     }
+    if let QuorumAnswer::Described(quorum) = &survey.quorum {
+        survey.namesakes = founding::decode_namesakes(&quorum.unknown_tagged_fields);
+    }
     if survey.quorum == QuorumAnswer::Missing {
         find_waiting(&mut survey, &view).await;
     }
@@ -108,7 +111,8 @@ async fn ask_nodes(view: &View, settings: &Settings) -> (Survey, Option<String>)
         (*id, listed, report, quorum)
     });
     let (answers, quorum) = join(join_all(of_brokers), ask_quorum(&view.address, view, settings)).await;
-    let mut survey = Survey { brokers: BTreeMap::new(), partitions: view.partitions.clone(), quorum };
+    let mut survey =
+        Survey { brokers: BTreeMap::new(), partitions: view.partitions.clone(), quorum, namesakes: Vec::new() };
     let in_contact = answers.iter().find(|(.., report, quorum)| {
         *quorum != QuorumAnswer::Missing && !matches!(report.fault, Some(BrokerFault::OtherCluster(_)))
     });
