@@ -185,8 +185,9 @@ fn founders(arguments: &Arguments, config: &BrokerConfig) -> Result<Founders, Fa
     if arguments.standalone {
         return Ok(Founders::from([(own, String::new())]));
     }
-    let founders = parse_initial_controllers(&arguments.initial_controllers)
-        .ok_or(Failure::Usage("--initial-controllers: write each one as ID@HOST:PORT, with an ID of its own"))?;
+    let founders = parse_initial_controllers(&arguments.initial_controllers).ok_or(Failure::Usage(
+        "--initial-controllers: write each one as ID@HOST:PORT, with an ID and an address of its own",
+    ))?;
     // Scripts often give all nodes the same options.
     if is_only_broker(config) {
         return Ok(Founders::new());

@@ -9,12 +9,13 @@ use super::error::{Error, Place, Warning};
 use super::settings::Settings;
 use super::voters::{self, VOTERS, parse_voters};
 use crate::types::BrokerId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const VARIABLE: &str = "KAFKA_INITIAL_CONTROLLERS";
 pub(super) const FORMAT_VARIABLE: &str = "STORAGE_FORMAT_ARGS";
 
-/// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form, or an ID is negative or repeated.
+/// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form, an ID is negative, or an ID or
+/// an address is repeated.
 pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
     let without_directory = |item: &String| {
         // An IPv6 address is in brackets.
@@ -24,7 +25,8 @@ pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
         item[port..end].trim().parse::<u16>().ok().map(|_| item[..end].trim().to_owned())
     };
     let voters = parse_voters(&items.iter().map(without_directory).collect::<Option<Vec<_>>>()?).ok()?;
-    (voters.len() == items.len() && voters.keys().all(|id| id.0 >= 0)).then_some(voters)
+    let addresses: BTreeSet<String> = voters.values().map(|address| address.to_ascii_lowercase()).collect();
+    (addresses.len() == items.len() && voters.keys().all(|id| id.0 >= 0)).then_some(voters)
 }
 
 /// Completes the settings with the value of the variable. The nodes in the list found the cluster as `controller.quorum.voters` do, and
@@ -136,7 +138,7 @@ fn apply_list(mut settings: Settings, list: &str, place: Place) -> Result<Settin
     let Some(controllers) = parse(&items) else {
         return Err(Error::At {
             place,
-            message: "write each controller as ID@HOST:PORT:DIRECTORY, with an ID of its own".into(),
+            message: "write each controller as ID@HOST:PORT:DIRECTORY, with an ID and an address of its own".into(),
         });
     };
     settings = settings.with_both_node_ids()?;
