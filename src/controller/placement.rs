@@ -2,13 +2,15 @@
 //!
 //! Invariants:
 //! * the replicas of a partition are spread over the racks, and leaders take turns over racks and brokers;
-//! * fenced brokers are used only if there are too few others, and never lead;
+//! * fenced brokers never lead. They are used only if there are too few others, or to spread a partition over racks: a placement lasts
+//!   longer than a restart;
 //! * brokers that are shutting down, or whose directories are all cordoned, get no replicas. One that has stopped is fenced;
 //! * the same start yields the same placement, so that a topic can continue it when it grows.
 //!
 //! After each round over all brokers their order changes, so that partitions do not always have the same followers.
 //!
-//! The algorithm and the messages are those of Kafka's `StripedReplicaPlacer`.
+//! The algorithm and the messages are those of Kafka's `StripedReplicaPlacer`, which also uses racks without an unfenced broker when it
+//! has enough others.
 
 use super::TopicError;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Placement, directory_id};
@@ -66,7 +68,7 @@ pub(super) fn place(
             usable.len()
         ));
     }
-    let mut racks = Racks::new(&usable, start);
+    let mut racks = Racks::new(&usable, wanted, start);
     let placed = (0..usize::try_from(partitions).unwrap_or(0)).map(|partition| {
         if partition > 0 && partition % unfenced == 0 {
             racks.shuffle();
@@ -97,7 +99,7 @@ impl Rack {
 }
 
 impl Racks {
-    fn new(brokers: &[&Broker], start: u128) -> Racks {
+    fn new(brokers: &[&Broker], replication_factor: usize, start: u128) -> Racks {
         let mut racks = BTreeMap::<Option<&str>, Rack>::new();
         for broker in brokers {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
@@ -106,6 +108,10 @@ impl Racks {
         }
         let mut random = SplitMix64((start ^ (start >> 64)) as u64);
         let mut racks: Vec<Rack> = racks.into_values().collect();
+        let is_working = |rack: &Rack| !rack.unfenced.brokers.is_empty();
+        if racks.iter().filter(|rack| is_working(rack)).count() >= replication_factor {
+            racks.retain(is_working);
+        }
         for ring in racks.iter_mut().flat_map(Rack::rings) {
             ring.start = random.below(ring.brokers.len());
         }

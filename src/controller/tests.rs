@@ -307,6 +307,21 @@ fn a_fenced_broker_is_only_used_if_necessary_and_never_leads() {
 }
 
 #[test]
+fn a_rack_of_fenced_brokers_is_used_only_if_replicas_would_otherwise_share_a_rack() {
+    let mut image = image(4);
+    for (broker, rack) in image.brokers.values_mut().zip(["a", "b", "c", "c"]) {
+        broker.rack = Some(rack.into());
+    }
+    fence(&mut image, 1);
+    for (factor, with_fenced) in [(2, 0), (3, 6)] {
+        let new = NewTopic { partitions: Some(6), replication_factor: Some(factor), ..topic("a") };
+        let placed = replicas(decide(&image, &[new]).1[0].1.as_ref().unwrap());
+        assert_eq!(placed.iter().filter(|replicas| replicas.contains(&1)).count(), with_fenced, "{placed:?}");
+        assert!(placed.iter().all(|replicas| replicas.contains(&2) && replicas[0] != 1), "{placed:?}");
+    }
+}
+
+#[test]
 fn topics_are_deleted_by_name_and_by_id() {
     let mut image = image(1);
     let (records, reply) = decide(&image, &["a", "b", "c", "d"].map(topic));
