@@ -1,8 +1,9 @@
 //! Moves of partitions between brokers: starts them, waits for them, and cancels them (`klamm cluster cancel-moves`).
 
+use super::elect::AFTER_LOSS;
 use super::nodes::partition_states;
 use super::output::{Output, Table};
-use super::{Confirmation, Failure, throttle};
+use super::{Confirmation, Failure, throttle, usage};
 use crate::balance::{Move, PartitionState};
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
@@ -70,6 +71,9 @@ pub(super) async fn run_cancel(
     arguments: &CancelArguments,
     output: Output,
 ) -> Result<ExitCode, Failure> {
+    if let Some(topic) = &arguments.topic {
+        expect_existing(cluster, topic, arguments.partition).await?;
+    }
     let mut selected = list(cluster).await?;
     selected.retain(|one| {
         arguments.to.is_none_or(|id| one.adding.contains(&id))
@@ -101,6 +105,27 @@ pub(super) async fn run_cancel(
     Ok(ExitCode::SUCCESS)
 }
 
+async fn expect_existing(cluster: &mut Cluster, name: &str, partition: Option<i32>) -> Result<(), Failure> {
+    for topic in cluster.metadata(Some(vec![name])).await?.topics {
+        check(topic.error_code, None, format!("topic {name}"))?;
+        if let Some(index) = partition.filter(|index| topic.partitions.iter().all(|one| one.partition_index != *index))
+        {
+            return Err(usage(format!("topic {name} has no partition {index}")));
+        }
+    }
+    Ok(())
+}
+
+/// The partitions among these moves that have no earlier replica in sync, as TOPIC-INDEX. Cancelling their moves may lose records.
+pub(super) async fn find_unclean(cluster: &mut Cluster, moves: &[Ongoing]) -> Result<BTreeSet<String>, Error> {
+    let topics: BTreeSet<&str> = moves.iter().map(|one| one.partition.0.as_str()).collect();
+    let states = partition_states(cluster.metadata(Some(topics.into_iter().collect())).await?.topics);
+    let is_unclean = |one: &&Ongoing| {
+        states.get(&one.partition).is_some_and(|state| state.isr.iter().all(|id| one.adding.contains(id)))
+    };
+    Ok(moves.iter().filter(is_unclean).map(|one| format!("{}-{}", one.partition.0, one.partition.1)).collect())
+}
+
 /// Returns partitions to their earlier replicas, if the user confirms that. Returns whether the user did.
 pub(super) async fn cancel(
     cluster: &mut Cluster,
@@ -108,13 +133,33 @@ pub(super) async fn cancel(
     confirmation: Confirmation,
 ) -> Result<bool, Failure> {
     let (count, targets) = (plural(moves.len(), "move"), moves.iter().flat_map(|one| &one.adding).copied().collect());
-    let preview = format!("This cancels {count}, and deletes the new replicas on {}.", brokers(&targets));
-    if !confirmation.confirm(&preview, "Cancel these moves?")? {
+    let mut preview = format!("This cancels {count}, and deletes the new replicas on {}.", brokers(&targets));
+    let unclean = find_unclean(cluster, moves).await?;
+    if !unclean.is_empty() {
+        preview += &format!(
+            "\nAcknowledged records may be lost: no earlier replica of {} is in sync. With unclean.leader.election.enable=true, one of \
+             them leads without the records that only the new replicas have; otherwise the cancellation fails. To lose nothing, start \
+             the brokers of the earlier replicas, and wait until one is in sync.",
+            Vec::from_iter(unclean.iter().map(String::as_str)).join(", ")
+        );
+    }
+    let question =
+        if unclean.is_empty() { "Cancel these moves?" } else { "Cancel these moves, and give up those records?" };
+    if !confirmation.confirm(&preview, question)? {
         return Ok(false);
+    }
+    // The user may have taken long to answer.
+    if let Some(name) = find_unclean(cluster, moves).await?.difference(&unclean).next() {
+        return Err(usage(format!(
+            "cancelled nothing: the last earlier replica of {name} has just left the ISR. Run the command again"
+        )));
     }
     let changes: Vec<_> = moves.iter().map(|one| (&one.partition, None)).collect();
     reassign(cluster, &changes, "cancel the move of").await?;
     eprintln!("cancelled {count}");
+    if !unclean.is_empty() {
+        eprintln!("{AFTER_LOSS}");
+    }
     Ok(true)
 }
 

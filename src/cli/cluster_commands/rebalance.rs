@@ -116,6 +116,14 @@ async fn check_drained(cluster: &mut Cluster, drained: &[i32]) -> Result<(), Fai
 async fn end_earlier_moves(cluster: &mut Cluster, arguments: &Arguments) -> Result<bool, Failure> {
     let is_unwanted = |one: &moves::Ongoing| one.adding.iter().any(|id| arguments.drain.contains(id));
     let (unwanted, others): (Vec<_>, Vec<_>) = moves::list(cluster).await?.into_iter().partition(is_unwanted);
+    if !unwanted.is_empty()
+        && let Some(name) = moves::find_unclean(cluster, &unwanted).await?.first()
+    {
+        return Err(usage(format!(
+            "cannot cancel the move of {name} to a drained broker without losing records: no earlier replica is in sync. Start its \
+             broker, or give the records up with `klamm cluster cancel-moves`"
+        )));
+    }
     if !unwanted.is_empty() && !moves::cancel(cluster, &unwanted, arguments.confirmation).await? {
         return Ok(false);
     }

@@ -13,7 +13,7 @@ use crate::support::cluster::CONTROLLER;
 use crate::support::nodes::quick_cluster;
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
-use crate::support::requests::{create_request_on, topic_name};
+use crate::support::requests::{create_request_on, metadata_request, topic_name};
 use crate::support::wait_until;
 
 fn klamm(brokers: &str, line: &str, timeout: Duration) -> Finished {
@@ -139,6 +139,9 @@ fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered
     assert_eq!(cancelled, json!([{"topic": "a", "partition": 1, "from": [1], "to": [2]}]));
     assert_eq!(json_of("cancel-moves --to 1 --dry-run -o json"), json!([]));
     assert_eq!(json_of("cancel-moves --dry-run -o json").as_array().unwrap().len(), 2);
+    assert!(!cluster(&one, "cancel-moves --dry-run").errors.contains("may be lost"));
+    assert_eq!(cluster(&one, "cancel-moves -t unknown --yes").code, Some(1));
+    assert_eq!(cluster(&one, "cancel-moves -t a -p 3 --yes").code, Some(2));
     assert!(is_throttled());
     cluster(&one, "cancel-moves --to 2 --yes").expect_success("cancel-moves");
     wait_until("the throttle is removed", || !is_throttled());
@@ -150,4 +153,33 @@ fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is no longer registered\n");
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is not registered\n");
     expect_healthy(&one);
+}
+
+#[test]
+fn a_cancellation_that_may_lose_records_says_so_and_is_no_part_of_a_drain() {
+    let [_controller, mut one, two, mut three] = quick_cluster().start([CONTROLLER, 1, 2, 3]);
+    create(&two, "a", &[&[1]], &[("unclean.leader.election.enable", "true")]);
+    three.stop();
+    let target = ReassignablePartition::default().with_replicas(Some(vec![BrokerId(2), BrokerId(3)]));
+    let topic = ReassignableTopic::default().with_name(topic_name("a")).with_partitions(vec![target]);
+    let mut client = Client::connect(two.address());
+    let moved = client.call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]), 0);
+    assert_eq!(moved.responses[0].partitions[0].error_code, 0);
+    let mut wait_for_isr = |isr: &[i32]| {
+        wait_until("the ISR changes", || {
+            let topic = client.call(&metadata_request(&[&topic_name("a")]), 12).topics.remove(0);
+            topic.partitions.iter().flat_map(|one| &one.isr_nodes).map(|id| id.0).eq(isr.iter().copied())
+        });
+    };
+    wait_for_isr(&[1, 2]);
+    one.stop();
+    wait_for_isr(&[2]);
+
+    let drain = cluster(&two, "rebalance --drain 3 --yes");
+    assert!(drain.code == Some(2) && drain.errors.contains("without losing records"), "{}", drain.errors);
+    let unconfirmed = cluster(&two, "cancel-moves");
+    let warning = "Acknowledged records may be lost: no earlier replica of a-0 is in sync";
+    assert!(unconfirmed.code == Some(2) && unconfirmed.errors.contains(warning), "{}", unconfirmed.errors);
+    let confirmed = cluster(&two, "cancel-moves --yes");
+    assert!(confirmed.code == Some(0) && confirmed.errors.contains("cancelled 1 move"), "{}", confirmed.errors);
 }
