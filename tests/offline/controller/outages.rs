@@ -100,7 +100,9 @@ impl Cluster {
 
 #[test]
 fn the_longest_log_wins_against_the_last_leader_with_an_empty_disk() {
-    let mut cluster = Cluster::start();
+    let nodes = quick_cluster();
+    let controller = nodes.node(CONTROLLER).with_console().start();
+    let mut cluster = Cluster { controller, brokers: nodes.start([1, 2, 3]) };
     let topic = cluster.create(&[]);
     cluster.kill(1, &topic, 2);
     write(&[cluster.broker(3)], &topic, "second");
@@ -116,6 +118,8 @@ fn the_longest_log_wins_against_the_last_leader_with_an_empty_disk() {
     cluster.expect_records(&topic, &["first", "second"]);
     wait_until_in_sync(cluster.broker(1), &topic, 3);
     assert!(cluster.controller.log().contains(UNCLEAN));
+    let page = super::replicas::metrics(&cluster.controller);
+    assert!(page.contains("\nkafka_controller_controllerstats_uncleanleaderelections_total 1\n"), "{page}");
 }
 
 #[test]

@@ -14,8 +14,8 @@ use crate::support::nodes::{
 };
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, fetch, values};
-use crate::support::wait_until;
+use crate::support::requests::{Topic, fetch, set, values};
+use crate::support::{directory, wait_until};
 
 const QUICK: [&str; 3] =
     ["broker.session.timeout.ms=1500", "broker.heartbeat.interval.ms=200", "controller.quorum.fetch.timeout.ms=800"];
@@ -353,4 +353,37 @@ fn a_broker_stops_instead_of_following_a_controller_that_has_founded_its_cluster
         assert!(log.contains("they have founded a second cluster with the same ID"), "{log}");
         assert!(folder.exists());
     }
+}
+
+#[test]
+fn two_recovered_nodes_change_no_records_of_each_other() {
+    let site = new_site();
+    let (nodes, topic) = found(&site);
+    let [one, two, _] = nodes.map(Broker::into_directory);
+    let [mut earlier, mut later] = [(1, one), (2, two)]
+        .map(|(id, directory)| {
+            let data = directory.path().join(DATA);
+            klamm(&["cluster", "recover", "--yes", "--data-dir", text(&data)]).expect_success("recover");
+            site.node(id).in_directory(directory)
+        })
+        .map(|node| {
+            let mut node = node.start();
+            wait_until("the node leads all partitions", || {
+                klamm(&["cluster", "elect", "--yes", "-b", node.address()]);
+                partitions(&mut node.client(), &topic).iter().all(|one| one.leader_id.0 == id_of(&node))
+            });
+            set(&mut node.client(), &topic, "min.insync.replicas", Some("1"));
+            write(&[&node], &topic, &format!("at node {}", id_of(&node)));
+            assert!(node.stop().0.success());
+            node
+        });
+    let logs = |node: &Broker| [0, 1, 2].map(|index| directory::log(&node.data(), &topic, index));
+    let before = [logs(&earlier), logs(&later)];
+    earlier.restart();
+    later.restart();
+    wait_until("the earlier one stops", || !earlier.is_running());
+    assert!(earlier.log().contains("has continued this cluster twice"), "{}", earlier.log());
+    assert_eq!([logs(&earlier), logs(&later)], before);
+    let [one, three] = site.start([1, 3]);
+    expect_records(&[&one, &later, &three], &topic, &["first", "at node 2"]);
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, DeleteRecordsRequest};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, DeleteRecordsRequest, TransactionalId};
 use rustix::process::Signal;
 
-use crate::support::batch::Batch;
+use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster};
 use crate::support::directory::{EARLIEST, offset, records};
@@ -20,6 +20,7 @@ use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, batches, create_request_on, fetch, new_name, produce, produce_request, wait_until_led,
 };
+use crate::support::transactions::{self, Transactor};
 use crate::support::wait_until;
 
 /// A controller, and brokers 1 and 2.
@@ -93,7 +94,7 @@ fn cat(broker: &Broker, topic: &Topic, ending: &str) -> String {
     run(&mut command, b"", Duration::from_secs(30)).output
 }
 
-fn metrics(broker: &Broker) -> String {
+pub(super) fn metrics(broker: &Broker) -> String {
     // The log begins with earlier processes, which had other addresses.
     let log = broker.log();
     let (_, rest) = log.rsplit_once("/healthz address=").expect("the log has the console's address");
@@ -192,6 +193,59 @@ fn a_replica_that_has_missed_a_tombstone_copies_the_log_again() {
     wait_for(&pair.two, &topic, 2, 1);
     assert_eq!(read(&pair.two, &topic), ["kept"]);
     assert_eq!(cat(&pair.two, &topic, "-truncated-stray"), "0:0=kept 0:1=deleted ", "it had the only other copy");
+}
+
+#[test]
+fn a_replica_that_has_missed_an_abort_marker_does_not_bring_back_the_aborted_record() {
+    let cluster = quick_cluster().on_brokers([
+        "log.cleaner.backoff.ms=100",
+        "transaction.state.log.num.partitions=1",
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+    ]);
+    // The first broker becomes the coordinator.
+    let [controller, one] = cluster.start([CONTROLLER, 1]);
+    let (name, mut client) = (TransactionalId(new_name().0), connect(&one));
+    wait_until("there is a coordinator", || client.call(&transactions::find_coordinator(&name), 3).error_code == 0);
+    let mut initialized = None;
+    wait_until("the producer is initialized", || {
+        initialized.insert(client.call(&transactions::init(&name, 60_000), 4)).error_code == 0
+    });
+    let producer =
+        initialized.map(|found| Transactor { name, id: found.producer_id, epoch: found.producer_epoch }).unwrap();
+    let two = cluster.node(2).start();
+    let mut pair = Pair { cluster, _controller: controller, one, two };
+    let topic = pair.create(&[
+        ("cleanup.policy", "compact"),
+        ("delete.retention.ms", "1"),
+        ("segment.ms", "1"),
+        ("min.cleanable.dirty.ratio", "0"),
+    ]);
+    let begin = |client: &mut Client, sequence, value: &str| {
+        wait_until("the transaction has begun", || {
+            let added = client.call(&producer.add(3, vec![transactions::partitions(&topic, &[0])]), 3);
+            added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
+        });
+        let batch = Batch::of(&[value]).with_key(value).by(producer.id.0, producer.epoch, sequence);
+        let mut request = produce_request(9, &topic, &[(0, batch.with_attributes(TRANSACTIONAL).build())]);
+        request.transactional_id = Some(producer.name.clone());
+        assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+    };
+    begin(&mut client, 0, "aborted");
+    pair.two.stop();
+    assert_eq!(cat(&pair.two, &topic, "-0"), "0:0=aborted ");
+    assert_eq!(client.call(&producer.end(false), 3).error_code, 0);
+    // Without the marker between them, this commit would apply to both records.
+    begin(&mut client, 1, "committed");
+    assert_eq!(client.call(&producer.end(true), 3).error_code, 0);
+    wait_until("the marker is removed", || {
+        write(&pair.one, &topic, Batch::of(&["end"]).with_key("end"));
+        batches(&fetch(&mut client, 12, &topic, 0, 0)).first().is_some_and(|batch| batch.base_offset == 2)
+    });
+    pair.two.restart();
+    wait_for(&pair.one, &topic, 1, 2);
+    let log = cat(&pair.two, &topic, "-0");
+    assert!(log.starts_with("0:2=committed "), "{log}");
 }
 
 #[test]

@@ -46,6 +46,17 @@ fn the_log_names_a_shared_address_and_a_shared_id() {
 }
 
 #[test]
+fn the_log_names_a_controller_that_has_the_id_of_another_one() {
+    let cluster = Cluster::combined().on_all(COMBINED_SETTINGS);
+    let first = cluster.node(1).env("CLUSTER_ID", "ours").spawn();
+    // Its settings were copied from node 2.
+    let voters =
+        format!("controller.quorum.voters=1@{},2@{}", cluster.controller_address(1), cluster.controller_address(3));
+    let _third = Node::new(2).set(COMBINED_SETTINGS).set([voters]).env("CLUSTER_ID", "ours").spawn();
+    wait_until("node 1 names the cause", || first.log().contains("has node.id 2 instead of 3"));
+}
+
+#[test]
 fn initial_controllers_with_two_replicas_and_separate_metadata_take_writes_while_one_is_down() {
     // The nodes take only their addresses from the cluster, and their roles from the environment.
     let cluster = Cluster::dynamic();
