@@ -96,7 +96,7 @@ a condition is refused, and so is `9.007199254740993e15`, which would be rounded
 ## Times
 
 A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The name of a time zone without an
-offset is refused. As a position, a time before 1970 is the start of a partition.
+offset is refused, and so is an offset of 24 hours or more. As a position, a time before 1970 is the start of a partition.
 
 A number after `@` is milliseconds since 1970. One that looks like a time of this century in seconds, microseconds or nanoseconds, or like
 `20261224`, is refused. In an age, `m` and `min` are minutes, and `M` is months.

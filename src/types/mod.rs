@@ -10,6 +10,9 @@ mod group;
 mod moment;
 mod name;
 mod number;
+mod regex_work;
+#[cfg(test)]
+pub(crate) mod test_caps;
 
 pub use duration::parse_duration;
 pub use group::{GroupId, MemberId, TransactionalId};
@@ -20,3 +23,4 @@ pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,
     PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
+pub(crate) use regex_work::{CLASS_WORK_MAX, class_work};

@@ -11,6 +11,7 @@ use jiff::fmt::temporal::Pieces;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+const SECONDS_PER_DAY: i32 = 86_400;
 const NANOS_PER_MILLISECOND: i128 = 1_000_000;
 
 /// A date or time in ISO 8601.
@@ -33,6 +34,10 @@ impl IsoTime {
         let pieces = Pieces::parse(&text).ok()?;
         let offset = pieces.to_numeric_offset();
         if pieces.time_zone_annotation().is_some() && offset.is_none() {
+            return None;
+        }
+        // jiff accepts up to 25:59, RFC 3339 only 23:59.
+        if offset.is_some_and(|offset| offset.seconds().abs() >= SECONDS_PER_DAY) {
             return None;
         }
         let local = DateTime::from_parts(pieces.date(), pieces.time().unwrap_or(Time::midnight()));
@@ -85,7 +90,11 @@ pub fn moment(text: &str, now: TimestampMs) -> Option<TimestampMs> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::test_caps::{Caps, runs_of};
     use proptest::prelude::*;
+
+    const TOKENS: &[&str] =
+        &["2026-12-24", "T18:30:00", ".", "9", "+02", ":", "Z", "[", "]", "é", " ", "1y", "ns", "-"];
 
     #[test]
     fn times_and_ages_are_parsed() {
@@ -104,7 +113,8 @@ mod tests {
         for time in ["20:30:00.000+02:00", "20:30+02", "13:00:00-0530", "19:30:00+01:00[Europe/Berlin]"] {
             assert_eq!(at(&format!("2026-12-24T{time}")), Some(1_798_137_000_000), "{time}");
         }
-        for time in ["18:30[Europe/Berlin]", "18:30:00.000 CET", "18:30:00.000+", "25:00"] {
+        for time in ["18:30[Europe/Berlin]", "18:30:00.000 CET", "18:30:00.000+", "25:00", "18:30+25:00", "18:30-24:00"]
+        {
             assert_eq!(at(&format!("2026-12-24T{time}")), None, "{time}");
         }
         assert_eq!(at("1969-12-31T23:59:59.999Z"), Some(0), "-1 would be the end of a partition");
@@ -127,6 +137,11 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn any_time_or_age_stays_within_the_caps(text in runs_of(TOKENS, &[1, 1, 1, 19, 2000])) {
+            Caps { stack_kib: 256, memory_mib: 1 }.run(|| assert!(moment(&text, TimestampMs(1)).is_none_or(|at| at.0 >= 0)));
+        }
+
         #[test]
         fn a_formatted_time_is_parsed_again(milliseconds in -62_167_219_200_000_i64..253_402_300_800_000) {
             let nanos = i128::from(milliseconds) * NANOS_PER_MILLISECOND;
