@@ -13,6 +13,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::types::{CLASS_WORK_MAX, class_work};
 use regex::bytes::{Regex, RegexBuilder};
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -73,6 +74,9 @@ pub fn compile(expression: &str) -> Result<Expression, InvalidExpression> {
         return Err(InvalidExpression(format!("it is longer than {} KiB", EXPRESSION_BYTES_MAX >> 10)));
     }
     let translated = translate(expression)?;
+    if class_work(&translated) > CLASS_WORK_MAX {
+        return Err("it has too many large character classes".into());
+    }
     let whole = RegexBuilder::new(&format!(r"\A(?:{translated})\z")).size_limit(COMPILED_BYTES_MAX).build();
     let whole = whole.map_err(|error| match error {
         regex::Error::CompiledTooBig(_) => {

@@ -21,7 +21,7 @@ pub enum SyntaxError {
     #[error("it is nested deeper than {0} levels")]
     TooDeep(usize),
     /// The regular expressions would take too much memory or time.
-    #[error("it is too large when compiled: use fewer or lower repetition counts")]
+    #[error("it is too large when compiled: use fewer Unicode classes, or fewer or lower repetition counts")]
     TooLarge,
     /// An integer that could only be compared approximately.
     #[error("integers beyond 64 bits cannot be compared exactly: use value~REGEX")]

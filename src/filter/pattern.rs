@@ -3,6 +3,7 @@
 //! Invariant: the size of an expression is estimated from its syntax, so a large one is refused before it is compiled.
 
 use super::error::{SyntaxError, TooExpensive};
+use crate::types::{CLASS_WORK_MAX, class_work};
 use regex::bytes::{Regex, RegexBuilder};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, Hir, HirKind};
@@ -28,9 +29,13 @@ pub(super) struct Pattern {
 
 impl Pattern {
     pub(super) fn parse(text: &str, weight_max: usize) -> Result<Pattern, SyntaxError> {
+        let class_weight = class_work(text) / (CLASS_WORK_MAX / WEIGHT_MAX);
+        if class_weight > weight_max {
+            return Err(SyntaxError::TooLarge);
+        }
         let tree = ParserBuilder::new().utf8(false).nest_limit(DEPTH_MAX).build().parse(text);
         let tree = tree.map_err(|error| SyntaxError::Regex(error.to_string()))?;
-        let weight = size(&tree, ranges).max(WEIGHT_MIN);
+        let weight = size(&tree, ranges).max(class_weight).max(WEIGHT_MIN);
         if weight > weight_max || size(&tree, |_| 1) > POSITIONS_MAX {
             return Err(SyntaxError::TooLarge);
         }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::record::{BatchBuilder, BatchView};
+use crate::types::test_caps::{Caps, hostile_json, runs_of};
 use crate::types::{Offset, TimestampMs};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -41,7 +42,8 @@ fn conditions_match_fields_and_json_values() {
 
 const DOCUMENT: &str =
     r#"{"a": [1, 2.0, "ab", {"a": [null, true], "b": 2}, [0, [3]]], "b": {"a": "b", "b": 2}, "é'\"": 1}"#;
-const TOKENS: [&str; 40] = [
+const CAPS: Caps = Caps { stack_kib: 512, memory_mib: 32 };
+const TOKENS: &[&str] = &[
     "$",
     "@",
     ".",
@@ -82,6 +84,7 @@ const TOKENS: [&str; 40] = [
     "+",
     r"\w",
     "(?i)",
+    r"\p{Any}",
 ];
 
 fn try_matches(condition: &str, value: &str) -> Result<bool, TooExpensive> {
@@ -134,6 +137,7 @@ fn texts_beyond_a_limit_are_refused() {
         (format!("key~{}", nested("(", ")", 1000)), "nested"),
         (format!("key={}", "a".repeat(5000)), "longer than"),
         (r"key~\w{1000}".into(), "too large"),
+        (format!("key~(?i){}", r"\p{Any}".repeat(500)), "too large"),
         ("key~((a{999}){999}){999}".into(), "too large"),
         (format!("$[?{}@]", r"search(@, '\\w{20}') && ".repeat(10)), "too large"),
         ("$[?match(@.a, @.b)]".into(), "in quotes"),
@@ -212,20 +216,24 @@ proptest! {
     }
 
     #[test]
-    fn any_condition_fits_a_small_stack_and_a_limit_of_memory(
+    fn any_condition_stays_within_the_caps(
         start in select(vec!["$", "$[?", "$..*", "value~"]),
-        runs in prop::collection::vec((select(TOKENS.to_vec()), select(vec![1_usize, 1, 1, 1, 14, 900])), 0..8),
+        rest in runs_of(TOKENS, &[1, 1, 1, 1, 14, 900]),
     ) {
-        let text: String = runs.iter().fold(start.to_owned(), |text, (token, count)| text + &token.repeat(*count));
-        let run = move || {
-            allocation_counter::measure(|| {
-                if Filter::parse(&text).is_ok() {
-                    let _ = try_matches(&text, DOCUMENT);
-                }
-            })
-        };
-        let memory = std::thread::Builder::new().stack_size(512 << 10).spawn(run).unwrap().join().unwrap();
-        // All allocations together, which also bounds the time.
-        prop_assert!(memory.bytes_total < 256 << 20 && memory.bytes_max < 32 << 20, "{:?}", memory);
+        let memory = CAPS.run(|| {
+            let _ = Filter::parse(&format!("{start}{rest}")).map(|filter| apply(&filter, DOCUMENT));
+        });
+        prop_assert!(memory.bytes_total < 256 << 20, "{:?}", memory);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn any_value_stays_within_the_caps(path in valid_path(), value in hostile_json()) {
+        CAPS.run(|| {
+            let _ = try_matches(&path, &value);
+        });
     }
 }

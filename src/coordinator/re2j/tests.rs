@@ -1,4 +1,6 @@
 use super::*;
+use crate::types::test_caps::{Caps, runs_of};
+use proptest::prelude::*;
 
 const TABLE: &str = include_str!("expressions.txt");
 
@@ -48,7 +50,11 @@ fn costly_expressions_are_refused_quickly() {
     assert_eq!(refused(&long), ("it is longer than 256 KiB".into(), true));
     let large = "it takes more than 8 MiB of memory when compiled";
     assert_eq!(refused("((a{1000}){1000}){1000}"), (large.into(), true));
-    assert_eq!(refused(&r"\pL".repeat(EXPRESSION_BYTES_MAX / 3)), (large.into(), true));
+    assert_eq!(refused(&r"\pL".repeat(2000)), (large.into(), true));
+    for class in [r"\pL", r"(?i)\p{Any}", r"(?i)[a\W]"] {
+        let expression = class.repeat(EXPRESSION_BYTES_MAX / class.len());
+        Caps { stack_kib: 2048, memory_mib: 64 }.run(|| assert!(refused(&expression).0.contains("character classes")));
+    }
     let nested = "its groups or repetitions are nested too deeply";
     assert_eq!(refused(&format!("{}a{}", "(".repeat(100_000), ")".repeat(100_000))), (nested.into(), true));
     for unclosed in ["{", "[[:", "[", "(", r"\Q", r"\x{", "(?<"] {
@@ -56,5 +62,22 @@ fn costly_expressions_are_refused_quickly() {
         let since = processor_time();
         let _ = compile(&unclosed.repeat(length));
         assert!(processor_time() - since < Duration::from_secs(10), "{unclosed}");
+    }
+}
+
+#[rustfmt::skip]
+const TOKENS: &[&str] = &[
+    "a", ".", "(", ")", "(?i)", "(?<", "[", "]", "[:", "^", "-", "|", "*", "?", "{", "{99}", r"\", r"\Q", r"\W", r"\pL", r"\p{Any}",
+    r"[a\W]", r"\x{10FFFF}", "(a|b)", "é",
+];
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn any_expression_stays_within_the_caps(text in runs_of(TOKENS, &[1, 1, 1, 1, 14, 3000])) {
+        Caps { stack_kib: 2048, memory_mib: 64 }.run(|| {
+            let _ = compile(&text).map(|expression| expression.matches(&"a".repeat(249)));
+        });
     }
 }
