@@ -18,6 +18,7 @@ mod number;
 mod proto_limits;
 mod proto_numbers;
 mod proto_text;
+mod proto_zeros;
 mod protobuf;
 mod registry;
 mod supplement;

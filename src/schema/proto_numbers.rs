@@ -25,9 +25,9 @@ pub(super) fn quote_floats(kind: &Kind, json: &mut Json) -> bool {
 }
 
 /// Checks JSON that `prost-reflect` has accepted for a field of this kind.
-pub(super) fn check(kind: &Kind, mut json: Json) -> Result<(), ChangedNumber> {
+pub(super) fn check(kind: &Kind, json: &mut Json) -> Result<(), ChangedNumber> {
     let mut changed = None;
-    visit(kind, &mut json, &mut |kind, scalar| {
+    visit(kind, json, &mut |kind, scalar| {
         if let Json::Number(text) | Json::String(text) = scalar
             && !fits(kind, text)
         {
@@ -38,7 +38,7 @@ pub(super) fn check(kind: &Kind, mut json: Json) -> Result<(), ChangedNumber> {
 }
 
 /// Calls `work` for each value whose field is not a message.
-fn visit(kind: &Kind, json: &mut Json, work: &mut dyn FnMut(&Kind, &mut Json)) {
+pub(super) fn visit(kind: &Kind, json: &mut Json, work: &mut dyn FnMut(&Kind, &mut Json)) {
     match (kind, json) {
         (_, Json::Array(items)) => items.iter_mut().for_each(|item| visit(kind, item, work)),
         (Kind::Message(message), json) => visit_message(message, json, work),

@@ -9,7 +9,7 @@
 use super::json::{DEPTH_MAX, JsonText, too_deep};
 use super::json_tree::Json;
 use super::proto_limits::Limits;
-use super::{built_in, proto_numbers, proto_text};
+use super::{built_in, proto_numbers, proto_text, proto_zeros};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost_reflect::prost::Message as _;
@@ -208,7 +208,7 @@ impl Message {
         let message = parse(self.descriptor.clone()).or_else(|error| {
             self.opaque.counterpart(&self.descriptor).and_then(|opaque| parse(opaque).ok()).ok_or(error.to_string())
         })?;
-        proto_numbers::check(&Kind::Message(message.descriptor()), tree).map_err(|error| error.to_string())?;
+        proto_numbers::check(&Kind::Message(message.descriptor()), &mut tree).map_err(|error| error.to_string())?;
         if let Some(field) = missing_field(&message) {
             return Err(format!("the required field {} is missing", field.full_name()));
         }
@@ -216,7 +216,8 @@ impl Message {
         for number in [indexes.len()].iter().chain(indexes) {
             encode_varint(*number as u64 * 2, out);
         }
-        message.encode(out).map_err(|error| error.to_string())
+        out.extend(proto_zeros::encode(&message, &mut tree).map_err(|error| error.to_string())?);
+        Ok(())
     }
 }
 

@@ -1,5 +1,6 @@
 //! The codecs, without a registry. `tests/schemas.rs` has the registries and a real client.
 
+mod caps;
 mod round_trips;
 
 use super::*;
@@ -363,31 +364,6 @@ fn avro_union(
     })
 }
 
-const SCHEMA_TOKENS: &[&str] = &[
-    "message A {",
-    "}",
-    "option (a) = {",
-    "b <",
-    ">",
-    "[",
-    "]",
-    "{\"type\":",
-    "\"a\"",
-    ",",
-    ".a",
-    ";",
-    "\"",
-    "\\",
-    "/*",
-    "*/",
-    "//",
-    "\n",
-    "optional group G = 1 {",
-    "oneof o {",
-    "1e999",
-    "-",
-];
-
 proptest! {
     #[test]
     fn avro_records_survive_a_round_trip((schema, bytes) in avro_union(avro_branch())) {
@@ -395,28 +371,6 @@ proptest! {
         let schema: String = numbered.collect();
         let json = avro_json(&avro_schema(&schema), &bytes).unwrap();
         prop_assert_eq!(avro_bytes(&schema, &json), Ok(bytes), "{}", json);
-    }
-
-    #[test]
-    fn any_schema_or_input_fits_the_stack_and_a_limit_of_memory(
-        runs in prop::collection::vec((prop::sample::select(SCHEMA_TOKENS), prop::sample::select(vec![1_usize, 1, 30, 3000])), 0..6),
-    ) {
-        let text: String = runs.iter().map(|(token, count)| token.repeat(*count)).collect();
-        let memory = allocation_counter::measure(|| {
-            let _ = protobuf::Schema::parse(&text, &[]);
-            let _ = avro::Schema::parse(&text, &[]);
-            let _ = avro_bytes(TREE, &text);
-        });
-        // All allocations together, which also bounds the time.
-        prop_assert!(memory.bytes_total < 64 << 20, "{:?}", memory);
-    }
-
-    #[test]
-    fn any_bytes_decode_to_json_or_to_an_error(bytes in prop::collection::vec(prop_oneof![0..6_u8, any::<u8>()], 0..24)) {
-        static SCHEMA: std::sync::LazyLock<protobuf::Schema> = std::sync::LazyLock::new(protobuf_schema);
-        for json in [avro_json(&avro_schema(TREE), &bytes), SCHEMA.decode(&bytes).map(|content| content.json)].into_iter().flatten() {
-            prop_assert!(serde_json::from_str::<serde_json::Value>(&json).is_ok(), "{json}");
-        }
     }
 
     #[test]

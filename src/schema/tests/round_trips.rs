@@ -3,6 +3,7 @@
 use crate::schema::api::Source;
 use crate::schema::codec::Schema;
 use crate::schema::*;
+use crate::types::test_caps::Caps;
 use proptest::prelude::*;
 use std::sync::LazyLock;
 
@@ -53,7 +54,7 @@ fn the_original_is_carried_only_if_the_json_gives_other_bytes() {
         ("one entry", proto, b"\0\x08\x07\x12\x04\x08\x01\x10\x01", false),
         ("two entries", proto, b"\0\x12\x04\x08\x01\x10\x01\x12\x04\x08\x02\x10\x01", true),
         ("an unknown field", proto, b"\0\x48\x01", true),
-        ("minus zero", proto, b"\0\x19\0\0\0\0\0\0\0\x80", true),
+        ("minus zero", proto, b"\0\x19\0\0\0\0\0\0\0\x80", false),
         ("one line", &json_schema, b"{\"a\": 1}", false),
         ("several lines", &json_schema, b"{\n}", true),
     ] {
@@ -95,6 +96,43 @@ fn long_errors_of_branches_count_as_work() {
     let json = format!("{:?}", [1; 2000]);
     let error = Codec::new(Format::Avro, &schema).encode(&json, &Supplement::default()).unwrap_err();
     assert!(error.to_string().contains("too many branches"));
+}
+
+#[test]
+fn the_errors_of_branches_are_not_all_kept() {
+    let branch = |index: usize| {
+        let values = if index < 200 { "int" } else { "string" };
+        format!(
+            r#"{{"type":"record","name":"R{index}","fields":[{{"name":"m","type":{{"type":"map","values":"{values}"}}}}]}}"#
+        )
+    };
+    let codec = Codec::new(Format::Avro, &format!("[{}]", (0..=200).map(branch).collect::<Vec<_>>().join(",")));
+    let json = format!(r#"{{"m":{{"{}":"text"}}}}"#, "k".repeat(400_000));
+    Caps { stack_kib: 2048, memory_mib: 16 }.run(|| {
+        let data = codec.encode(&json, &Supplement::default()).unwrap();
+        assert!(codec.decode(&data).unwrap() == (json.clone(), Supplement::default()));
+    });
+}
+
+#[test]
+fn protobuf_input_keeps_the_sign_of_zero() {
+    let text = r#"syntax = "proto3"; import "google/protobuf/any.proto"; import "google/protobuf/wrappers.proto";
+        message M { float f = 1; double d = 2; map<int32, float> m = 3; google.protobuf.FloatValue w = 4;
+        google.protobuf.Any any = 5; fixed32 n = 6; }"#;
+    let codec = Codec::new(Format::Protobuf, text);
+    let encode = |json| codec.encode(json, &Supplement::default());
+    for (json, data) in [
+        (r#"{"f":-0.0,"d":0.0}"#, &b"\0\x0d\0\0\0\x80"[..]),
+        (r#"{"f":0,"d":"-0"}"#, b"\0\x11\0\0\0\0\0\0\0\x80"),
+        (r#"{"m":{"1":-0.0}}"#, b"\0\x1a\x07\x08\x01\x15\0\0\0\x80"),
+        (r#"{"w":-0e5}"#, b"\0\x22\x05\x0d\0\0\0\x80"),
+        (r#"{"any":{"f":-0.0,"@type":"x/M"}}"#, b"\0\x2a\x0c\x0a\x03x/M\x12\x05\x0d\0\0\0\x80"),
+        // This number has the bytes of the first marker.
+        (r#"{"f":-0.0,"n":1573103376}"#, b"\0\x0d\0\0\0\x80\x35\x10\xa7\xc3\x5d"),
+    ] {
+        assert_eq!(encode(json).as_deref(), Ok(data), "{json}");
+    }
+    assert!(encode(r#"{"d":-1e-400}"#).is_err());
 }
 
 #[test]
@@ -178,7 +216,43 @@ fn avro_data() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(block, 0..3).prop_map(|blocks| [blocks.concat(), vec![0]].concat())
 }
 
+/// A random field without its name and number, its wire type, and its values.
+fn protobuf_field() -> impl Strategy<Value = (String, u8, Vec<Vec<u8>>)> {
+    use prop::sample::select;
+    let varint = prop_oneof![0..3_u64, any::<u64>()].prop_map(|number| {
+        let mut bytes = Vec::new();
+        prost_reflect::prost::encoding::encode_varint(number, &mut bytes);
+        bytes
+    });
+    let float = prop::num::f32::ANY.prop_map(|number| number.to_le_bytes().to_vec());
+    let double = prop::num::f64::ANY.prop_map(|number| number.to_le_bytes().to_vec());
+    let sized = select(vec![vec![0_u8], vec![2, 0x78, 0], vec![2, 0x78, 7]]);
+    let of = |kinds: &'static [&'static str], wire_type: u8, value: BoxedStrategy<Vec<u8>>| {
+        (select(vec!["", "optional", "repeated"]), select(kinds), prop::collection::vec(value, 0..2))
+            .prop_map(move |(label, kind, values)| (format!("{label} {kind}"), wire_type, values))
+    };
+    prop_oneof![
+        of(&["int32", "int64", "uint32", "uint64", "sint32", "sint64", "bool", "E"], 0, varint.boxed()),
+        of(&["double", "fixed64", "sfixed64"], 1, double.boxed()),
+        of(&["string", "bytes", "M"], 2, sized.boxed()),
+        of(&["float", "fixed32", "sfixed32"], 5, float.boxed()),
+    ]
+}
+
 proptest! {
+    #[test]
+    fn records_of_random_protobuf_schemas_become_the_same_bytes_again(fields in prop::collection::vec(protobuf_field(), 1..5)) {
+        let mut text = r#"syntax = "proto3"; enum E { A = 0; B = 1; } message M { int32 last = 15;"#.to_owned();
+        let mut data = vec![0];
+        for (number, (declaration, wire_type, values)) in (1_u8..).zip(fields) {
+            text += &format!("{declaration} f{number} = {number};");
+            data.extend(values.iter().flat_map(|value| [&[(number << 3) | wire_type][..], value].concat()));
+        }
+        let codec = Codec::new(Format::Protobuf, &(text + "}"));
+        let (json, supplement) = codec.decode(&data).unwrap();
+        prop_assert_eq!(codec.encode(&json, &supplement), Ok(data), "{}", json);
+    }
+
     #[test]
     fn records_become_the_same_bytes_again(avro in avro_data(), protobuf in protobuf_data()) {
         for (codec, data) in [(&*AVRO_CODEC, avro), (&*PROTO_CODEC, protobuf)] {
