@@ -158,8 +158,16 @@ fn share_groups_have_their_golden_bytes() {
     let partitions = Arc::new(BTreeMap::from([(topic, indexes.clone())]));
 
     let topics = ["a".into(), "b".into()].into();
-    let subscription =
-        ShareSubscription { rack: Some("r".into()), client_id: "c".into(), client_host: "h".into(), topics };
+    let subscription = ShareSubscription {
+        rack: Some("r".into()),
+        client_id: "c".into(),
+        client_host: "h".into(),
+        topics,
+        older_topics: None,
+    };
+    let with_older_topics = ShareSubscription { older_topics: Some([topic].into()), ..subscription.clone() };
+    let member = ShareGroupRecord::Member("m".into(), Some(Arc::new(with_older_topics)));
+    assert_written(member, "000a 000167 00016d", &format!("0000 0272 0263 0268 03 0261 0262 01 904e 10 {id}"));
     let member = ShareGroupRecord::Member("m".into(), Some(Arc::new(subscription)));
     assert_written(member, "000a 000167 00016d", "0000 0272 0263 0268 03 0261 0262 00");
     assert_written(ShareGroupRecord::Member("m".into(), None), "000a 000167 00016d", "");

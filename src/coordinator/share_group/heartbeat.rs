@@ -51,11 +51,15 @@ impl ShareGroup {
             return Ok((records, reply(MemberEpoch::LEFT, std::time::Duration::ZERO, None)));
         }
         let before = member.map(|member| &*member.subscription);
+        let topics = request.topics.clone().or_else(|| Some(before?.topics.clone())).unwrap_or_default();
+        let existing = topics.iter().filter_map(|name| cx.image.topic(name));
+        let older = existing.filter(|topic| before.is_none_or(|before| !before.precedes(topic)));
         let subscription = Arc::new(ShareSubscription {
             rack: request.rack.clone().or_else(|| before?.rack.clone()),
             client_id: request.client_id.clone(),
             client_host: request.client_host.clone(),
-            topics: request.topics.clone().or_else(|| Some(before?.topics.clone())).unwrap_or_default(),
+            older_topics: Some(older.map(|topic| topic.id).collect()),
+            topics,
         });
         let mut records = Vec::new();
         if before != Some(&subscription) {

@@ -26,9 +26,9 @@ use super::consumer_group::record::GroupMetadata;
 use super::shard::Now;
 use crate::config::ShareGroupSettings;
 use crate::metadata::ClusterImage;
-use crate::types::{GroupId, MemberEpoch, MemberId, TopicId};
+use crate::types::{GroupId, MemberEpoch, MemberId};
 use record::{PartitionStates, ShareAssignment, ShareGroupRecord};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -58,8 +58,6 @@ struct ShareMember {
     subscription: Arc<ShareSubscription>,
     target: Arc<Partitions>,
     current: Option<ShareAssignment>,
-    /// The subscribed topics that existed at its first heartbeat with this subscription. They are not stored.
-    first_topics: Option<BTreeSet<TopicId>>,
     /// When the session ends; `None` before it begins.
     expires_at: Option<Instant>,
 }
@@ -116,11 +114,7 @@ impl ShareGroup {
                 self.target_epoch = target.map_or(NEW_GROUP.epoch, |target| target.epoch)
             }
             ShareGroupRecord::States(states) => self.states = states.unwrap_or_default(),
-            ShareGroupRecord::Member(id, Some(subscription)) => {
-                let member = self.member(id, now);
-                member.subscription = subscription;
-                member.first_topics = None;
-            }
+            ShareGroupRecord::Member(id, Some(subscription)) => self.member(id, now).subscription = subscription,
             ShareGroupRecord::Target(id, Some(target)) => self.member(id, now).target = target,
             ShareGroupRecord::Current(id, current @ Some(_)) => self.member(id, now).current = current,
             ShareGroupRecord::Member(id, None) => drop(self.members.remove(&id)),
@@ -169,8 +163,6 @@ impl ShareGroup {
         if let Some(member) = self.members.get_mut(id) {
             let expires_at = cx.now.instant + cx.settings.session_timeout;
             member.expires_at = Some(expires_at);
-            let existing = member.subscription.topics.iter().filter_map(|name| cx.image.topic(name));
-            member.first_topics.get_or_insert_with(|| existing.map(|topic| topic.id).collect());
             self.due = Some(self.due.map_or(expires_at, |due| due.min(expires_at)));
         }
     }

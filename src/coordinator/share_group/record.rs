@@ -5,7 +5,7 @@
 //!
 //! | key | names | value |
 //! |---|---|---|
-//! | 10 | group, member | rack, client id, client host, topics |
+//! | 10 | group, member | rack, client id, client host, topics; tag 10000, which only Klamm writes: the ids (16 each) of the older topics |
 //! | 11 | group | epoch (4), hash of the group's topics (8) |
 //! | 12 | group | epoch of the target assignment (4); tag 0: when it was made (8) |
 //! | 13 | group, member | target assignment: topics, each with an id (16) and partitions (4 each) |
@@ -21,7 +21,9 @@ use crate::coordinator::consumer_group::record::{
     GroupMetadata, TargetMetadata, put_numbers, put_partitions, put_target_epoch, read_names, read_partitions,
     read_target, read_target_epoch,
 };
-use crate::coordinator::fields::{Fields, MalformedRecord, put_compact_count, put_compact_text, put_text};
+use crate::coordinator::fields::{
+    Fields, MalformedRecord, put_compact_count, put_compact_text, put_tagged_field, put_text,
+};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TopicId};
 use bytes::{Buf, BufMut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +36,7 @@ const KEY_TARGET: i16 = 13;
 const KEY_CURRENT: i16 = 14;
 const KEY_STATES: i16 = 15;
 const VALUE: i16 = 0;
+const TAG_OLDER_TOPICS: u32 = 10_000;
 /// The state of every member: it never has to revoke partitions.
 const STABLE: i8 = 0;
 
@@ -59,6 +62,8 @@ pub struct ShareSubscription {
     pub client_host: Arc<str>,
     /// The names of topics, which need not exist.
     pub topics: BTreeSet<Arc<str>>,
+    /// Those that existed before the member subscribed to their names; `None` in records of Kafka and of older versions.
+    pub older_topics: Option<BTreeSet<TopicId>>,
 }
 
 /// The partitions that a member was last sent.
@@ -114,12 +119,17 @@ impl ShareGroupRecord {
         let mut value = VALUE.to_be_bytes().to_vec();
         match self {
             ShareGroupRecord::Member(_, subscription) => {
-                let ShareSubscription { rack, client_id, client_host, topics } = subscription.as_deref()?;
+                let ShareSubscription { rack, client_id, client_host, topics, older_topics } =
+                    subscription.as_deref()?;
                 put_compact_text(&mut value, rack.as_deref());
                 put_compact_text(&mut value, Some(client_id));
                 put_compact_text(&mut value, Some(client_host));
                 put_compact_count(&mut value, topics.len());
                 topics.iter().for_each(|topic| put_compact_text(&mut value, Some(topic)));
+                let ids =
+                    older_topics.as_ref().map(|ids| ids.iter().flat_map(|id| id.0.into_bytes()).collect::<Vec<u8>>());
+                put_tagged_field(&mut value, TAG_OLDER_TOPICS, ids.as_deref());
+                return Some(value);
             }
             ShareGroupRecord::Group(group) => {
                 let GroupMetadata { epoch, topics_hash } = (*group)?;
@@ -189,7 +199,15 @@ fn read_subscription(value: &[u8]) -> Result<Arc<ShareSubscription>, MalformedRe
     let mut fields = Fields::flexible(value)?;
     let rack = fields.nullable_text()?.map(Arc::from);
     let (client_id, client_host) = (fields.text()?.into(), fields.text()?.into());
-    Ok(Arc::new(ShareSubscription { rack, client_id, client_host, topics: read_names(&mut fields)? }))
+    let topics = read_names(&mut fields)?;
+    let mut older_topics = None;
+    fields.tagged_fields(|tag, content| {
+        if tag == i64::from(TAG_OLDER_TOPICS) {
+            older_topics = Some(content.as_chunks().0.iter().map(|id| TopicId(uuid::Uuid::from_bytes(*id))).collect());
+        }
+        Ok(())
+    })?;
+    Ok(Arc::new(ShareSubscription { rack, client_id, client_host, topics, older_topics }))
 }
 
 fn read_group(value: &[u8]) -> Result<GroupMetadata, MalformedRecord> {

@@ -8,7 +8,7 @@
 //! * the record has all partitions that a topic had when the group first used it. Others were added later, and are not marked.
 
 use super::ShareGroup;
-use super::record::{NamedPartitions, PartitionStates, ShareGroupRecord};
+use super::record::{NamedPartitions, PartitionStates, ShareGroupRecord, ShareSubscription};
 use crate::coordinator::consumer_group::assignor::Partitions;
 use crate::coordinator::consumer_group::record::GroupMetadata;
 use crate::metadata::{ClusterImage, Topic};
@@ -47,10 +47,7 @@ impl ShareGroup {
     }
 
     fn is_newer_than_a_subscription(&self, topic: &Topic) -> bool {
-        self.members.values().any(|member| {
-            member.subscription.topics.contains(topic.name.as_str())
-                && member.first_topics.as_ref().is_some_and(|ids| !ids.contains(&topic.id))
-        })
+        self.members.values().any(|member| member.subscription.precedes(topic))
     }
 
     /// Marks the new topics among partitions whose states are about to be initialized. Returns the records and the epoch of the new states.
@@ -129,6 +126,14 @@ impl ShareGroup {
         states.initialized.retain(|id, _| exists(id));
         states.deleting.retain(|id, _| exists(id));
         states
+    }
+}
+
+impl ShareSubscription {
+    /// Whether the topic was created while the member subscribed to its name.
+    pub(super) fn precedes(&self, topic: &Topic) -> bool {
+        self.topics.contains(topic.name.as_str())
+            && self.older_topics.as_ref().is_some_and(|ids| !ids.contains(&topic.id))
     }
 }
 

@@ -241,6 +241,27 @@ fn a_partition_that_is_added_is_read_from_its_first_record() {
 }
 
 #[test]
+fn a_topic_that_is_created_again_is_read_from_its_first_record_by_a_new_coordinator() {
+    let mut fixture = Fixture::start(&[]);
+    let name = fixture.topic.name.clone();
+    let heartbeat = ShareGroupHeartbeatRequest::default().with_group_id(GroupId(text(GROUP))).with_member_id(text("a"));
+    let join = heartbeat.clone().with_subscribed_topic_names(Some(vec![name.clone()]));
+    let heartbeat = heartbeat.with_member_epoch(fixture.client.call(&join, 1).member_epoch);
+    let shell = Shell::new(fixture.broker.address());
+    shell.output(&format!("klamm topic delete {0} -y; klamm topic create {0} -p 1", &*name));
+    fixture.topic.id = wait_until_led(&mut fixture.client, &name).topic_id;
+    fixture.produce(&Batch::of(&["job"]), 0);
+    fixture.broker.kill();
+    fixture.broker.start_again_in_place_with(&SETTINGS);
+    fixture.client = Client::connect(fixture.broker.address());
+    wait_until("the member has the new topic", || {
+        let assignment = fixture.client.call(&heartbeat, 1).assignment;
+        assignment.is_some_and(|all| all.topic_partitions.iter().any(|topic| topic.topic_id == fixture.topic.id))
+    });
+    assert_eq!(fixture.member().fetch(9, LONG_MS), [one(0, 1)]);
+}
+
+#[test]
 fn new_records_at_the_offsets_of_lost_ones_are_delivered() {
     let mut fixture = Fixture::start(&[]);
     let kept = Batch::of(&["unfinished", "finished"]);
@@ -326,6 +347,8 @@ fn invalid_delivery_times_are_counted_and_reported_once() {
 #[test]
 fn records_that_compaction_removes_while_they_wait_are_not_delivered() {
     let mut fixture = Fixture::start(&SELECTING);
+    let dead_letters = Topic::create(&mut fixture.client, 1, &[(TAKES_DEAD_LETTERS, "true")]);
+    assert_eq!(fixture.configure(DEAD_LETTER_TOPIC, &dead_letters.name), None);
     fixture.produce(&timed_batch(&[(1, 0); 5]), 0);
     let mut member = fixture.member();
     assert_eq!(member.fetch(9, LONG_MS), [one(0, 1)]);
@@ -337,6 +360,9 @@ fn records_that_compaction_removes_while_they_wait_are_not_delivered() {
     member.acknowledge(one(0, 1), RELEASE);
     let offsets: Vec<i64> = member.fetch(9, LONG_MS).iter().flat_map(|records| records.first..=records.last).collect();
     assert_eq!(offsets, [4, 5]);
+    member.acknowledge(Acquired { last: 5, ..one(4, 1) }, ACCEPT);
+    wait_until("the removed records are finished too", || fixture.status().lag == 0);
+    assert_eq!(fixture.status().totals.dead_letters, 0);
 }
 
 #[test]
