@@ -262,7 +262,9 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::test_caps::{Caps, hostile_json, runs_of};
     use futures_util::FutureExt;
+    use proptest::prelude::*;
 
     /// Stores and loads the progress, and fits it to a log whose offsets have these epochs.
     fn reloaded(progress: &Progress, epochs: &[i32]) -> Progress {
@@ -293,5 +295,23 @@ mod tests {
         let run = |index: usize| serde_json::json!({"where": [format!("key~{index}\\w{{100}}")], "until": 9});
         let progress = Progress::load(0, &(0..100).map(run).collect::<serde_json::Value>().to_string());
         assert!(progress.runs.len() <= 3 && !progress.fits(), "{}", progress.runs.len());
+    }
+
+    /// The metadata of runs with random conditions.
+    fn metadata() -> impl Strategy<Value = String> {
+        const TOKENS: &[&str] = &["(", ")", "[?@", "]", "..*", "a", "|", "{99}", r"\w", "(?i)", r"\p{Any}"];
+        let start = prop::sample::select(vec!["$", "key~"]);
+        let run = (start, runs_of(TOKENS, &[1, 1, 1, 14, 300]), any::<i64>())
+            .prop_map(|(start, rest, until)| serde_json::json!({"where": [start.to_owned() + &rest], "until": until}));
+        prop::collection::vec(run, 0..6).prop_map(|runs| serde_json::Value::from(runs).to_string())
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn any_metadata_stays_within_the_caps(metadata in prop_oneof![3 => metadata(), 1 => hostile_json()]) {
+            Caps { stack_kib: 512, memory_mib: 64 }.run(|| drop(Progress::load(0, &metadata)));
+        }
     }
 }

@@ -15,6 +15,8 @@ pub struct FakeRegistry {
 #[derive(Default)]
 struct State {
     responses: HashMap<String, (u16, String)>,
+    /// The statuses of the next responses, whatever their path; the last one comes first.
+    failures: Vec<u16>,
     requests: Vec<String>,
 }
 
@@ -66,6 +68,10 @@ impl FakeRegistry {
         self.state.lock().unwrap().responses.insert(path.to_owned(), (status, body.to_string()));
     }
 
+    pub fn fail_once(&self, status: u16) {
+        self.state.lock().unwrap().failures.push(status);
+    }
+
     /// The request line and headers of each request so far.
     pub fn requests(&self) -> Vec<String> {
         self.state.lock().unwrap().requests.clone()
@@ -82,7 +88,8 @@ fn respond(mut stream: impl Read + Write, state: &Mutex<State>) {
         _ => json!({"error_code": 404, "message": "HTTP 404 Not Found"}),
     };
     let mut state = state.lock().unwrap();
-    let (status, body) = state.responses.get(path).cloned().unwrap_or((404, missing.to_string()));
+    let failure = state.failures.pop().map(|status| (status, String::new()));
+    let (status, body) = failure.or_else(|| state.responses.get(path).cloned()).unwrap_or((404, missing.to_string()));
     state.requests.push(request);
     let headers = "Content-Type: application/vnd.schemaregistry.v1+json\r\nConnection: close";
     let response = format!("HTTP/1.1 {status} -\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}", body.len());

@@ -203,6 +203,7 @@ mod tests {
     use super::super::format::{Format, PrintedRecord};
     use super::*;
     use crate::record::{BatchBuilder, BatchView};
+    use crate::types::test_caps::{Caps, hostile_json};
     use crate::types::{Offset, TimestampMs};
 
     fn parsed(line: &str) -> Result<JsonRecord, String> {
@@ -293,6 +294,15 @@ mod tests {
         let record = parsed(r#"{"key":"k","payload":"{\"a\":1}","value_schema_id":7}"#).unwrap();
         let decoding = Decoding { id: Some(SchemaId(7)), supplement: Supplement::default() };
         assert_eq!((record.decodings, record.value), ([None, Some(decoding)], Some(br#"{"a":1}"#.to_vec())));
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::prelude::ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn any_line_stays_within_the_caps(line in hostile_json()) {
+            Caps { stack_kib: 2048, memory_mib: 16 }.run(|| drop(JsonRecord::parse(line.as_bytes())));
+        }
     }
 
     proptest::proptest! {

@@ -28,3 +28,16 @@ fn a_count_of_one_has_the_singular() {
     );
     assert!(shown.contains("1 record") && !shown.contains("1 records") && !shown.contains("1 partitions"), "{shown}");
 }
+
+#[test]
+fn an_acl_that_cannot_match_is_created_with_a_warning() {
+    let broker = Broker::start_ours(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:ANONYMOUS;User:CN=a, OU=b",
+    ]);
+    let shell = Shell::new(broker.address());
+    let create = |resource| shell.output(&format!("klamm acl create --user a --operation read {resource} 2>&1"));
+    assert!(create("--topic 'team-*'").contains("warning"));
+    assert!(!create("--topic team- --prefix").contains("warning"));
+    assert!(broker.log().contains("RFC2253"), "the start warns of the super user: {}", broker.log());
+}

@@ -145,6 +145,27 @@ fn a_forbidden_schema_does_not_block_others_and_a_busy_registry_is_asked_again()
 }
 
 #[test]
+fn a_schema_is_read_after_a_429_or_a_503() {
+    let fake = FakeRegistry::start();
+    fake.add(1, "s", "AVRO", r#""string""#);
+    for status in [429, 503] {
+        fake.fail_once(status);
+        assert_eq!(decode(&config(fake.url()), TEXT_OF_SCHEMA_1).as_deref(), Ok(r#""a""#), "{status}");
+    }
+    assert_eq!(fake.requests().len(), 4);
+}
+
+#[test]
+fn a_schema_has_at_most_100_references() {
+    let fake = FakeRegistry::start();
+    fake.add(2, "part", "AVRO", r#""int""#);
+    let reference = |index: usize| json!({"name": format!("n{index}"), "subject": "part", "version": 1});
+    let references: Vec<_> = (0..101).map(reference).collect();
+    fake.respond("/schemas/ids/1", 200, &json!({"schema": r#""string""#, "references": references}));
+    assert!(decode(&config(fake.url()), TEXT_OF_SCHEMA_1).unwrap_err().contains("more than 100 references"));
+}
+
+#[test]
 fn a_registry_without_guids_stays_available() {
     let fake = FakeRegistry::start();
     fake.add(1, "s", "AVRO", r#""string""#);

@@ -89,6 +89,10 @@ fn users_see_only_what_their_acls_allow() {
             );
         }
     }
+    for page in ["messages?", "download?format=csv&", "redrive?"] {
+        assert_eq!(ada.get(&format!("/topics/closed/{page}where=key~(")).0, 403, "{page}: the condition is not parsed");
+    }
+    assert_eq!(ada.get("/topics/open/messages?where=key~(").0, 400);
     let forbidden = [
         "/topics/closed",
         "/topics/open/settings",

@@ -12,6 +12,8 @@ use crate::support::acls::{self, ALLOW, CLUSTER, Grant, LITERAL, allow_only_loca
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, new_name, set, text};
+use crate::support::shell::Shell;
+use crate::support::tasks::QUICK_GROUPS;
 
 /// Returns the first log line that contains all of these parts.
 fn line(broker: &Broker, parts: &[&str]) -> Option<String> {
@@ -32,6 +34,15 @@ fn creation_changes_and_deletion_of_a_topic_are_logged_with_the_client() {
         let found = line(&broker, &[message, &topic.name, by, "peer=127.0.0.1:"]);
         assert!(found.is_some(), "{message}: {}", broker.log());
     }
+}
+
+#[test]
+fn a_group_id_cannot_begin_a_log_line() {
+    let broker = Broker::start_ours(&[QUICK_GROUPS]);
+    let shell = Shell::new(broker.address());
+    shell.output("echo 1 | klamm produce t; klamm consume t -e -g 'a\u{1b}[31m\nERROR b'");
+    wait_until("the group is logged", || broker.log().contains(r"a\u{1b}[31m\nERROR b"));
+    assert!(!broker.log().contains("\nERROR b") && !broker.log().contains('\u{1b}'), "{}", broker.log());
 }
 
 #[test]

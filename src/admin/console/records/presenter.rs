@@ -266,6 +266,9 @@ fn mask_nodes(node: &mut Value, selected: &HashSet<*const Value>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::test_caps::{Caps, hostile_json};
+
+    const CAPS: Caps = Caps { stack_kib: 2048, memory_mib: 16 };
 
     fn masked(paths: &[&str], value: &[u8]) -> String {
         let masks = paths.iter().map(|path| MaskedField::Path(JsonPath::parse(path).unwrap())).collect();
@@ -298,5 +301,20 @@ mod tests {
         }
         assert!(masked(&["$.pin"], format!("[{}0]", "{},".repeat(1_000_000)).as_bytes()) == MASK);
         assert_eq!(masked(&["$.pin"], b"plain text\n"), "plain text\n");
+    }
+
+    #[test]
+    fn a_long_name_is_not_copied_for_each_masked_node_below_it() {
+        let value = format!(r#"{{"{}":{:?}}}"#, "n".repeat(200_000), [7; 2000]);
+        CAPS.run(|| assert_eq!(masked(&["$.*[*]"], value.as_bytes()).matches(MASK).count(), 2000));
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::prelude::ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn masking_any_value_stays_within_the_caps(value in hostile_json()) {
+            CAPS.run(|| drop(masked(&["$..a", "$..[*]"], value.as_bytes())));
+        }
     }
 }
