@@ -117,7 +117,7 @@ impl Clock {
         let pause_ms = self.now().0.saturating_sub(previous.0);
         if pause_ms > PAUSE_MS_MAX {
             info!(
-                hours = pause_ms / 3_600_000,
+                seconds = pause_ms / 1000,
                 "data directory was last written long ago by the system clock; data that has expired since is kept for another hour. If \
                  the clock is wrong, correct it by then, and before the next start"
             );

@@ -45,6 +45,7 @@ const FIELDS: &[&str] = &[
     "listener",
     "location",
     "log_end",
+    "log_epoch",
     "log_start",
     "member",
     "member_epoch",
