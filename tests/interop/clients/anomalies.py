@@ -5,7 +5,7 @@ interleaves the records of concurrent transactions.
 """
 
 from dataclasses import dataclass, field, replace
-from typing import Dict, List, Set, Tuple
+from typing import Dict, List, Optional, Set, Tuple
 
 
 @dataclass
@@ -19,6 +19,8 @@ class Run:
     reached: int
     # Offset, value and time.
     records: List[Tuple[int, str, float]] = field(default_factory=list)
+    # The offset that the coordinator had returned, if a leader rejected it and the consumer started at the beginning instead.
+    reset_from: Optional[int] = None
 
 
 @dataclass
@@ -39,15 +41,18 @@ def anomalies(reads: Reads, log: List[Tuple[int, int, str]]) -> List[str]:
     previous = {place: before[1] for before, place in zip(ordered, ordered[1:]) if before[0] == place[0]}
     found = []
     for run in reads.runs:
+        if run.reset_from is not None:
+            found.append("offset reset: from offset %d of partition %d" % (run.reset_from, run.partition))
         for number, (offset, value, time) in enumerate(run.records):
             place = (run.partition, offset)
             lowest, reached = (run.records[number - 1][0] + 1,) * 2 if number else (run.committed, run.reached)
+            position = offset if number or run.reset_from is None else run.reset_from
             is_transactional = not value.startswith("plain")
             checks = {
                 "aborted read" if is_transactional else "read of a lost record": place not in values,
                 "inconsistent offset": values.get(place, value) != value,
                 "uncommitted read": is_transactional and place in values and time < reads.commit_times.get(value, float("inf")),
-                "poll went back" if number else "lost commit": offset < lowest,
+                "poll went back" if number else "lost commit": position < lowest,
                 "poll skipped": previous.get(place, -1) >= reached,
             }
             found += ["%s: %r at offset %d of partition %d" % (kind, value, offset, run.partition) for kind, holds in checks.items() if holds]
@@ -87,9 +92,12 @@ def plant() -> int:
         ("poll skipped", Run(0, 0, 0, [first, third])),
         ("poll skipped", Run(0, 0, 1, [third])),
         ("lost commit", Run(0, 2, 2, [second])),
+        ("offset reset", Run(0, 2, 2, [first], reset_from=2)),
     ]
     planted = [(kind, replace(right, runs=[run])) for kind, run in runs]
     planted.append(("cycle", replace(right, sources={**right.sources, "a 0": ["b 0"]})))
     for kind, reads in planted:
         assert [anomaly.split(":")[0] for anomaly in anomalies(reads, log)] == [kind], kind
+    both = replace(right, runs=[Run(0, 4, 4, [first], reset_from=2)])
+    assert [anomaly.split(":")[0] for anomaly in anomalies(both, log)] == ["offset reset", "lost commit"]
     return len(planted)

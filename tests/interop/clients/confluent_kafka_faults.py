@@ -8,6 +8,7 @@
 
 import logging
 import os
+import re
 import sys
 import threading
 import time
@@ -34,6 +35,20 @@ def member_log(group: str) -> logging.Logger:
     file.setFormatter(logging.Formatter("%(created).3f %(message)s"))
     logger.addHandler(file)
     return logger
+
+
+class Resets(logging.Handler):
+    """Finds in the log of a member that a leader has rejected its first offset. The first record then says nothing about the commit."""
+
+    def __init__(self, runs: Dict[int, anomalies.Run]) -> None:
+        super().__init__()
+        self.runs = runs
+
+    def emit(self, record: logging.LogRecord) -> None:
+        line = re.search(r"\[(\d+)\]: offset reset \(at offset (\d+) ", record.getMessage())
+        run = self.runs.get(int(line[1])) if line else None
+        if line and run and not run.records and run.reset_from is None:
+            run.reset_from = int(line[2])
 
 
 class Everything(Work):
@@ -69,6 +84,7 @@ class Everything(Work):
         committed, reached = self.commits[protocol], [0] * self.partitions
         runs: Dict[int, anomalies.Run] = {}
         logger = member_log(protocol)
+        logger.addHandler(Resets(runs))
 
         def assigned(_: Consumer, places: List[TopicPartition]) -> None:
             for index in (place.partition for place in places):

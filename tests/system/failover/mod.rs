@@ -120,5 +120,5 @@ fn a_partition_that_has_moved_does_not_wait_for_the_fetch_of_others() {
 fn the_clients_detect_each_kind_of_anomaly() {
     let mut program = ledger::program();
     let finished = crate::support::process::run(program.arg("plant"), b"", Duration::from_secs(30));
-    assert_eq!(finished.expect_success("the clients"), "21 faults found\n");
+    assert_eq!(finished.expect_success("the clients"), "22 faults found\n");
 }
