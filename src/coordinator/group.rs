@@ -12,30 +12,8 @@ use super::consumer_group::ConsumerGroup;
 use super::error::GroupError;
 use super::schema::Record;
 use super::share_group::{SHARE, ShareGroup};
-use crate::types::{GroupId, TimestampMs};
+use crate::types::{GroupId, GroupKind, TimestampMs};
 use tokio::time::Instant;
-
-/// The protocol of a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GroupKind {
-    /// A member, the leader, assigns partitions.
-    Classic,
-    /// The coordinator assigns partitions.
-    Consumer,
-    /// Members share partitions, and acknowledge single records.
-    Share,
-}
-
-impl GroupKind {
-    /// Kafka's name of the group type.
-    pub fn name(self) -> &'static str {
-        match self {
-            GroupKind::Classic => "classic",
-            GroupKind::Consumer => "consumer",
-            GroupKind::Share => "share",
-        }
-    }
-}
 
 #[derive(Debug)]
 pub(super) enum Group {

@@ -15,7 +15,7 @@ use super::consumer_group::record::ConsumerGroupRecord;
 use super::consumer_group::{AssignmentAck, ConsumerGroup, ConsumerGroupContext, DescribedConsumerGroup};
 use super::error::GroupError;
 use super::fields::MalformedRecord;
-use super::group::{Group, GroupKind};
+use super::group::Group;
 use super::offsets::{Offsets, tombstone};
 use super::pending::PendingOffsets;
 use super::result::CoordinatorResult;
@@ -27,7 +27,7 @@ use super::unreplicated_offsets::UnreplicatedOffsets;
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
 use crate::record::{EndMarker, TransactionEnd};
-use crate::types::{GroupId, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use std::collections::HashMap;
 use tokio::time::Instant;
 

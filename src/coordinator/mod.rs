@@ -48,6 +48,7 @@ mod tests;
 pub mod transaction;
 mod unreplicated_offsets;
 
+pub use crate::types::GroupKind;
 pub use classic_group::{
     Claim, DescribedMember, GroupState, JoinReply, JoinRequest, LeavingMember, Protocol, SyncRequest,
 };
@@ -55,7 +56,6 @@ pub use consumer_group::{
     ConsumerGroupError, DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest,
 };
 pub use error::GroupError;
-pub use group::GroupKind;
 pub use group_shard::{Commit, DescribedGroup, ListedGroup, OFFSETS_TOPIC};
 pub use offset_requests::Stability;
 pub use offsets::TopicOffsets;

@@ -1,4 +1,4 @@
-//! IDs of groups, group members and transactional producers.
+//! IDs of groups, group members and transactional producers, and the kinds of groups.
 //!
 //! Invariants: like in Kafka, any text is a valid group ID, even an empty one. An empty member ID means that none was assigned yet.
 
@@ -70,6 +70,31 @@ impl MemberId {
     /// Whether an ID was assigned.
     pub fn is_some(&self) -> bool {
         !self.0.is_empty()
+    }
+}
+
+/// The protocol of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupKind {
+    /// A member, the leader, assigns partitions.
+    Classic,
+    /// The coordinator assigns partitions.
+    Consumer,
+    /// Members share partitions, and acknowledge single records.
+    Share,
+}
+
+impl GroupKind {
+    /// All kinds.
+    pub const ALL: [GroupKind; 3] = [GroupKind::Classic, GroupKind::Consumer, GroupKind::Share];
+
+    /// Kafka's name of the group type.
+    pub fn name(self) -> &'static str {
+        match self {
+            GroupKind::Classic => "classic",
+            GroupKind::Consumer => "consumer",
+            GroupKind::Share => "share",
+        }
     }
 }
 

@@ -15,7 +15,7 @@ mod regex_work;
 pub(crate) mod test_caps;
 
 pub use duration::parse_duration;
-pub use group::{GroupId, MemberId, TransactionalId};
+pub use group::{GroupId, GroupKind, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment};
 pub(crate) use name::METADATA_FOLDER;
 pub use name::{ClusterId, InvalidTopicName, TopicId, TopicName, TopicPartition, is_internal};
