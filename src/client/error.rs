@@ -142,6 +142,11 @@ impl Error {
         }
     }
 
+    /// The error that a broker returned, if any.
+    pub fn error_code(&self) -> Option<ErrorCode> {
+        self.code()?.err()
+    }
+
     /// Whether a retry can succeed, for example after another broker became the leader.
     pub fn is_retriable(&self) -> bool {
         matches!(self, Error::Unreachable { .. })

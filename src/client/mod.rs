@@ -6,6 +6,7 @@
 //! * every wait has a deadline, at most [`Settings::timeout`] by default;
 //! * an error of a broker is returned with Kafka's name for it.
 
+pub(crate) mod admin;
 mod cluster;
 mod connection;
 mod connections;
@@ -15,7 +16,6 @@ mod error;
 mod groups;
 mod library_settings;
 mod member;
-mod offsets;
 mod produce_batch;
 mod producer;
 mod reader;
@@ -28,6 +28,7 @@ mod single_records;
 mod tls;
 mod transport;
 
+pub use admin::OffsetSpec;
 pub use cluster::Cluster;
 pub use connection::{Connection, Sent};
 pub use connections::{Connect, Connections};
@@ -36,7 +37,6 @@ pub use epochs::{epoch_end, epoch_end_request};
 pub use error::{DamagedBatch, Error, Refused, check};
 pub use groups::Committer;
 pub use member::{Member, MemberState};
-pub use offsets::OffsetSpec;
 pub use produce_batch::ProduceError;
 pub use producer::{Message, Producer};
 pub use reader::{Chunk, Reader};

@@ -1,0 +1,161 @@
+//! Fetches, commits and deletes the offsets of classic and consumer groups.
+
+use super::{Admin, by_topic, is_transient};
+use crate::client::{Destination, Error, Partition, Refused, check, text};
+use crate::types::GroupId;
+use crate::wire::ErrorCode;
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use kafka_protocol::messages::{self, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest};
+use kafka_protocol::protocol::StrBytes;
+use std::collections::{BTreeMap, HashMap};
+
+const VERSION_MANY_GROUPS: i16 = 8;
+
+/// The committed offsets of a group, each with its metadata.
+pub type Commits = BTreeMap<Partition, (i64, String)>;
+
+/// The member and generation in whose name offsets are committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Committer<'a> {
+    pub member: &'a str,
+    pub generation: i32,
+}
+
+impl Committer<'_> {
+    /// A commit without a member, for administrators. The coordinator accepts it only while the group has no members.
+    pub const ADMINISTRATOR: Committer<'static> = Committer { member: "", generation: -1 };
+}
+
+impl Admin {
+    /// All committed offsets of a group. Waits for a coordinator that is starting or moving.
+    pub async fn committed(&self, group: &str) -> Result<BTreeMap<Partition, i64>, Error> {
+        let commits = self.committed_with_metadata(group).await?;
+        Ok(commits.into_iter().map(|(partition, (offset, _))| (partition, offset)).collect())
+    }
+
+    /// Like [`committed`](Admin::committed), with the metadata of each offset.
+    pub async fn committed_with_metadata(&self, group: &str) -> Result<Commits, Error> {
+        let ids = [GroupId::from(group)];
+        let fetch = || self.fetch_commits(Destination::Group(group), &ids);
+        Ok(self.router.retry(fetch, is_transient).await?.remove(group).unwrap_or_default())
+    }
+
+    /// The committed offsets of at least one group, with one request. Brokers before Kafka 3.0 return only those of the first.
+    pub(super) async fn fetch_commits(
+        &self,
+        coordinator: Destination<'_>,
+        ids: &[GroupId],
+    ) -> Result<HashMap<GroupId, Commits>, Error> {
+        let response = self.ask(coordinator, |version| fetch_request(ids, version)).await?;
+        check(response.error_code, None, format!("group {}", ids[0]))?;
+        let mut groups: HashMap<GroupId, Commits> = HashMap::new();
+        for topic in response.topics {
+            let commits = groups.entry(ids[0].clone()).or_default();
+            for found in topic.partitions {
+                commits.extend(commit(&topic.name, found.partition_index, found.committed_offset, found.metadata));
+            }
+        }
+        for group in response.groups {
+            let id = GroupId::from(group.group_id.as_str());
+            check(group.error_code, None, format!("group {id}"))?;
+            let commits = groups.entry(id).or_default();
+            for topic in group.topics {
+                for found in topic.partitions {
+                    commits.extend(commit(&topic.name, found.partition_index, found.committed_offset, found.metadata));
+                }
+            }
+        }
+        Ok(groups)
+    }
+
+    /// Commits offsets for a group.
+    pub async fn commit(
+        &self,
+        group: &str,
+        claim: Committer<'_>,
+        offsets: &BTreeMap<Partition, i64>,
+    ) -> Result<(), Error> {
+        let commits = offsets.iter().map(|(partition, offset)| (partition.clone(), (*offset, String::new()))).collect();
+        self.commit_with_metadata(group, claim, &commits).await
+    }
+
+    /// Like [`commit`](Admin::commit), with metadata for each offset.
+    pub async fn commit_with_metadata(
+        &self,
+        group: &str,
+        claim: Committer<'_>,
+        commits: &Commits,
+    ) -> Result<(), Error> {
+        let request = commit_request(group, claim, commits);
+        for topic in self.ask(Destination::Group(group), |_| request).await?.topics {
+            for partition in topic.partitions {
+                let what = format!("{}-{} of group {group}", topic.name.as_str(), partition.partition_index);
+                check(partition.error_code, None, what)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the committed offsets of a group without members.
+    pub async fn reset_committed(&self, group: &str, offsets: &BTreeMap<Partition, i64>) -> Result<(), Error> {
+        match self.commit(group, Committer::ADMINISTRATOR, offsets).await {
+            // Kafka's name for this error does not say what is wrong.
+            Err(Error::Refused(refused)) if refused.code == ErrorCode::UnknownMemberId.code() => {
+                let message = Some("the group has members. Stop its consumers first".to_owned());
+                Err(Refused { message, ..refused }.into())
+            }
+            result => result,
+        }
+    }
+
+    /// Deletes committed offsets in topics to which no member subscribes.
+    pub async fn delete_committed(&self, group: &str, partitions: &[Partition]) -> Result<(), Error> {
+        let topics = by_topic(
+            partitions.iter().map(|partition| (partition, ())),
+            |index, ()| OffsetDeleteRequestPartition::default().with_partition_index(index),
+            |name, partitions| OffsetDeleteRequestTopic::default().with_name(name).with_partitions(partitions),
+        );
+        let request = OffsetDeleteRequest::default().with_group_id(messages::GroupId(text(group))).with_topics(topics);
+        let response = self.ask(Destination::Group(group), |_| request).await?;
+        check(response.error_code, None, format!("group {group}"))?;
+        for topic in response.topics {
+            for partition in topic.partitions {
+                let what = format!("{}-{} of {group}", topic.name.as_str(), partition.partition_index);
+                check(partition.error_code, None, what)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn fetch_request(ids: &[GroupId], version: i16) -> OffsetFetchRequest {
+    let wire_id = |id: &GroupId| messages::GroupId(text(id.as_str()));
+    if version < VERSION_MANY_GROUPS {
+        return OffsetFetchRequest::default().with_group_id(wire_id(&ids[0])).with_topics(None);
+    }
+    let group = |id| OffsetFetchRequestGroup::default().with_group_id(wire_id(id)).with_topics(None);
+    OffsetFetchRequest::default().with_groups(ids.iter().map(group).collect())
+}
+
+/// An entry of [`Commits`]; `None` if the partition has no committed offset.
+fn commit(topic: &str, index: i32, offset: i64, metadata: Option<StrBytes>) -> Option<(Partition, (i64, String))> {
+    (offset >= 0).then(|| ((topic.to_owned(), index), (offset, metadata.unwrap_or_default().to_string())))
+}
+
+fn commit_request(group: &str, claim: Committer<'_>, commits: &Commits) -> OffsetCommitRequest {
+    let partition = |index, (offset, metadata): &(i64, String)| {
+        OffsetCommitRequestPartition::default()
+            .with_partition_index(index)
+            .with_committed_offset(*offset)
+            .with_committed_leader_epoch(-1)
+            .with_committed_metadata(Some(text(metadata)))
+    };
+    let topic = |name, partitions| OffsetCommitRequestTopic::default().with_name(name).with_partitions(partitions);
+    OffsetCommitRequest::default()
+        .with_group_id(messages::GroupId(text(group)))
+        .with_generation_id_or_member_epoch(claim.generation)
+        .with_member_id(text(claim.member))
+        .with_topics(by_topic(commits, partition, topic))
+}

@@ -1,0 +1,202 @@
+//! Lists, describes and deletes classic, consumer and share groups.
+
+use super::{ANY_NAME, Admin, ask_each, is_transient, topic_partitions};
+use crate::client::{Destination, Error, check, text};
+use crate::types::{GroupId, GroupKind, TopicPartition};
+use crate::wire::{ErrorCode, assigned_partitions};
+use kafka_protocol::messages::{
+    self, ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest,
+    ShareGroupDescribeRequest, consumer_group_describe_response, describe_groups_response,
+    share_group_describe_response,
+};
+use std::collections::BTreeMap;
+
+/// The state that old brokers return for a group that does not exist or does not use the classic protocol.
+const DEAD: &str = "Dead";
+
+/// A group in a list.
+pub struct ListedGroup {
+    pub id: GroupId,
+    /// `None` for other kinds, and if the broker is too old to return it.
+    pub kind: Option<GroupKind>,
+    pub state: String,
+    pub protocol_type: String,
+}
+
+/// A group of any kind, with its members.
+pub struct Group {
+    pub id: GroupId,
+    pub kind: GroupKind,
+    pub state: String,
+    pub assignor: String,
+    pub members: Vec<Member>,
+}
+
+/// A member of a group, with its assignment.
+pub struct Member {
+    pub id: String,
+    pub instance_id: Option<String>,
+    pub client_id: String,
+    pub address: String,
+    pub partitions: Vec<TopicPartition>,
+}
+
+impl Group {
+    /// Whether the description stands for a group that does not exist.
+    pub fn is_dead(&self) -> bool {
+        self.state == DEAD
+    }
+
+    fn dead(id: &str) -> Group {
+        let assignor = String::new();
+        Group { id: id.into(), kind: GroupKind::Classic, state: DEAD.into(), assignor, members: Vec::new() }
+    }
+}
+
+impl Admin {
+    /// The groups that a broker coordinates.
+    pub async fn list_groups(&self, broker: i32) -> Result<Vec<ListedGroup>, Error> {
+        let response = self.ask(Destination::Broker(broker), |_| ListGroupsRequest::default()).await?;
+        check(response.error_code, None, format!("could not list groups of broker {broker}"))?;
+        let groups = response.groups.iter().map(|group| ListedGroup {
+            id: group.group_id.as_str().into(),
+            kind: GroupKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(&group.group_type)),
+            state: group.group_state.to_string(),
+            protocol_type: group.protocol_type.to_string(),
+        });
+        Ok(groups.collect())
+    }
+
+    /// The groups of all brokers, by name.
+    pub async fn all_groups(&self) -> Result<BTreeMap<String, ListedGroup>, Error> {
+        let groups = ask_each(self.router.brokers(), |broker| self.list_groups(broker)).await.complete()?;
+        Ok(groups.into_iter().map(|group| (group.id.to_string(), group)).collect())
+    }
+
+    /// Checks that a broker's list of groups is complete, because the user may describe any group.
+    pub async fn check_group_access(&self, broker: i32) -> Result<(), Error> {
+        match self.describe_groups(broker, GroupKind::Classic, &[ANY_NAME.into()]).await?.pop() {
+            Some(Err(error)) if error.error_code() == Some(ErrorCode::GroupAuthorizationFailed) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// A group of any kind. For one that does not exist, old brokers return a dead group instead of an error.
+    pub async fn describe_group(&self, id: &str) -> Result<Group, Error> {
+        let coordinator = self.router.find(Destination::Group(id)).await?;
+        let ids = [GroupId::from(id)];
+        let classic = self.describe_groups(coordinator, GroupKind::Classic, &ids).await?.pop();
+        let classic =
+            classic.ok_or_else(|| Error::Usage(format!("the broker returned no description of group {id}")))?;
+        if classic.as_ref().is_ok_and(|group| !group.is_dead()) {
+            return classic;
+        }
+        for kind in [GroupKind::Consumer, GroupKind::Share] {
+            let found = match self.describe_groups(coordinator, kind, &ids).await {
+                Err(Error::Unsupported { .. }) => continue,
+                found => found?.pop(),
+            };
+            if let Some(Ok(group)) = found {
+                return Ok(group);
+            }
+        }
+        classic
+    }
+
+    /// The group whose offsets an operation needs. One that does not exist or cannot be described is dead, and may still have offsets.
+    /// Waits for a coordinator that is starting or moving.
+    pub async fn find_group(&self, id: &str) -> Result<Group, Error> {
+        match self.router.retry(|| self.describe_group(id), is_transient).await {
+            Err(error @ Error::Refused(_)) if !error.is_retriable() => Ok(Group::dead(id)),
+            found => found,
+        }
+    }
+
+    /// Describes groups of one kind at their coordinator, with one request.
+    pub(super) async fn describe_groups(
+        &self,
+        coordinator: i32,
+        kind: GroupKind,
+        ids: &[GroupId],
+    ) -> Result<Vec<Result<Group, Error>>, Error> {
+        let to = Destination::Broker(coordinator);
+        let ids = ids.iter().map(|id| messages::GroupId(text(id.as_str()))).collect();
+        Ok(match kind {
+            GroupKind::Classic => {
+                let request = DescribeGroupsRequest::default().with_groups(ids);
+                self.ask(to, |_| request).await?.groups.iter().map(classic_group).collect()
+            }
+            GroupKind::Consumer => {
+                let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids);
+                self.ask(to, |_| request).await?.groups.iter().map(consumer_group).collect()
+            }
+            GroupKind::Share => {
+                let request = ShareGroupDescribeRequest::default().with_group_ids(ids);
+                self.ask(to, |_| request).await?.groups.iter().map(share_group).collect()
+            }
+        })
+    }
+
+    /// Deletes a group without members, with its offsets.
+    pub async fn delete_group(&self, id: &str) -> Result<(), Error> {
+        let request = DeleteGroupsRequest::default().with_groups_names(vec![messages::GroupId(text(id))]);
+        let response = self.ask(Destination::Group(id), |_| request).await?;
+        response.results.iter().try_for_each(|result| check(result.error_code, None, format!("group {id}")))
+    }
+}
+
+fn classic_group(found: &describe_groups_response::DescribedGroup) -> Result<Group, Error> {
+    let id = GroupId::from(found.group_id.as_str());
+    check(found.error_code, found.error_message.as_deref(), format!("group {id}"))?;
+    let members = found.members.iter().map(|member| Member {
+        id: member.member_id.to_string(),
+        instance_id: member.group_instance_id.as_deref().map(str::to_owned),
+        client_id: member.client_id.to_string(),
+        address: address(&member.client_host),
+        partitions: assigned_partitions(&member.member_assignment),
+    });
+    let state = found.group_state.to_string();
+    let assignor = found.protocol_data.to_string();
+    Ok(Group { id, kind: GroupKind::Classic, state, assignor, members: members.collect() })
+}
+
+fn consumer_group(found: &consumer_group_describe_response::DescribedGroup) -> Result<Group, Error> {
+    let id = GroupId::from(found.group_id.as_str());
+    check(found.error_code, found.error_message.as_deref(), format!("group {id}"))?;
+    let members = found.members.iter().map(|member| {
+        let topics = member.assignment.topic_partitions.iter();
+        Member {
+            id: member.member_id.to_string(),
+            instance_id: member.instance_id.as_deref().map(str::to_owned),
+            client_id: member.client_id.to_string(),
+            address: address(&member.client_host),
+            partitions: topics.flat_map(|topic| topic_partitions(&topic.topic_name, &topic.partitions)).collect(),
+        }
+    });
+    let state = found.group_state.to_string();
+    let assignor = found.assignor_name.to_string();
+    Ok(Group { id, kind: GroupKind::Consumer, state, assignor, members: members.collect() })
+}
+
+fn share_group(found: &share_group_describe_response::DescribedGroup) -> Result<Group, Error> {
+    let id = GroupId::from(found.group_id.as_str());
+    check(found.error_code, found.error_message.as_deref(), format!("group {id}"))?;
+    let members = found.members.iter().map(|member| {
+        let topics = member.assignment.topic_partitions.iter();
+        Member {
+            id: member.member_id.to_string(),
+            instance_id: None,
+            client_id: member.client_id.to_string(),
+            address: address(&member.client_host),
+            partitions: topics.flat_map(|topic| topic_partitions(&topic.topic_name, &topic.partitions)).collect(),
+        }
+    });
+    let state = found.group_state.to_string();
+    let assignor = found.assignor_name.to_string();
+    Ok(Group { id, kind: GroupKind::Share, state, assignor, members: members.collect() })
+}
+
+/// A client's address without the slash of Java's notation.
+fn address(host: &str) -> String {
+    host.trim_start_matches('/').to_owned()
+}

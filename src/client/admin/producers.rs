@@ -1,0 +1,57 @@
+//! Transactions as the leader of a partition has them. One that no coordinator will complete is *hanging* (KIP-664).
+
+use super::Admin;
+use crate::client::{Destination, Error, Partition, check, topic_name};
+use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::{DescribeProducersRequest, ProducerId, WriteTxnMarkersRequest};
+
+/// A transaction that is open in a partition.
+pub struct OpenTransaction {
+    pub producer_id: i64,
+    pub producer_epoch: i32,
+    pub first_offset: i64,
+    /// The timestamp of the producer's last record.
+    pub last_timestamp_ms: i64,
+    coordinator_epoch: i32,
+}
+
+impl Admin {
+    /// The transactions that are open in a partition.
+    pub async fn open_transactions(&self, leader: i32, partition: &Partition) -> Result<Vec<OpenTransaction>, Error> {
+        let (topic, index) = partition;
+        let wanted = TopicRequest::default().with_name(topic_name(topic)).with_partition_indexes(vec![*index]);
+        let request = DescribeProducersRequest::default().with_topics(vec![wanted]);
+        let response = self.ask(Destination::Broker(leader), |_| request).await?;
+        let mut all = Vec::new();
+        for found in response.topics.into_iter().flat_map(|topic| topic.partitions) {
+            check(found.error_code, found.error_message.as_deref(), format!("{topic}-{index}"))?;
+            let open = found.active_producers.iter().filter(|producer| producer.current_txn_start_offset >= 0);
+            all.extend(open.map(|producer| OpenTransaction {
+                producer_id: producer.producer_id.0,
+                producer_epoch: producer.producer_epoch,
+                first_offset: producer.current_txn_start_offset,
+                last_timestamp_ms: producer.last_timestamp,
+                coordinator_epoch: producer.coordinator_epoch,
+            }));
+        }
+        Ok(all)
+    }
+
+    /// Aborts a transaction in one partition, without its coordinator.
+    pub async fn abort_hanging(&self, leader: i32, partition: &Partition, open: &OpenTransaction) -> Result<(), Error> {
+        let (topic, index) = partition;
+        let wanted =
+            WritableTxnMarkerTopic::default().with_name(topic_name(topic)).with_partition_indexes(vec![*index]);
+        let marker = WritableTxnMarker::default()
+            .with_producer_id(ProducerId(open.producer_id))
+            .with_producer_epoch(open.producer_epoch as i16)
+            .with_coordinator_epoch(open.coordinator_epoch)
+            .with_transaction_result(false)
+            .with_topics(vec![wanted]);
+        let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
+        let markers = self.ask(Destination::Broker(leader), |_| request).await?.markers;
+        let mut results = markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
+        results.try_for_each(|result| check(result.error_code, None, format!("{topic}-{index}")))
+    }
+}

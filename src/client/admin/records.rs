@@ -1,0 +1,210 @@
+//! Reads records at given offsets, finds their timestamps, and deletes records.
+
+use super::offsets::{OffsetSpec, brokers_for};
+use super::{Admin, LeaderIds, Partial, ask_each, by_topic};
+use crate::client::{Chunk, Destination, Error, Isolation, Partition, check};
+use crate::record::BatchInfo;
+use crate::wire::ErrorCode;
+use bytes::Bytes;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::AbortedTransaction;
+use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, FetchRequest};
+use std::collections::{BTreeMap, HashMap};
+use std::ops::{ControlFlow, Range};
+
+/// Enough for a batch of ordinary size. Later rounds ask for more.
+const FIRST_PARTITION_BYTES: i32 = 32 << 10;
+const PARTITION_BYTES_MAX: i32 = 1 << 20;
+const RESPONSE_BYTES_MAX: i32 = 32 << 20;
+
+/// A read from one partition.
+pub struct BatchRead<'a> {
+    pub partition: &'a Partition,
+    pub offset: i64,
+    /// The first batch may exceed this.
+    pub bytes_max: i32,
+    pub isolation: Isolation,
+}
+
+/// The result of a read.
+#[derive(Default)]
+pub struct Batches {
+    /// Whole batches, which are not verified.
+    pub bytes: Bytes,
+    /// The aborted transactions in them, if the read ended at the last stable offset.
+    pub aborted: Vec<AbortedTransaction>,
+}
+
+impl Admin {
+    /// The records from an offset on. `None` if the partition or the offset does not exist, and with [`Isolation::ReadCommitted`] also
+    /// from the first open transaction on. Fails if the partition has no leader.
+    pub async fn fetch_at(
+        &self,
+        partition: &Partition,
+        offset: i64,
+        isolation: Isolation,
+    ) -> Result<Option<Chunk>, Error> {
+        let leader = match self.leaders([partition].into_iter()).await {
+            Err(error) if error.error_code() == Some(ErrorCode::UnknownTopicOrPartition) => return Ok(None),
+            leaders => leaders?.get(partition).copied(),
+        };
+        let Some(leader) = leader else { return Ok(None) };
+        if leader < 0 {
+            return Err(Error::no_leader(&partition.0, partition.1));
+        }
+        let read = BatchRead { partition, offset, bytes_max: FIRST_PARTITION_BYTES, isolation };
+        let Batches { bytes, aborted } = self.fetch_batches(leader, read).await?;
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(Chunk::new(partition.clone(), offset, bytes, aborted, isolation)?))
+    }
+
+    /// At least one batch from an offset on. There are none at the end of the partition, or if the offset was deleted.
+    pub async fn fetch_batches(&self, leader: i32, read: BatchRead<'_>) -> Result<Batches, Error> {
+        let request = fetch_request([(read.partition, read.offset)].into_iter(), read.bytes_max)
+            .with_isolation_level(i8::from(read.isolation == Isolation::ReadCommitted));
+        let response = self.ask(Destination::Broker(leader), |_| request).await?;
+        let what = format!("could not read {}-{}", read.partition.0, read.partition.1);
+        check(response.error_code, None, &what)?;
+        let found = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+        let Some(found) = found.filter(|found| found.error_code != ErrorCode::OffsetOutOfRange.code()) else {
+            return Ok(Batches::default());
+        };
+        check(found.error_code, None, what)?;
+        let bytes = found.records.unwrap_or_default();
+        let aborted = found.aborted_transactions.unwrap_or_default();
+        Ok(Batches { bytes: bytes.slice_ref(without_partial_batch(&bytes)), aborted })
+    }
+
+    /// The timestamp of the first record in each range of offsets. A range without records, such as one with only the marker of a
+    /// transaction, is missing in the result.
+    pub(super) async fn first_timestamps(
+        &self,
+        mut ranges: BTreeMap<Partition, Range<i64>>,
+    ) -> Result<HashMap<Partition, i64>, Error> {
+        let mut found = HashMap::new();
+        ranges.retain(|_, range| !range.is_empty());
+        if ranges.is_empty() {
+            return Ok(found);
+        }
+        let starts = ranges.keys().map(|partition| (partition.clone(), OffsetSpec::Start));
+        let starts = self.offsets(starts, Isolation::ReadUncommitted).await?;
+        let leaders = self.leaders(ranges.keys()).await?;
+        let mut by_leader: BTreeMap<i32, BTreeMap<Partition, Range<i64>>> = BTreeMap::new();
+        for (partition, range) in ranges {
+            let start = starts.get(&partition).map_or(range.start, |start| range.start.max(*start));
+            let leader = leaders.get(&partition).copied().unwrap_or(-1);
+            by_leader.entry(leader).or_default().insert(partition, start..range.end);
+        }
+        for (leader, mut ranges) in by_leader {
+            let mut partition_bytes = FIRST_PARTITION_BYTES;
+            // A response has at least one whole batch, unless no partition has any.
+            while self.fetch_first(leader, &mut ranges, partition_bytes, &mut found).await? {
+                partition_bytes = (partition_bytes * 8).min(PARTITION_BYTES_MAX);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Fetches once, and shortens the ranges by what it has read. Returns whether it has read anything.
+    async fn fetch_first(
+        &self,
+        leader: i32,
+        ranges: &mut BTreeMap<Partition, Range<i64>>,
+        partition_bytes: i32,
+        found: &mut HashMap<Partition, i64>,
+    ) -> Result<bool, Error> {
+        ranges.retain(|partition, range| !range.is_empty() && !found.contains_key(partition));
+        if ranges.is_empty() {
+            return Ok(false);
+        }
+        let request = fetch_request(ranges.iter().map(|(partition, range)| (partition, range.start)), partition_bytes);
+        let mut has_read = false;
+        for topic in self.ask(Destination::Broker(leader), |_| request).await?.responses {
+            for data in topic.partitions {
+                let partition = (topic.topic.to_string(), data.partition_index);
+                check(data.error_code, None, format!("could not read {}-{}", partition.0, partition.1))?;
+                let Some(range) = ranges.get_mut(&partition) else { continue };
+                let batches = data.records.unwrap_or_default();
+                let chunk = Chunk::new(partition.clone(), range.start, batches, Vec::new(), Isolation::ReadUncommitted);
+                let Ok(chunk) = chunk else { continue };
+                chunk.each(|offset, batch, record| {
+                    found.extend(range.contains(&offset.0).then(|| (partition.clone(), record.timestamp(batch).0)));
+                    ControlFlow::Break(())
+                })?;
+                range.start = chunk.next_offset;
+                has_read = true;
+            }
+        }
+        Ok(has_read)
+    }
+
+    /// Deletes the records before an offset in each partition; −1 stands for the end. A leader waits for its replicas
+    /// for at most `timeout_ms`. If a partition has no leader, nothing is deleted.
+    pub async fn delete_records(
+        &self,
+        before: &BTreeMap<Partition, i64>,
+        leaders: &LeaderIds,
+        timeout_ms: i32,
+    ) -> Partial<Vec<()>> {
+        if let Some((topic, index)) = before.keys().find(|partition| leaders.get(*partition).is_none_or(|id| *id < 0)) {
+            return Partial { found: Vec::new(), errors: BTreeMap::from([(-1, Error::no_leader(topic, *index))]) };
+        }
+        let delete = |leader| async move {
+            let topics = by_topic(
+                before.iter().filter(|(partition, _)| leaders.get(*partition) == Some(&leader)),
+                |index, offset| DeleteRecordsPartition::default().with_partition_index(index).with_offset(*offset),
+                |name, partitions| DeleteRecordsTopic::default().with_name(name).with_partitions(partitions),
+            );
+            let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
+            for topic in self.ask(Destination::Broker(leader), |_| request).await?.topics {
+                for result in topic.partitions {
+                    check(result.error_code, None, format!("{}-{}", topic.name.as_str(), result.partition_index))?;
+                }
+            }
+            Ok(Vec::new())
+        };
+        ask_each(brokers_for(before, leaders), delete).await
+    }
+}
+
+/// A request that does not wait for records.
+fn fetch_request<'a>(offsets: impl Iterator<Item = (&'a Partition, i64)>, partition_bytes: i32) -> FetchRequest {
+    let partition = |index, offset| {
+        let partition = FetchPartition::default().with_partition(index).with_fetch_offset(offset);
+        partition.with_partition_max_bytes(partition_bytes)
+    };
+    let topic = |name, partitions| FetchTopic::default().with_topic(name).with_partitions(partitions);
+    let request = FetchRequest::default().with_replica_id(BrokerId(-1)).with_max_bytes(RESPONSE_BYTES_MAX);
+    request.with_topics(by_topic(offsets, partition, topic))
+}
+
+/// Apache Kafka cuts the last batch of a response at the limit of bytes. The first batch is never cut.
+fn without_partial_batch(bytes: &[u8]) -> &[u8] {
+    let mut end = 0;
+    while let Ok(batch) = BatchInfo::parse_header(&bytes[end..])
+        && batch.size_bytes as usize <= bytes.len() - end
+    {
+        end += batch.size_bytes as usize;
+    }
+    if end == 0 { bytes } else { &bytes[..end] }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::BatchBuilder;
+    use crate::types::{Offset, TimestampMs};
+
+    #[test]
+    fn a_batch_that_was_cut_off_is_dropped() {
+        let batch = BatchBuilder::new(Offset::ZERO).append(TimestampMs(1), None, Some(b"value"), &[]).build();
+        let two = [&batch[..], &batch[..]].concat();
+        for length in batch.len()..two.len() {
+            assert_eq!(without_partial_batch(&two[..length]), &batch[..]);
+        }
+        assert_eq!(without_partial_batch(&two), two);
+    }
+}
