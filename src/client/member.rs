@@ -5,7 +5,7 @@
 //! * if the coordinator fails, it looks for the next one for at most the client's timeout, and joins the group there.
 
 use super::Partition;
-use super::groups::Committer;
+use super::admin::Committer;
 use super::{Cluster, Connection, Destination, Error, check, text, topic_name};
 use crate::wire::{ErrorCode, assigned_partitions};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -161,7 +161,7 @@ impl Member {
     /// The coordinator refuses them, for example after a rebalance without this member.
     pub async fn commit(&self, cluster: &mut Cluster, offsets: &BTreeMap<Partition, i64>) -> Result<(), Error> {
         let claim = Committer { member: &self.id, generation: self.generation };
-        cluster.commit(&self.group, claim, offsets).await
+        cluster.admin().commit(&self.group, claim, offsets).await
     }
 
     /// Leaves the group, so that its partitions are reassigned without waiting for the session timeout.

@@ -56,7 +56,7 @@ async fn a_producer_continues_when_the_broker_has_lost_its_sequence_numbers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rejected_request_changes_nothing_and_returns_the_error() {
-    let (broker, mut cluster) = broker_and_client().await;
+    let (broker, cluster) = broker_and_client().await;
     let busy = ErrorCode::CoordinatorLoadInProgress;
     let refuse = |api| broker.fail_next(api, Fault::Refuse(busy));
 
@@ -82,7 +82,7 @@ async fn a_rejected_request_changes_nothing_and_returns_the_error() {
     assert!(seen.error_code == busy.code() || seen.topics.iter().all(|topic| topic.error_code == busy.code()));
     refuse(ApiKey::OffsetCommit);
     let offsets = std::collections::BTreeMap::from([(("orders".to_owned(), 0), 0)]);
-    let refused = cluster.commit("g", crate::client::Committer::ADMINISTRATOR, &offsets).await;
+    let refused = cluster.admin().commit("g", crate::client::admin::Committer::ADMINISTRATOR, &offsets).await;
     assert!(matches!(&refused, Err(ClientError::Refused(refused)) if refused.code == busy.code()), "{refused:?}");
 
     // Later requests succeed.

@@ -296,7 +296,7 @@ async fn read_as_member(
             partitions = member.join(cluster) => partitions?,
             _ = &mut is_interrupted => break,
         };
-        let committed = cluster.committed(group).await?;
+        let committed = cluster.admin().committed(group).await?;
         starts.rejoin(committed.clone());
         let mut reader = printer.begin(cluster, &mut starts, &partitions).await?;
         let mut done = committed;

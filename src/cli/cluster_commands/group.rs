@@ -1,17 +1,15 @@
 //! `klamm group`: lists and describes consumer and share groups, resets, exports, imports and deletes their committed offsets.
 
 use super::group_describe::describe;
-use super::group_lag::{groups, offsets_of};
 use super::group_offsets::{ResetOptions, delete_offsets, export, import, seek};
 use super::offline::{check_coordinator, missing_groups};
 use super::output::{Output, Table, named, report_done};
 use super::{ClusterCommand, Confirmation, Failure, with_cluster};
 use crate::cli::printable;
 use crate::cli::units::plural;
-use crate::client::{Cluster, Destination, check, text};
+use crate::client::Cluster;
 use crate::redrive;
 use clap::Subcommand;
-use kafka_protocol::messages::{DeleteGroupsRequest, GroupId};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -143,16 +141,18 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
 
 async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
     let mut table = Table::new(&["group", "state", "kind"]);
-    for (name, (state, kind)) in groups(cluster).await? {
-        table.row([name.into(), state.into(), kind.into()]);
+    for (name, group) in cluster.admin().all_groups().await? {
+        table.row([name.into(), group.state.into(), group.protocol_type.into()]);
     }
     output.print(&table)
 }
 
 async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirmation) -> Result<(), Failure> {
+    let admin = cluster.admin();
     let mut preview = String::from("This deletes groups with their committed offsets:\n");
     for group in groups {
-        let partitions = plural(offsets_of(cluster, group).await?.1.len(), "partition");
+        let offsets = admin.group_offsets(&admin.find_group(group).await?).await?;
+        let partitions = plural(offsets.len(), "partition");
         preview += &format!("  {}: offsets of {partitions}\n", printable(group));
     }
     if groups.iter().any(|group| group == redrive::GROUP) {
@@ -162,10 +162,7 @@ async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirma
         return Ok(());
     }
     for group in groups {
-        let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(group))]);
-        for result in cluster.ask(Destination::Group(group), |_| request).await?.results {
-            check(result.error_code, None, format!("group {group}"))?;
-        }
+        admin.delete_group(group).await?;
     }
     report_done(format_args!("deleted {}", named("group", groups)));
     Ok(())

@@ -1,83 +1,85 @@
 //! `klamm group describe`, for classic, consumer and share groups.
 
-use super::group_lag::{PartitionLag, add_seconds_if_allowed, lags_of, report_gaps};
-use super::group_members::{Member, described, described_share_group};
+use super::group_lag::{add_times_if_allowed, report_gaps, seconds};
 use super::output::{Output, Table};
 use super::{Failure, position, share_group};
-use crate::client::{Cluster, Partition};
-use std::collections::BTreeMap;
-
-/// The partitions of a share group, and their oldest unfinished records.
-async fn share_partitions(cluster: &mut Cluster, output: Output, group: &str) -> Result<(Table, Table), Failure> {
-    let (mut lags, statuses) = (lags_of(cluster, group).await?, share_group::statuses(cluster, group).await);
-    let mut partitions = Table::new(&["topic", "partition", "start", "end", "lag"]);
-    for lag @ PartitionLag { partition: (topic, index), committed, end, .. } in &lags {
-        partitions.row([
-            topic.as_str().into(),
-            (*index).into(),
-            (*committed).into(),
-            (*end).into(),
-            lag.records().into(),
-        ]);
-    }
-    if output.is_for_people() {
-        add_seconds_if_allowed(cluster, &mut lags).await?;
-        partitions.column("lag seconds", lags.iter().map(|lag| lag.seconds.into()));
-    }
-    let rows: Vec<Vec<_>> = lags.iter().map(|lag| statuses.get(&lag.partition).into_iter().collect()).collect();
-    share_group::add_columns(&mut partitions, &rows);
-    let mut oldest = Table::new(&["topic", "partition", "offset", "reason"]);
-    for ((topic, index), status) in &statuses {
-        if let Some(reason) = share_group::explain(status, position::now()) {
-            oldest.row([topic.as_str().into(), (*index).into(), status.start_offset.into(), reason.into()]);
-        }
-    }
-    Ok((partitions, oldest))
-}
+use crate::client::Cluster;
+use crate::client::admin::{Group, GroupLag, ShareStatuses};
+use crate::types::{GroupKind, TimestampMs};
+use std::collections::HashMap;
 
 pub(super) async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(), Failure> {
-    let share = share_group::described(cluster, name).await.map(described_share_group);
-    let is_share_group = share.is_some();
-    let found = match share {
-        Some(found) => found,
-        None => described(cluster, name).await?,
-    };
-    let mut group = Table::new(&["group", "state", "assignor", "members"]);
-    group.row([name.into(), found.state.into(), found.assignor.into(), found.members.len().into()]);
-    let mut owners: BTreeMap<Partition, String> = BTreeMap::new();
-    let mut members = Table::new(&["member", "client", "host", "partitions"]);
-    for member in &found.members {
-        let Member { id, client, host, partitions } = member;
-        members.row([id.clone().into(), client.clone().into(), host.clone().into(), partitions.len().into()]);
-        owners.extend(partitions.iter().map(|partition| (partition.clone(), client.clone())));
-    }
-    if is_share_group {
-        let (partitions, oldest) = share_partitions(cluster, output, name).await?;
-        return output.print_all(&[
-            ("group", group),
-            ("members", members),
-            ("partitions", partitions),
-            ("oldest records", oldest),
-        ]);
-    }
-    let mut partitions = Table::new(&["topic", "partition", "committed", "end", "lag", "client"]);
-    let mut lags = lags_of(cluster, name).await?;
-    for lag in &lags {
-        let owner = owners.get(&lag.partition).cloned();
-        partitions.row([
-            lag.partition.0.clone().into(),
-            lag.partition.1.into(),
-            lag.committed.into(),
-            lag.end.into(),
-            lag.records().into(),
-            owner.into(),
-        ]);
-    }
+    let admin = cluster.admin();
+    let group = admin.describe_group(name).await?;
+    let mut about = Table::new(&["group", "state", "assignor", "members"]);
+    about.row([name.into(), group.state.clone().into(), group.assignor.clone().into(), group.members.len().into()]);
+    let mut lag = admin.lag(&group).await?;
+    let mut partitions = partitions(&group, &lag);
     if output.is_for_people() {
-        add_seconds_if_allowed(cluster, &mut lags).await?;
-        partitions.column("lag seconds", lags.iter().map(|lag| lag.seconds.into()));
+        add_times_if_allowed(&admin, &mut lag).await?;
+        let now = TimestampMs(position::now());
+        partitions.column("lag seconds", lag.partitions.iter().map(|lag| seconds(lag, now).into()));
     }
-    output.print_all(&[("group", group), ("members", members), ("partitions", partitions)])?;
-    report_gaps(name, &lags);
-    Ok(())
+    if group.kind != GroupKind::Share {
+        output.print_all(&[("group", about), ("members", members(&group)), ("partitions", partitions)])?;
+        report_gaps(&lag);
+        return Ok(());
+    }
+    let statuses = admin.share_statuses(name).await;
+    let rows: Vec<Vec<_>> = lag.partitions.iter().map(|lag| Vec::from_iter(statuses.get(&lag.partition))).collect();
+    share_group::add_columns(&mut partitions, &rows);
+    output.print_all(&[
+        ("group", about),
+        ("members", members(&group)),
+        ("partitions", partitions),
+        ("oldest records", oldest_records(&statuses)),
+    ])
+}
+
+fn members(group: &Group) -> Table {
+    let mut table = Table::new(&["member", "client", "host", "partitions"]);
+    for member in &group.members {
+        table.row([
+            member.id.as_str().into(),
+            member.client_id.as_str().into(),
+            member.address.as_str().into(),
+            member.partitions.len().into(),
+        ]);
+    }
+    table
+}
+
+fn partitions(group: &Group, lag: &GroupLag) -> Table {
+    let mut table = match group.kind {
+        GroupKind::Classic | GroupKind::Consumer => Table::new(&["topic", "partition", "committed", "end", "lag"]),
+        GroupKind::Share => Table::new(&["topic", "partition", "start", "end", "lag"]),
+    };
+    for lag in &lag.partitions {
+        table.row([
+            lag.partition.topic.as_str().into(),
+            lag.partition.partition.0.into(),
+            lag.committed.map(|offset| offset.0).into(),
+            lag.end.map(|offset| offset.0).into(),
+            lag.records().into(),
+        ]);
+    }
+    if group.kind != GroupKind::Share {
+        let mut owners = HashMap::new();
+        for member in &group.members {
+            owners.extend(member.partitions.iter().map(|partition| (partition, member.client_id.as_str())));
+        }
+        table.column("client", lag.partitions.iter().map(|lag| owners.get(&lag.partition).copied().into()));
+    }
+    table
+}
+
+/// The oldest unfinished record in each partition of a share group.
+fn oldest_records(statuses: &ShareStatuses) -> Table {
+    let mut table = Table::new(&["topic", "partition", "offset", "reason"]);
+    for (name, status) in statuses {
+        if let Some(reason) = share_group::explain(status, position::now()) {
+            table.row([name.topic.as_str().into(), name.partition.0.into(), status.start_offset.into(), reason.into()]);
+        }
+    }
+    table
 }

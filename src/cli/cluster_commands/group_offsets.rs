@@ -1,18 +1,15 @@
 //! The commands of `klamm group` that read and change committed offsets.
 
-use super::group_lag::{GroupKind, check_exists, offsets_of};
+use super::group_lag::check_exists;
 use super::output::{Output, Table, report_done};
 use super::position::{Position, offsets_at};
-use super::{Confirmation, Failure, group_members, offsets_file, share_group, usage};
+use super::{Confirmation, Failure, offsets_file, usage};
 use crate::cli::printable;
 use crate::cli::units::{counted, plural};
-use crate::client::{
-    Cluster, Committer, Destination, Error, Isolation, OffsetSpec, Partition, Refused, check, text, topic_name,
-};
+use crate::client::admin::Group;
+use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
 use crate::config::read_text;
-use crate::wire::ErrorCode;
-use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use kafka_protocol::messages::{GroupId, OffsetDeleteRequest};
+use crate::types::GroupKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
@@ -25,6 +22,14 @@ pub(in crate::cli) struct ResetOptions {
     share: bool,
     #[command(flatten)]
     confirmation: Confirmation,
+}
+
+/// A group with its committed offsets, or with its start offsets if it is a share group.
+async fn offsets_of(cluster: &Cluster, id: &str) -> Result<(Group, BTreeMap<Partition, i64>), Failure> {
+    let admin = cluster.admin();
+    let group = admin.find_group(id).await?;
+    let offsets = admin.group_offsets(&group).await?;
+    Ok((group, offsets))
 }
 
 /// The partitions that `TOPIC` or `TOPIC:0,2` selects.
@@ -72,19 +77,7 @@ pub(super) async fn seek(
             Position::Committed(distance.map_err(|_| usage(format!("'{to}': expected stored+N or stored-N")))?)
         }
     };
-    let targets = match position {
-        Position::Committed(distance) => {
-            let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
-            let ends = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::End)).await?;
-            let target = |partition: Partition| {
-                let (start, end) = (starts[&partition], ends[&partition]);
-                let from = committed.get(&partition).copied().unwrap_or(start);
-                (partition, (from + distance).clamp(start, end.max(start)))
-            };
-            partitions.into_iter().map(target).collect()
-        }
-        position => offsets_at(cluster, &partitions, position).await?,
-    };
+    let targets = cluster.admin().offsets_at(&partitions, position, &committed, cluster.settings().isolation).await?;
     reset(cluster, output, group, &targets, options).await
 }
 
@@ -100,7 +93,7 @@ pub(super) async fn export(
         committed.retain(|partition, _| wanted.contains(partition));
     }
     if committed.is_empty() {
-        check_exists(cluster, group).await?;
+        check_exists(&cluster.admin(), group).await?;
         return Err(usage(format!("group {group} has no committed offsets to export")));
     }
     if !output.is_json() {
@@ -145,12 +138,9 @@ async fn reset(
     targets: &BTreeMap<Partition, i64>,
     options: ResetOptions,
 ) -> Result<(), Failure> {
-    let (kind, committed) = offsets_of(cluster, group).await?;
-    let kind = if options.share { GroupKind::Share } else { kind };
-    let members = match kind {
-        GroupKind::Consumer => group_members::consumers(cluster, group).await?.len(),
-        GroupKind::Share => share_group::described(cluster, group).await.map_or(0, |found| found.members.len()),
-    };
+    let (found, committed) = offsets_of(cluster, group).await?;
+    let is_share_group = options.share || found.kind == GroupKind::Share;
+    let members = found.members.len();
     if members > 0 {
         eprintln!(
             "klamm: group {} has {}; a reset fails until they have stopped",
@@ -165,28 +155,18 @@ async fn reset(
     }
     output.print(&table)?;
     let mut preview = format!("This resets the committed offsets of group {}.", printable(group));
-    if kind == GroupKind::Consumer && committed.is_empty() && members == 0 {
+    if !is_share_group && committed.is_empty() && members == 0 {
         preview += " It has none yet, and will be a consumer group; for a share group, add --share.";
     }
     if options.confirmation.confirm(&preview, "Reset these offsets?")? {
-        match kind {
-            GroupKind::Consumer => commit(cluster, group, targets).await?,
-            GroupKind::Share => share_group::reset(cluster, group, targets).await?,
+        if is_share_group {
+            cluster.admin().reset_start_offsets(group, targets).await?;
+        } else {
+            cluster.admin().reset_committed(group, targets).await?;
         }
         report_done(format_args!("reset the offsets of group {group} in {}", counted(targets.len(), "partition")));
     }
     Ok(())
-}
-
-async fn commit(cluster: &mut Cluster, group: &str, targets: &BTreeMap<Partition, i64>) -> Result<(), Failure> {
-    match cluster.commit(group, Committer::ADMINISTRATOR, targets).await {
-        // Kafka's name for this refusal does not say what is wrong.
-        Err(Error::Refused(refused)) if refused.code == ErrorCode::UnknownMemberId.code() => {
-            let message = Some("the group has members. Stop its consumers first".to_owned());
-            Err(Error::from(Refused { message, ..refused }).into())
-        }
-        committed => Ok(committed?),
-    }
 }
 
 pub(super) async fn delete_offsets(
@@ -196,9 +176,11 @@ pub(super) async fn delete_offsets(
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
     let partitions = partitions_of(cluster, topics).await?;
-    let (kind, committed) = offsets_of(cluster, group).await?;
-    if kind == GroupKind::Share {
-        share_group::check_whole_topics(topics)?;
+    let (found, committed) = offsets_of(cluster, group).await?;
+    if found.kind == GroupKind::Share
+        && let Some(topic) = topics.iter().find(|topic| topic.contains(':'))
+    {
+        return Err(usage(format!("'{topic}': a share group's offsets can only be deleted for whole topics")));
     }
     let count = partitions.iter().filter(|partition| committed.contains_key(*partition)).count();
     let preview =
@@ -206,34 +188,10 @@ pub(super) async fn delete_offsets(
     if !confirmation.confirm(&preview, "Delete these offsets?")? {
         return Ok(());
     }
-    match kind {
-        GroupKind::Consumer => delete_committed(cluster, group, &partitions).await?,
-        GroupKind::Share => share_group::delete_offsets(cluster, group, topics).await?,
+    match found.kind {
+        GroupKind::Classic | GroupKind::Consumer => cluster.admin().delete_committed(group, &partitions).await?,
+        GroupKind::Share => cluster.admin().delete_start_offsets(group, topics).await?,
     }
     report_done(format_args!("deleted the offsets of group {group} in {}", counted(count, "partition")));
-    Ok(())
-}
-
-async fn delete_committed(cluster: &mut Cluster, group: &str, partitions: &[Partition]) -> Result<(), Failure> {
-    let mut by_topic: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
-    for (topic, index) in partitions {
-        let partition = OffsetDeleteRequestPartition::default().with_partition_index(*index);
-        by_topic.entry(topic).or_default().push(partition);
-    }
-    let topics = by_topic
-        .into_iter()
-        .map(|(name, parts)| OffsetDeleteRequestTopic::default().with_name(topic_name(name)).with_partitions(parts));
-    let request = OffsetDeleteRequest::default().with_group_id(GroupId(text(group))).with_topics(topics.collect());
-    let response = cluster.ask(Destination::Group(group), |_| request).await?;
-    check(response.error_code, None, format!("group {group}"))?;
-    for topic in response.topics {
-        for partition in topic.partitions {
-            check(
-                partition.error_code,
-                None,
-                format!("{}-{} of {group}", topic.name.as_str(), partition.partition_index),
-            )?;
-        }
-    }
     Ok(())
 }

@@ -2,19 +2,19 @@
 //!
 //! Invariant: without a terminal, only options add columns or waiting time.
 
-use super::group_lag::{PartitionLag, add_seconds, add_seconds_if_allowed, check_exists, groups, lags_of, report_gaps};
+use super::group_lag::{add_times_if_allowed, check_exists, report_gaps, seconds};
 use super::lag_trend::{History, MEASURING_TIME_MAX, Sample};
 use super::offline::{check_coordinator, missing_groups};
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, position, share_group, with_cluster};
 use crate::cli::{FAILED, printable, units};
-use crate::client::{Cluster, Partition};
+use crate::client::admin::{Admin, GroupLag, PartitionLag, ShareStatuses};
 use crate::config::Unit;
-use crate::types::parse_duration;
+use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// A smaller lag can be just the time between two commits, and is not worth a wait that the user did not ask for.
-const NOTABLE_SECONDS: i64 = 10;
+const NOTABLE_SECONDS: u64 = 10;
 
 /// Arguments of `klamm lag`.
 #[derive(Args, Clone, Debug)]
@@ -86,53 +86,59 @@ impl Limit {
     }
 
     /// Describes how a group exceeds the limit, if it does.
-    fn excess_of(self, group: &GroupLag) -> Option<String> {
+    fn excess_of(self, group: &Reading) -> Option<String> {
         let (lag, max) = match self {
             Limit::Records(max) => (
                 Some(group.records()).filter(|lag| *lag > max).map(|lag| units::plural(lag, "record"))?,
                 max.to_string(),
             ),
             Limit::Time(max) => {
-                let lag = Duration::from_secs(group.seconds()?.try_into().ok()?);
+                let lag = Duration::from_secs(group.seconds()?);
                 ((lag > max).then(|| units::time(lag))?, units::time(max))
             }
         };
-        Some(format!("group {} is {lag} behind, which exceeds the limit of {max}", group.name))
+        Some(format!("group {} is {lag} behind, which exceeds the limit of {max}", group.lag.id))
     }
 }
 
-struct GroupLag {
-    name: String,
-    partitions: Vec<PartitionLag>,
+/// The lag of a group at one time.
+struct Reading {
+    lag: GroupLag,
+    at: TimestampMs,
     /// Only for a share group on a terminal.
-    statuses: BTreeMap<Partition, ShareStatus>,
+    statuses: ShareStatuses,
 }
 
-impl GroupLag {
+impl Reading {
     fn records(&self) -> i64 {
-        self.partitions.iter().filter_map(PartitionLag::records).sum()
+        self.lag.records(None)
     }
 
-    fn seconds(&self) -> Option<i64> {
-        self.partitions.iter().filter_map(|partition| partition.seconds).max()
+    fn seconds(&self) -> Option<u64> {
+        self.lag.partitions.iter().filter_map(|lag| seconds(lag, self.at)).max()
     }
 }
 
 /// The samples of all groups.
 struct Trends {
     started: Instant,
-    histories: HashMap<String, History>,
+    histories: HashMap<GroupId, History>,
 }
 
 impl Trends {
     fn add(&mut self, group: &GroupLag) {
-        let committed = group.partitions.iter().filter_map(PartitionLag::finished).fold(0, i64::saturating_add);
-        let sample = Sample { at: self.started.elapsed(), committed, lag: group.records() };
-        self.histories.entry(group.name.clone()).or_default().add(sample);
+        // This number grows with each record that the group finishes.
+        let finished = |lag: &PartitionLag| {
+            let of_share_group = lag.end.zip(lag.unfinished).map(|(end, unfinished)| end.0 - unfinished);
+            of_share_group.or(lag.position().map(|offset| offset.0))
+        };
+        let committed = group.partitions.iter().filter_map(finished).fold(0, i64::saturating_add);
+        let sample = Sample { at: self.started.elapsed(), committed, lag: group.records(None) };
+        self.histories.entry(group.id.clone()).or_default().add(sample);
     }
 
     /// Takes samples until these groups have a trend.
-    async fn measure(&mut self, cluster: &mut Cluster, mut names: Vec<String>) -> Result<(), Failure> {
+    async fn measure(&mut self, admin: &Admin, mut names: Vec<GroupId>) -> Result<(), Failure> {
         // With very many groups, a round can take longer than a history lasts.
         while self.started.elapsed() < 3 * MEASURING_TIME_MAX {
             names.retain(|name| self.histories[name].trend().is_none());
@@ -141,11 +147,7 @@ impl Trends {
             }
             tokio::time::sleep(SAMPLE_INTERVAL).await;
             for name in &names {
-                self.add(&GroupLag {
-                    name: name.clone(),
-                    partitions: lags_of(cluster, name).await?,
-                    statuses: BTreeMap::new(),
-                });
+                self.add(&admin.lag(&admin.find_group(name.as_str()).await?).await?);
             }
         }
         Ok(())
@@ -165,29 +167,30 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             }
         }
         loop {
-            let all = read(cluster, arguments).await?;
-            all.iter().for_each(|group| trends.add(group));
+            let admin = cluster.admin();
+            let all = read(&admin, arguments).await?;
+            all.iter().for_each(|group| trends.add(&group.lag));
             if arguments.trend && !arguments.watch {
-                trends.measure(cluster, all.iter().map(|group| group.name.clone()).collect()).await?;
+                trends.measure(&admin, all.iter().map(|group| group.lag.id.clone()).collect()).await?;
             }
             if arguments.watch && io::stdout().is_terminal() {
                 // Move the cursor to the upper left corner and clear the screen.
                 print!("\x1b[H\x1b[J");
             }
             arguments.output.print(&table(arguments, &all, &trends))?;
-            all.iter().for_each(|group| report_gaps(&group.name, &group.partitions));
+            all.iter().for_each(|group| report_gaps(&group.lag));
             let has_all_groups = !arguments.groups.is_empty() || missing_groups(cluster).await?.is_empty();
             if arguments.watch {
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 continue;
             }
             if arguments.output.is_for_people() && !arguments.trend && !arguments.seconds && arguments.max.is_none() {
-                follow_up(cluster, &all, &mut trends).await?;
+                follow_up(&admin, &all, &mut trends).await?;
             }
             let excesses: Vec<String> = all.iter().filter_map(|group| arguments.max?.excess_of(group)).collect();
             excesses.iter().for_each(|excess| eprintln!("klamm: {}", printable(excess)));
             let is_complete =
-                has_all_groups && !all.iter().flat_map(|group| &group.partitions).any(PartitionLag::is_offline);
+                has_all_groups && !all.iter().flat_map(|group| &group.lag.partitions).any(PartitionLag::is_offline);
             return Ok(if is_complete && excesses.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) });
         }
     })
@@ -200,53 +203,63 @@ impl Arguments {
 }
 
 /// The lag of groups, the largest first.
-async fn read(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<GroupLag>, Failure> {
+async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Failure> {
     let names: Vec<String> = match &arguments.groups[..] {
-        [] => groups(cluster).await?.into_keys().collect(),
+        [] => admin.all_groups().await?.into_keys().collect(),
         named => named.to_vec(),
     };
     let mut all = Vec::new();
     for name in names {
-        let mut partitions = lags_of(cluster, &name).await?;
-        partitions.retain(|partition| !partition.is_only_assigned());
-        if partitions.is_empty() && !arguments.groups.is_empty() {
-            check_exists(cluster, &name).await?;
+        let mut lag = admin.lag(&admin.find_group(&name).await?).await?;
+        let is_share_group = lag.kind == GroupKind::Share;
+        // An assignment may name a partition that was deleted, or that the user may not describe.
+        lag.partitions
+            .retain(|lag| is_share_group || lag.committed.is_some() || lag.end.is_some() || lag.is_leaderless);
+        if lag.partitions.is_empty() && !arguments.groups.is_empty() {
+            check_exists(admin, &name).await?;
         }
         if arguments.asks_for_seconds() {
-            add_seconds(cluster, &mut partitions).await?;
+            admin.add_times(&mut lag).await?;
         } else if arguments.output.is_for_people() {
-            add_seconds_if_allowed(cluster, &mut partitions).await?;
+            add_times_if_allowed(admin, &mut lag).await?;
         }
-        let mut statuses = BTreeMap::new();
-        if arguments.output.is_for_people() && partitions.iter().any(|partition| partition.share.is_some()) {
-            statuses = share_group::statuses(cluster, &name).await;
+        let at = TimestampMs(position::now());
+        let mut statuses = ShareStatuses::new();
+        if arguments.output.is_for_people() && is_share_group {
+            statuses = admin.share_statuses(&name).await;
         }
-        all.push(GroupLag { name, partitions, statuses });
+        all.push(Reading { lag, at, statuses });
     }
     all.sort_by_key(|group| std::cmp::Reverse(group.records()));
     Ok(all)
 }
 
-fn table(arguments: &Arguments, all: &[GroupLag], trends: &Trends) -> Table {
+fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
     let mut table = match arguments.groups.len() {
         0 => Table::new(&["group", "lag", "partitions"]),
         _ => Table::new(&["group", "topic", "partition", "committed", "end", "lag"]),
     };
     // The group and the seconds of each row.
-    let mut rows: Vec<(&str, Option<i64>)> = Vec::new();
+    let mut rows: Vec<(&str, Option<u64>)> = Vec::new();
     let mut statuses: Vec<Vec<&ShareStatus>> = Vec::new();
     for group in all {
-        let name = group.name.as_str();
+        let name = group.lag.id.as_str();
         if arguments.groups.is_empty() {
-            table.row([name.into(), group.records().into(), group.partitions.len().into()]);
+            table.row([name.into(), group.records().into(), group.lag.partitions.len().into()]);
             rows.push((name, group.seconds()));
             statuses.push(group.statuses.values().collect());
             continue;
         }
-        for lag in &group.partitions {
-            let ((topic, index), committed, end) = (&lag.partition, lag.committed.into(), lag.end.into());
-            table.row([name.into(), topic.clone().into(), (*index).into(), committed, end, lag.records().into()]);
-            rows.push((name, lag.seconds));
+        for lag in &group.lag.partitions {
+            table.row([
+                name.into(),
+                lag.partition.topic.as_str().into(),
+                lag.partition.partition.0.into(),
+                lag.committed.map(|offset| offset.0).into(),
+                lag.end.map(|offset| offset.0).into(),
+                lag.records().into(),
+            ]);
+            rows.push((name, seconds(lag, group.at)));
             statuses.push(group.statuses.get(&lag.partition).into_iter().collect());
         }
     }
@@ -272,40 +285,40 @@ fn table(arguments: &Arguments, all: &[GroupLag], trends: &Trends) -> Table {
 }
 
 /// Prints the trends of groups that are notably behind. They follow the table, so that the user need not wait for it.
-async fn follow_up(cluster: &mut Cluster, all: &[GroupLag], trends: &mut Trends) -> Result<(), Failure> {
-    let behind: Vec<&GroupLag> = all.iter().filter(|group| group.seconds() > Some(NOTABLE_SECONDS)).collect();
+async fn follow_up(admin: &Admin, all: &[Reading], trends: &mut Trends) -> Result<(), Failure> {
+    let behind: Vec<&Reading> = all.iter().filter(|group| group.seconds() > Some(NOTABLE_SECONDS)).collect();
     if behind.is_empty() {
         return Ok(());
     }
-    let states = groups(cluster).await?;
-    let is_running = |group: &&GroupLag| states.get(&group.name).is_some_and(|(state, _)| state != "Empty");
-    let (running, stopped): (Vec<&GroupLag>, Vec<&GroupLag>) = behind.into_iter().partition(is_running);
+    let states = admin.all_groups().await?;
+    let is_running = |group: &&Reading| states.get(group.lag.id.as_str()).is_some_and(|listed| listed.state != "Empty");
+    let (running, stopped): (Vec<&Reading>, Vec<&Reading>) = behind.into_iter().partition(is_running);
     let mut out = io::stdout();
     writeln!(out)?;
     for group in stopped.iter().chain(&running) {
-        let oldest = group.partitions.iter().max_by_key(|lag| lag.seconds).map(|lag| &lag.partition);
-        if let Some(((topic, index), status)) = oldest.and_then(|partition| group.statuses.get_key_value(partition))
+        let oldest = group.lag.partitions.iter().max_by_key(|lag| seconds(lag, group.at)).map(|lag| &lag.partition);
+        if let Some((partition, status)) = oldest.and_then(|partition| group.statuses.get_key_value(partition))
             && let Some(reason) = share_group::explain(status, position::now())
         {
             writeln!(
                 out,
                 "{}",
-                printable(format_args!("{}: {topic}-{index} at offset {}: {reason}", group.name, status.start_offset))
+                printable(format_args!("{}: {partition} at offset {}: {reason}", group.lag.id, status.start_offset))
             )?;
         }
     }
     for group in stopped {
-        writeln!(out, "{}: no members", printable(&group.name))?;
+        writeln!(out, "{}: no members", printable(&group.lag.id))?;
     }
     if !running.is_empty() {
         write!(out, "measuring the trend for up to {}…", units::time(MEASURING_TIME_MAX))?;
         out.flush()?;
-        trends.measure(cluster, running.iter().map(|group| group.name.clone()).collect()).await?;
+        trends.measure(admin, running.iter().map(|group| group.lag.id.clone()).collect()).await?;
         // Moves to the start of the line and clears it.
         write!(out, "\r\x1b[K")?;
     }
     for group in running {
-        writeln!(out, "{}: {}", printable(&group.name), trends.describe(&group.name))?;
+        writeln!(out, "{}: {}", printable(&group.lag.id), trends.describe(group.lag.id.as_str()))?;
     }
     Ok(())
 }

@@ -21,7 +21,6 @@ mod format;
 pub(super) mod group;
 mod group_describe;
 mod group_lag;
-mod group_members;
 mod group_offsets;
 mod health;
 mod json_input;

@@ -1,6 +1,5 @@
 //! The names that the shell completes.
 
-use super::group_lag::groups;
 use super::{ConnectionOptions, Failure, profile_files};
 use crate::client::Cluster;
 use std::time::Duration;
@@ -31,7 +30,7 @@ async fn ask(connection: &ConnectionOptions, kind: NameKind) -> Result<Vec<Strin
     let connect = async || Cluster::connect(connection.settings()?).await;
     Ok(match kind {
         NameKind::Profile => profile_files::all(),
-        NameKind::Group => groups(&mut connect().await?).await?.into_keys().collect(),
+        NameKind::Group => connect().await?.admin().all_groups().await?.into_keys().collect(),
         NameKind::Topic => {
             let topics = connect().await?.metadata(None).await?.topics;
             topics.into_iter().filter_map(|topic| Some(topic.name?.to_string())).collect()

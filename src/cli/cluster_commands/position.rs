@@ -1,23 +1,12 @@
 //! Positions in partitions, as users write them on the command line.
 
 use super::{Failure, usage};
+pub(super) use crate::client::admin::Position;
 use crate::client::{Cluster, OffsetSpec, Partition};
 use crate::types::{TimestampMs, moment};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
-
-/// A position that resolves to an offset in each partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Position {
-    /// The start, the end or a time.
-    Spec(OffsetSpec),
-    Offset(i64),
-    /// A number of offsets before the end.
-    BeforeEnd(i64),
-    /// A distance from the committed offset of a group.
-    Committed(i64),
-}
 
 /// Milliseconds since 1970.
 pub(super) fn now() -> i64 {
@@ -60,26 +49,10 @@ pub(super) async fn offsets_at(
     partitions: &[Partition],
     position: Position,
 ) -> Result<BTreeMap<Partition, i64>, Failure> {
-    let isolation = cluster.settings().isolation;
-    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
-    Ok(match position {
-        Position::Spec(moment) => cluster.offsets(all(moment), isolation).await?.into_iter().collect(),
-        Position::Offset(_) | Position::BeforeEnd(_) => {
-            let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
-            let ends = cluster.offsets(all(OffsetSpec::End), isolation).await?;
-            let at = |(partition, end): (Partition, i64)| {
-                let start = starts.get(&partition).copied().unwrap_or(0).min(end);
-                let wanted = match position {
-                    Position::Offset(offset) => offset,
-                    Position::BeforeEnd(count) => end - count,
-                    Position::Spec(_) | Position::Committed(_) => end,
-                };
-                (partition, wanted.clamp(start, end))
-            };
-            ends.into_iter().map(at).collect()
-        }
-        Position::Committed(_) => return Err(usage("only a group has committed offsets: add --group")),
-    })
+    if let Position::Committed(_) = position {
+        return Err(usage("only a group has committed offsets: add --group"));
+    }
+    Ok(cluster.admin().offsets_at(partitions, position, &BTreeMap::new(), cluster.settings().isolation).await?)
 }
 
 /// Parses milliseconds since 1970, a time, or an age such as `15min`.

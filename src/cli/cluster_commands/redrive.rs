@@ -16,7 +16,7 @@ use super::{
 };
 use crate::cli::FAILED;
 use crate::cli::units::counted;
-use crate::client::{Chunk, Cluster, Message, OffsetSpec, Partition, Producer, Reader};
+use crate::client::{Chunk, Cluster, Isolation, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::filter::Filter;
 use crate::record::RecordView;
 use crate::redrive::{self, ABORTED, GROUP, Header, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE, TOO_MANY_MISSING};
@@ -309,7 +309,7 @@ impl<'a> Redrive<'a> {
             // Reading stops at each dead letter whose origin must be fetched first.
             while let Some((offset, origin)) = self.select(&chunk, from..end, &mut letters)? {
                 let partition = (origin.topic, origin.partition);
-                match cluster.fetch_at(&partition, origin.offset).await {
+                match cluster.admin().fetch_at(&partition, origin.offset, Isolation::ReadUncommitted).await {
                     Err(error) if error.is_no_leader() => {
                         blocked = Some((offset, partition));
                         break;

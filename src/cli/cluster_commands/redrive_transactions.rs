@@ -62,7 +62,7 @@ impl Uncommitted {
         // In a topic that was created again, most offsets are beyond the end. Each would cost a request.
         let end = ends.get(partition).copied().unwrap_or(i64::MAX);
         while let Some((&from, _)) = letters.range(next..).next().filter(|(from, _)| **from < end) {
-            let Some(chunk) = cluster.fetch_at(partition, from).await? else {
+            let Some(chunk) = cluster.admin().fetch_at(partition, from, Isolation::ReadUncommitted).await? else {
                 let Some(after) = from.checked_add(1) else { break };
                 next = after;
                 continue;
@@ -89,7 +89,7 @@ impl Uncommitted {
         mut letters: ByOrigin<i64>,
     ) -> Result<(), Error> {
         while let Some(from) = letters.keys().next().copied() {
-            let Some(committed) = cluster.fetch_isolated_at(partition, from, Isolation::ReadCommitted).await? else {
+            let Some(committed) = cluster.admin().fetch_at(partition, from, Isolation::ReadCommitted).await? else {
                 self.pending.extend(letters.into_values().flatten());
                 break;
             };

@@ -2,7 +2,7 @@
 
 use super::output::{Output, Table, report_done};
 use super::secrets::{HIDDEN, is_secret};
-use super::{ConnectionOptions, Failure, share_group, usage, with_cluster};
+use super::{ConnectionOptions, Failure, usage, with_cluster};
 use crate::cli::{printable, units};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
 use crate::config::{self, GROUP_SETTINGS, Kind, TOPIC_SETTINGS, broker_settings, to_number, unit_hint, unknown_name};
@@ -333,8 +333,8 @@ pub(super) async fn retention(cluster: &mut Cluster, topic: &str) -> Option<Dura
 /// Names the longest possible delay in each topic of a group.
 async fn report_retention(cluster: &mut Cluster, group: &str) {
     const CONSEQUENCE: &str = "records that are delayed for longer are deleted before their delivery";
-    let topics: BTreeSet<String> =
-        share_group::positions(cluster, group).await.unwrap_or_default().into_keys().map(|(topic, _)| topic).collect();
+    let positions = cluster.admin().share_positions(group).await.unwrap_or_default();
+    let topics: BTreeSet<String> = positions.keys().map(|partition| partition.topic.to_string()).collect();
     if topics.is_empty() {
         eprintln!("klamm: check retention.ms of the topics that group {} will read: {CONSEQUENCE}", printable(group));
     }

@@ -13,10 +13,9 @@ use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, chec
 use crate::wire::ErrorCode;
 use clap::Subcommand;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest, DeleteRecordsRequest, DeleteTopicsRequest};
+use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest, DeleteTopicsRequest};
 use regex::Regex;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -268,17 +267,8 @@ async fn trim(
     if !confirmation.confirm(&preview, "Delete these records?")? {
         return Ok(());
     }
-    let by_index: HashMap<i32, _> = found.partitions.iter().map(|one| (one.partition_index, one)).collect();
-    for ((_, index), offset) in to {
-        let Some(led) = by_index.get(&index) else { continue };
-        let part = DeleteRecordsPartition::default().with_partition_index(index).with_offset(offset);
-        let topics = vec![DeleteRecordsTopic::default().with_name(topic_name(topic)).with_partitions(vec![part])];
-        let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
-        let response = cluster.ask(Destination::Broker(led.leader_id.0), |_| request).await?;
-        for partition in response.topics.into_iter().flat_map(|topic| topic.partitions) {
-            check(partition.error_code, None, format!("{topic}-{index}"))?;
-        }
-    }
+    let admin = cluster.admin();
+    admin.delete_records(&to, &admin.leaders(to.keys()).await?, TIMEOUT_MS).await.complete()?;
     report_done(format_args!("deleted up to {} of {topic}", counted(count as usize, "record")));
     Ok(())
 }
