@@ -3,9 +3,10 @@
 //! Invariant: memory is bounded by an hour of samples for each group and topic.
 
 use super::Parts;
-use super::lag::{GroupLag, Lags};
+use super::lag::Lags;
 use super::snapshot::{PartitionState, partitions};
 use super::traffic::{Traffic, Volume};
+use crate::client::admin::GroupLag;
 use crate::metrics::Distribution;
 use crate::server::RequestStatistics;
 use crate::storage::Leftovers;

@@ -1,102 +1,21 @@
-//! The lag of consumer groups, in records and in time.
+//! The lag of this broker's groups in the partitions on this broker, without a request.
 //!
 //! Invariants:
 //! * a partition that a member has counts even without a committed offset, from its first offset;
 //! * the timestamp of each first unread record is read from the log only once.
 
+use crate::client::admin::{GroupLag, ONLY_MARKERS, PartitionLag};
 use crate::config::TimestampType;
-use crate::coordinator::{GroupCoordinator, GroupKind, ListedGroup};
+use crate::coordinator::{GroupCoordinator, ListedGroup};
 use crate::partition::{HostedTopics, Partition, Read, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
-use crate::types::{GroupId, Offset, TimestampMs, TopicName, TopicPartition};
+use crate::types::{GroupId, Offset, TimestampMs, TopicPartition};
 use crate::wire::assigned_partitions;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
-use std::time::Duration;
 
-/// Stands for the timestamp of the first unread record if only transaction markers are unread. Its age is always 0.
-const ONLY_MARKERS: TimestampMs = TimestampMs(i64::MAX);
 /// The transaction markers that are skipped in search of the first unread record.
 const MARKERS_MAX: usize = 16;
-
-/// A consumer group and its lag.
-#[derive(Clone, Debug)]
-pub(super) struct GroupLag {
-    pub(super) id: GroupId,
-    pub(super) kind: GroupKind,
-    pub(super) state: &'static str,
-    pub(super) members: usize,
-    /// The partitions with a committed offset or a member, ordered by topic and partition.
-    pub(super) partitions: Vec<PartitionLag>,
-}
-
-/// The committed offset of a group in a partition, and its lag.
-#[derive(Clone, Debug)]
-pub(super) struct PartitionLag {
-    pub(super) partition: TopicPartition,
-    /// `None` if a member has the partition, but has not committed.
-    pub(super) committed: Option<Offset>,
-    /// The first offset of the partition; `None` if this broker has no replica of it.
-    pub(super) start: Option<Offset>,
-    /// The end of what consumers can read; `None` if this broker has no replica of the partition.
-    pub(super) end: Option<Offset>,
-    /// The timestamp of the first unread record.
-    pub(super) unread_since: Option<TimestampMs>,
-}
-
-impl PartitionLag {
-    /// The lag without its time. `found` is the replica on this broker.
-    pub(super) fn new(partition: TopicPartition, committed: Option<Offset>, found: Option<&Partition>) -> PartitionLag {
-        let positions = found.map(Partition::positions);
-        let start = positions.as_ref().map(|positions| positions.log_start);
-        let end = positions.as_ref().map(|positions| positions.high_watermark.offset);
-        PartitionLag { partition, committed, start, end, unread_since: None }
-    }
-
-    /// The offset from which the lag counts.
-    pub(super) fn position(&self) -> Option<Offset> {
-        self.committed.or(self.start)
-    }
-
-    /// The offsets that the group has not read; `None` if there are none, or if they are unknown.
-    pub(super) fn unread(&self) -> Option<Range<Offset>> {
-        Some(self.position()?..self.end?).filter(|unread| !unread.is_empty())
-    }
-
-    /// The lag in records.
-    pub(super) fn records(&self) -> Option<i64> {
-        Some(self.end?.0.saturating_sub(self.position()?.0).max(0))
-    }
-
-    /// The lag in time: the age of the first unread record.
-    pub(super) fn time(&self, now: TimestampMs) -> Option<Duration> {
-        let since = if self.records()? == 0 { 0 } else { now.0.saturating_sub(self.unread_since?.0) };
-        Some(Duration::from_millis(u64::try_from(since).unwrap_or(0)))
-    }
-}
-
-impl GroupLag {
-    /// The lag in records, of all partitions or of those of one topic.
-    pub(super) fn records(&self, topic: Option<&TopicName>) -> i64 {
-        let wanted = self.partitions.iter().filter(|lag| topic.is_none_or(|topic| lag.partition.topic == *topic));
-        wanted.filter_map(PartitionLag::records).sum()
-    }
-
-    /// The number of partitions whose lag is unknown.
-    pub(super) fn unknown_partitions(&self) -> usize {
-        self.partitions.iter().filter(|lag| lag.records().is_none()).count()
-    }
-
-    /// The number of partitions with records, but without a committed offset.
-    pub(super) fn uncommitted_partitions(&self) -> usize {
-        self.partitions.iter().filter(|lag| lag.committed.is_none() && lag.unread().is_some()).count()
-    }
-
-    /// The lag in time: the maximum over all partitions.
-    pub(super) fn time(&self, now: TimestampMs) -> Option<Duration> {
-        self.partitions.iter().filter_map(|lag| lag.time(now)).max()
-    }
-}
 
 /// Computes the lag of all groups, repeatedly.
 #[derive(Debug, Default)]
@@ -106,14 +25,6 @@ pub(super) struct Lags {
 }
 
 impl Lags {
-    /// The lag of one group; `None` if it does not exist or is not loaded.
-    pub(super) fn of(&self, id: &GroupId, groups: &GroupCoordinator, hosted: &HostedTopics) -> Option<GroupLag> {
-        let ListedGroup { kind, state, .. } = groups.list().ok()?.into_iter().find(|listed| listed.id == *id)?;
-        let (members, offsets) = offsets_of(id, groups)?;
-        let partitions = lags(offsets, self.last.get(id).map_or(&[], Vec::as_slice), hosted);
-        Some(GroupLag { id: id.clone(), kind, state, members, partitions })
-    }
-
     /// The lag of all loaded groups, ordered by name.
     pub(super) fn update(&mut self, groups: &GroupCoordinator, hosted: &HostedTopics) -> Vec<GroupLag> {
         let mut last = std::mem::take(&mut self.last);
@@ -123,7 +34,7 @@ impl Lags {
             let (members, offsets) = offsets_of(&listed.id, groups)?;
             let partitions = lags(offsets, &last.remove(&listed.id).unwrap_or_default(), hosted);
             self.last.insert(listed.id.clone(), partitions.clone());
-            Some(GroupLag { id: listed.id, kind: listed.kind, state: listed.state, members, partitions })
+            Some(GroupLag { id: listed.id, kind: listed.kind, state: listed.state.into(), members, partitions })
         };
         listed.into_iter().filter_map(lag).collect()
     }
@@ -159,7 +70,10 @@ fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<P
         let found = hosted.topic(name.topic.as_str()).and_then(|topic| topic.partition(name.partition).ok());
         while last.next_if(|lag| lag.partition < name).is_some() {}
         let known = last.next_if(|lag| lag.partition == name);
-        let mut lag = PartitionLag::new(name, committed, found.map(|found| &**found));
+        let mut lag = PartitionLag::new(name, committed);
+        if let Some(found) = found {
+            add_offsets(&mut lag, found);
+        }
         if let (Some(found), Some(unread)) = (found, lag.unread()) {
             let known =
                 known.filter(|known| known.position() == Some(unread.start)).and_then(|known| known.unread_since);
@@ -168,6 +82,13 @@ fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<P
         lags.push(lag);
     }
     lags
+}
+
+/// Adds the start and the end of a replica on this broker.
+pub(super) fn add_offsets(lag: &mut PartitionLag, replica: &Partition) {
+    let positions = replica.positions();
+    lag.start = Some(positions.log_start);
+    lag.end = Some(positions.high_watermark.offset);
 }
 
 /// [`first_unread_time`] in a partition on this broker.
@@ -221,7 +142,7 @@ pub(super) fn header_at(partition: &Partition, offset: Offset) -> Option<BatchIn
 mod tests {
     use super::*;
     use crate::record::BatchBuilder;
-    use crate::types::PartitionIndex;
+    use crate::types::{PartitionIndex, TopicName};
 
     /// The lag in seconds at second 100, from offset 0 on. Each batch has one record, written in the second of its offset.
     fn seconds(is_marker: &[bool]) -> Option<u64> {
@@ -236,7 +157,7 @@ mod tests {
         let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
         let end = Offset(is_marker.len() as i64);
         let unread_since = first_unread_time(Offset::ZERO..end, header_at);
-        PartitionLag { partition, committed: Some(Offset::ZERO), start: None, end: Some(end), unread_since }
+        PartitionLag { end: Some(end), unread_since, ..PartitionLag::new(partition, Some(Offset::ZERO)) }
             .time(TimestampMs(100_000))
             .map(|time| time.as_secs())
     }

@@ -15,7 +15,6 @@ mod faults;
 mod health;
 mod history;
 mod lag;
-mod leader_offsets;
 mod listener;
 mod metrics;
 mod problem;
@@ -27,6 +26,7 @@ mod viewer;
 #[cfg(not(feature = "console"))]
 mod without_console;
 
+use crate::client;
 use crate::config::AdminConfig;
 use crate::controller::Controller;
 use crate::handlers::Services;
@@ -64,6 +64,8 @@ use without_console as console;
 
 /// The time for responses that are in progress when the broker has stopped.
 const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a page or a sample waits for a broker.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The parts of a broker that the console and metrics read.
 pub struct Parts {
@@ -98,6 +100,13 @@ struct RunningBroker {
     /// Held while dead letters are sent back.
     redrive: Mutex<()>,
     runtime: Handle,
+}
+
+impl RunningBroker {
+    /// An admin client for one page or sample. It reads from this broker without ACLs.
+    fn admin_client(&self) -> client::admin::Admin {
+        client::admin::Admin::new(self.parts.services.router.with_timeout(BROKER_TIMEOUT))
+    }
 }
 
 /// The state that all HTTP handlers share, from before the broker has started.
@@ -190,9 +199,8 @@ impl Admin {
 async fn sample_history(running: Arc<RunningBroker>, stop: CancellationToken) {
     while timeout(history::INTERVAL, stop.cancelled()).await.is_err() {
         let mut groups = blocking(running.clone(), |running| snapshot::groups(running)).await;
-        if let Some(member) = running.parts.services.controller.member() {
-            stop.run_until_cancelled(leader_offsets::add_ends(member, &mut groups)).await;
-        }
+        // Without a replica on this broker, the lag in a partition stays unknown if its leader does not respond.
+        let _ = stop.run_until_cancelled(running.admin_client().add_ends(&mut groups)).await;
         blocking(running.clone(), move |running| running.history.lock().sample(&running.parts, &groups)).await;
     }
 }

@@ -1,7 +1,7 @@
 //! The state of a broker at one moment, from which metrics and pages of the console are rendered.
 
-use super::lag::GroupLag;
 use super::{Parts, RunningBroker};
+use crate::client::admin::GroupLag;
 use crate::controller::QuorumState;
 use crate::metadata::{self, ClusterImage};
 use crate::partition::{Leadership, LookupError, Partition};

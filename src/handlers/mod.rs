@@ -100,7 +100,6 @@ pub use faults::Fault;
 pub use forward::{forward, is_forwarded};
 pub use produce_one::produce_one;
 pub use services::Services;
-pub use share::share_positions;
 
 /// Why the broker closes a connection instead of responding.
 #[derive(Debug, thiserror::Error)]

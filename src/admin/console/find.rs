@@ -1,10 +1,10 @@
 //! The search in the navigation bar: topics, groups, users and settings by a part of their name.
 
 use super::address::{encoded, of_group};
+use super::groups;
 use super::layout::{Head, Section};
 use super::page::Page;
 use super::problem::Problem;
-use super::remote;
 use super::text::name;
 use super::visit::Visit;
 use crate::config::broker_entries;
@@ -39,8 +39,8 @@ pub(super) fn build(visit: &Visit) -> Result<Results, Problem> {
             link: link(name),
         }));
     };
-    let (image, mut groups) = (services.image(), remote::groups::names(visit));
-    groups.extend(services.groups.list().unwrap_or_default().into_iter().map(|group| group.id));
+    let image = services.image();
+    let groups = groups::names(visit);
     let topics = image.topics().map(|topic| topic.name.as_str()).filter(|name| visit.sees(Resource::Topic(name)));
     add("topic", topics.collect(), |name| format!("topics/{name}"));
     let groups = groups.iter().map(|id| id.as_str()).filter(|id| visit.sees(Resource::Group(id)));

@@ -5,13 +5,13 @@
 use super::address::of_group;
 use super::cluster_findings::{check_nodes, check_partitions};
 use super::finding::{Finding, Harm};
-use super::remote;
 use super::text::{bytes, count, counted, duration, name};
 use super::transactions;
 use super::visit::Visit;
 use crate::admin::history::grows;
-use crate::admin::lag::GroupLag;
 use crate::admin::snapshot::Snapshot;
+use crate::client::Destination;
+use crate::client::admin::GroupLag;
 use crate::security::{ListenerSecurity, Resource};
 use crate::share::LedSharePartition;
 use crate::storage::Leftovers;
@@ -186,8 +186,8 @@ fn check_share_groups(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
 
 fn check_groups(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
     let history = visit.running.history.lock();
-    let trend =
-        |id: &GroupId| remote::groups::coordinator(visit, id).is_none().then(|| history.lags_of(id).is_some_and(grows));
+    let is_sampled = |id: &GroupId| !visit.services().router.is_remote(Destination::Group(id.as_str()));
+    let trend = |id: &GroupId| is_sampled(id).then(|| history.lags_of(id).is_some_and(grows));
     lagging_groups(&snapshot.groups, trend, visit.now())
 }
 
@@ -227,7 +227,7 @@ fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> Option<bool>,
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::lag::PartitionLag;
+    use crate::client::admin::PartitionLag;
     use crate::coordinator::GroupKind;
     use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
@@ -237,8 +237,8 @@ mod tests {
         let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
         let unread_since = Some(TimestampMs(NOW.0 - behind.as_millis() as i64));
         let lag =
-            PartitionLag { partition, committed: Some(Offset(3)), start: None, end: Some(Offset(1203)), unread_since };
-        GroupLag { id: id.into(), kind: GroupKind::Classic, state: "Stable", members, partitions: vec![lag] }
+            PartitionLag { end: Some(Offset(1203)), unread_since, ..PartitionLag::new(partition, Some(Offset(3))) };
+        GroupLag { id: id.into(), kind: GroupKind::Classic, state: "Stable".into(), members, partitions: vec![lag] }
     }
 
     #[test]

@@ -8,6 +8,7 @@
 
 mod address;
 mod assets;
+mod brokers;
 mod chart;
 mod clients;
 mod cluster;
@@ -23,7 +24,6 @@ mod page;
 mod partition;
 mod posted;
 mod records;
-mod remote;
 mod requests;
 mod security;
 mod settings;

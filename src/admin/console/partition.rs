@@ -2,14 +2,16 @@
 //!
 //! All functions block the calling thread.
 
+use super::brokers;
 use super::problem::Problem;
-use super::remote::{self, partitions::Batches};
 use super::visit::Visit;
 use crate::admin::lag;
+use crate::client::admin::{BatchRead, partition_key};
+use crate::client::{Isolation, OffsetSpec};
 use crate::metadata::Topic;
 use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};
 use crate::record::{BatchInfo, HEADER_BYTES};
-use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
+use crate::types::{BrokerId, Offset, PartitionIndex, ProducerId, TimestampMs, TopicPartition};
 use axum::http::StatusCode;
 use parking_lot::Mutex;
 use std::ops::Range;
@@ -27,6 +29,14 @@ enum Location {
     Remote(Visit, Mutex<Range<Offset>>),
 }
 
+/// The result of a read.
+#[derive(Default)]
+pub(super) struct Batches {
+    pub(super) bytes: Vec<u8>,
+    /// The producer and first offset of each aborted transaction in them, if the read ended at the last stable offset.
+    pub(super) aborted: Vec<(ProducerId, Offset)>,
+}
+
 /// Why records could not be read.
 pub(super) enum ReadFailure {
     Damaged(String),
@@ -38,7 +48,7 @@ impl AnyPartition {
     pub(super) fn available(visit: &Visit, names: Vec<TopicPartition>) -> Vec<AnyPartition> {
         let found: Vec<_> = names.into_iter().map(|name| (local_replica(visit, &name), name)).collect();
         let elsewhere = found.iter().filter(|(local, _)| local.is_none()).map(|(_, name)| name);
-        let offsets = remote::partitions::offsets(visit, elsewhere);
+        let offsets = brokers::remote_offsets(visit, elsewhere);
         let located = found.into_iter().filter_map(|(local, name)| {
             let remote = || Some(Location::Remote(visit.clone(), Mutex::new(offsets.get(&name)?.clone())));
             Some(AnyPartition { location: local.map(Location::Local).or_else(remote)?, name })
@@ -61,8 +71,8 @@ impl AnyPartition {
         let found = image.topic(topic).filter(|found| found.partition(partition).is_some());
         let name = TopicPartition { topic: found.ok_or_else(|| Problem::unknown(&what))?.name.clone(), partition };
         AnyPartition::available(visit, vec![name]).pop().ok_or_else(|| {
-            let failure =
-                remote::leader(visit, topic, partition).and_then(|id| visit.failed_brokers.lock().get(&id).cloned());
+            let leader = brokers::remote_leader(visit, topic, partition);
+            let failure = leader.and_then(|id| visit.failed_brokers.lock().get(&BrokerId(id)).cloned());
             let sentence = format!("Cannot read {what}: it is offline. See Overview for what to do.");
             failure.unwrap_or_else(|| Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
         })
@@ -73,7 +83,7 @@ impl AnyPartition {
         if offset < self.offsets().end || matches!(self.location, Location::Remote(..)) {
             return self;
         }
-        match remote::partitions::offsets(visit, [&self.name]).remove(&self.name) {
+        match brokers::remote_offsets(visit, [&self.name]).remove(&self.name) {
             Some(offsets) => AnyPartition { location: Location::Remote(visit.clone(), Mutex::new(offsets)), ..self },
             None => self,
         }
@@ -102,7 +112,8 @@ impl AnyPartition {
         });
         let Some((visit, ..)) = remote.clone().next() else { return };
         visit.failed_brokers.lock().clear();
-        let mut current = remote::partitions::offsets(visit, remote.clone().map(|(_, name, _)| name));
+        visit.admin.clear_unreachable();
+        let mut current = brokers::remote_offsets(visit, remote.clone().map(|(_, name, _)| name));
         for (_, name, offsets) in remote {
             current.remove(name).into_iter().for_each(|current| *offsets.lock() = current);
         }
@@ -123,7 +134,7 @@ impl AnyPartition {
         let partition = match &self.location {
             Location::Local(partition) => partition,
             Location::Remote(visit, _) => {
-                let fetched = remote::partitions::fetch(visit, &self.name, from, bytes_max, bound);
+                let fetched = fetch(visit, &self.name, from, bytes_max, bound);
                 return fetched.map_err(|problem| ReadFailure::Unavailable(problem.cause()));
             }
         };
@@ -163,7 +174,12 @@ impl AnyPartition {
             Location::Local(partition) => {
                 partition.local_offset_for_timestamp(at).map_err(Problem::refused)?.map(|found| found.offset)
             }
-            Location::Remote(visit, _) => remote::partitions::offset_at(visit, &self.name, at)?,
+            Location::Remote(visit, _) => {
+                let key = partition_key(&self.name);
+                let offsets =
+                    visit.admin.offsets([(key.clone(), OffsetSpec::At(at.0.max(0)))], Isolation::ReadUncommitted);
+                brokers::ask(visit, find_leader(visit, &self.name)?, offsets)?.remove(&key).map(Offset)
+            }
         };
         Ok(found.unwrap_or(end))
     }
@@ -175,5 +191,35 @@ fn local_replica(visit: &Visit, name: &TopicPartition) -> Option<Arc<Partition>>
     services.partitions.find(name.topic.as_str(), name.partition).ok().filter(|partition| {
         let leadership = partition.leadership();
         leadership.leader.is_none() || leadership.isr.contains(&services.config.node_id)
+    })
+}
+
+/// Reads from a partition that another broker leads.
+fn fetch(
+    visit: &Visit,
+    name: &TopicPartition,
+    from: Offset,
+    bytes_max: usize,
+    bound: Bound,
+) -> Result<Batches, Problem> {
+    let leader = find_leader(visit, name)?;
+    let read = BatchRead {
+        partition: &partition_key(name),
+        offset: from.0,
+        bytes_max: i32::try_from(bytes_max).unwrap_or(i32::MAX),
+        isolation: if matches!(bound, Bound::LastStable) {
+            Isolation::ReadCommitted
+        } else {
+            Isolation::ReadUncommitted
+        },
+    };
+    let found = brokers::ask(visit, leader, visit.admin.fetch_batches(leader, read))?;
+    let aborted = found.aborted.iter().map(|aborted| (ProducerId(aborted.producer_id.0), Offset(aborted.first_offset)));
+    Ok(Batches { bytes: found.bytes.to_vec(), aborted: aborted.collect() })
+}
+
+fn find_leader(visit: &Visit, name: &TopicPartition) -> Result<i32, Problem> {
+    brokers::remote_leader(visit, name.topic.as_str(), name.partition).ok_or_else(|| {
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("The leader of {name} has changed. Try again."))
     })
 }

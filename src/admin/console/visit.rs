@@ -4,6 +4,7 @@ use super::address::{Address, Fields};
 use super::problem::Problem;
 use crate::admin::viewer::Viewer;
 use crate::admin::{AdminState, RunningBroker};
+use crate::client::admin::Admin;
 use crate::handlers::Services;
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, TimestampMs};
@@ -58,7 +59,8 @@ pub(super) struct Visit {
     /// The relative path from the requested address to the start page.
     pub(super) root: String,
     pub(super) rejection: Option<Arc<Rejection>>,
-    /// The other brokers whose data is missing from the page, with the reasons.
+    pub(super) admin: Admin,
+    /// The brokers whose data is missing from the page, with the reasons.
     pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, Problem>>>,
 }
 
@@ -67,9 +69,11 @@ impl FromRequestParts<Arc<AdminState>> for Visit {
 
     async fn from_request_parts(parts: &mut Parts, state: &Arc<AdminState>) -> Result<Visit, Problem> {
         let address = Address::of(&parts.uri);
+        let running = state.running.get().cloned().ok_or_else(Problem::starting)?;
         Ok(Visit {
             state: state.clone(),
-            running: state.running.get().cloned().ok_or_else(Problem::starting)?,
+            admin: running.admin_client(),
+            running,
             viewer: parts.extensions.get::<Viewer>().cloned().expect("the guard has run"),
             format: Format::accepted(&parts.headers),
             root: address.root(),

@@ -1,9 +1,9 @@
 //! Metrics of consumer groups: committed offsets, lag and members.
 
 use super::super::RunningBroker;
-use super::super::lag::{GroupLag, PartitionLag};
 use super::super::snapshot::Snapshot;
 use super::Page;
+use crate::client::admin::{GroupLag, PartitionLag};
 use crate::coordinator::GroupState;
 use std::fmt;
 

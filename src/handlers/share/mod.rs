@@ -13,7 +13,6 @@ pub(super) mod share_group_heartbeat;
 pub(super) mod share_group_state;
 
 pub(super) use dead_letter_topic::check_dead_letter_topic;
-pub use lag::share_positions;
 
 use super::Services;
 use super::errors::{ApiError, TOPIC_AUTHORIZATION_FAILED, group_error, unavailable};

@@ -3,63 +3,46 @@
 //! The preview is editable, in the format of `kafka-consumer-groups --from-file`: TOPIC,PARTITION,OFFSET.
 
 use super::lookup::find;
-use super::{Position, commit, group};
+use super::{commit, group};
 use crate::admin::console::address::{Address, of_group};
+use crate::admin::console::brokers;
 use crate::admin::console::form::{Form, hidden};
 use crate::admin::console::layout::{Head, Section};
 use crate::admin::console::page::{Page, show};
 use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::posted::Posted;
 use crate::admin::console::records::parse_time;
-use crate::admin::console::remote;
 use crate::admin::console::table::{Column, first, table};
 use crate::admin::console::text::{count, counted, name};
 use crate::admin::console::visit::{Format, Visit};
 use crate::admin::problem::Problem;
+use crate::client::admin::{Commits, Position, partition_key};
+use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
+use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
 use serde::Serialize;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use tracing::info;
 
 /// Where a reset moves the offsets.
-#[derive(Clone, Copy, Debug)]
-enum Target {
-    Offset(i64),
-    Shift(i64),
-    Time(TimestampMs),
-}
-
-impl Target {
-    fn parse(visit: &Visit) -> Result<Target, Problem> {
-        let number = || {
-            let number = visit.param("at").trim().replace('−', "-").parse::<i64>();
-            number.map_err(|_| Problem::bad("at", "Enter the offset or difference as a whole number."))
-        };
-        Ok(match visit.param("to") {
-            "earliest" => Target::Offset(0),
-            "latest" => Target::Offset(i64::MAX),
-            "offset" => Target::Offset(number()?),
-            "shift" => Target::Shift(number()?),
-            "time" => Target::Time(parse_time(visit.param("at"), visit.now())?),
-            "current" => Target::Shift(0),
-            _ => return Err(Problem::bad("to", "Choose where to reset the offsets to.")),
-        })
-    }
-
-    /// The new offset in a partition.
-    fn offset(self, partition: &AnyPartition, committed: Offset) -> Result<i64, Problem> {
-        let Range { start, end } = partition.offsets();
-        let wanted = match self {
-            Target::Offset(offset) => offset,
-            Target::Shift(difference) => committed.0.saturating_add(difference),
-            Target::Time(at) => partition.offset_at(at)?.0,
-        };
-        Ok(wanted.clamp(start.0, end.0))
-    }
+fn parse_target(visit: &Visit) -> Result<Position, Problem> {
+    let number = || {
+        let number = visit.param("at").trim().replace('−', "-").parse::<i64>();
+        number.map_err(|_| Problem::bad("at", "Enter the offset or difference as a whole number."))
+    };
+    Ok(match visit.param("to") {
+        "earliest" => Position::Spec(OffsetSpec::Start),
+        "latest" => Position::Spec(OffsetSpec::End),
+        "offset" => Position::Offset(number()?),
+        "shift" => Position::Committed(number()?),
+        "time" => Position::Spec(OffsetSpec::At(parse_time(visit.param("at"), visit.now())?.0.max(0))),
+        "current" => Position::Committed(0),
+        _ => return Err(Problem::bad("to", "Choose where to reset the offsets to.")),
+    })
 }
 
 #[derive(Serialize)]
@@ -80,7 +63,7 @@ struct Change {
 }
 
 pub(super) async fn preview(visit: Visit) -> Response {
-    match Target::parse(&visit) {
+    match parse_target(&visit) {
         Ok(target) => show(visit, move |visit| build_preview(visit, target)).await,
         Err(problem) if visit.format == Format::Json => problem.into_response(),
         Err(problem) => {
@@ -90,18 +73,31 @@ pub(super) async fn preview(visit: Visit) -> Response {
     }
 }
 
-fn build_preview(visit: &Visit, target: Target) -> Result<Preview, Problem> {
-    let ((_, group), wanted) = (find(visit)?, visit.param("topic"));
-    let lags = group.partitions.iter().filter(|lag| wanted.is_empty() || lag.partition.topic.as_str() == wanted);
-    let committed: HashMap<&TopicPartition, Offset> =
-        lags.clone().map(|lag| (&lag.partition, lag.position().unwrap_or(Offset::ZERO))).collect();
-    let mut offsets = Vec::new();
-    for found in AnyPartition::available(visit, lags.map(|lag| lag.partition.clone()).collect()) {
-        let (topic, from) = (found.name.topic.to_string(), committed[&found.name]);
-        offsets.push(Change { topic, partition: found.index(), from: from.0, to: target.offset(&found, from)? });
+fn build_preview(visit: &Visit, target: Position) -> Result<Preview, Problem> {
+    let group = find(visit)?.lag;
+    let topic = visit.param("topic");
+    let mut current = BTreeMap::new();
+    let mut left_out = 0;
+    for lag in group.partitions.iter().filter(|_| group.kind != GroupKind::Share) {
+        let name = &lag.partition;
+        if !topic.is_empty() && name.topic.as_str() != topic {
+            continue;
+        }
+        if lag.end.is_some() && brokers::leader(visit, name.topic.as_str(), name.partition).is_some() {
+            current.insert(partition_key(name), lag.position().unwrap_or(Offset::ZERO).0);
+        } else {
+            left_out += 1;
+        }
     }
-    let left_out = committed.len() - offsets.len();
-    Ok(Preview { group: group.id.to_string(), members: group.members, offsets, left_out })
+    let partitions: Vec<Partition> = current.keys().cloned().collect();
+    let targets = visit.wait(visit.admin.offsets_at(&partitions, target, &current, Isolation::ReadUncommitted));
+    let targets = targets
+        .map_err(|error| Problem::new(StatusCode::BAD_GATEWAY, format!("Could not find the new offsets: {error}.")))?;
+    let offsets = targets.into_iter().filter_map(|(name, to)| {
+        let from = *current.get(&name)?;
+        Some(Change { topic: name.0, partition: name.1, from, to })
+    });
+    Ok(Preview { group: group.id.to_string(), members: group.members, offsets: offsets.collect(), left_out })
 }
 
 impl Page for Preview {
@@ -160,37 +156,45 @@ fn group_address(posted: &Posted) -> Address {
 
 pub(super) async fn reset(posted: Posted) -> Response {
     let (changed, page) = (posted.blocking(try_reset).await, group_address(&posted));
-    posted.answer(changed, page, |visit| build_preview(visit, Target::Shift(0))).await
+    posted.answer(changed, page, |visit| build_preview(visit, Position::Committed(0))).await
 }
 
 fn try_reset(posted: &Posted) -> Result<String, Problem> {
-    let (visit, id) = (&posted.visit, GroupId::from(posted.fields.get("id")));
-    visit.authorize(Operation::Read, Resource::Group(id.as_str()))?;
-    let lines = posted.text("plan").lines().map(str::trim).filter(|line| !line.is_empty());
-    let positions = lines.map(|line| parse_position(visit, line)).collect::<Result<Vec<_>, _>>();
-    commit(visit, &id, positions.map_err(|problem| problem.in_field("plan"))?).map_err(|error| {
+    let visit = &posted.visit;
+    let id = posted.fields.get("id");
+    visit.authorize(Operation::Read, Resource::Group(id))?;
+    let mut commits = Commits::new();
+    for line in posted.text("plan").lines().map(str::trim).filter(|line| !line.is_empty()) {
+        let (partition, offset) = parse_position(visit, line).map_err(|problem| problem.in_field("plan"))?;
+        commits.insert(partition_key(&partition), (offset.0, String::new()));
+    }
+    commit(visit, id, &commits).map_err(|problem| {
+        let error = problem.cause();
         Problem::refused(format!(
             "Could not reset offsets: {error}. Stop the group's consumers, and wait until the group has no members."
         ))
     })?;
     info!(group = %id, user = visit.viewer.user(), "offsets reset from the console");
-    Ok(of_group(id.as_str()))
+    Ok(of_group(id))
 }
 
 /// Parses and checks a line of the plan.
-fn parse_position(visit: &Visit, line: &str) -> Result<Position, Problem> {
+fn parse_position(visit: &Visit, line: &str) -> Result<(TopicPartition, Offset), Problem> {
     let parsed = parse_offset(line);
     let (TopicPartition { topic, partition }, offset) =
         parsed.ok_or_else(|| Problem::bad("plan", format!("Enter this line as TOPIC,PARTITION,OFFSET: {line}")))?;
     visit.authorize(Operation::Read, Resource::Topic(topic.as_str()))?;
-    let Range { start, end } = AnyPartition::find(visit, topic.as_str(), partition)?.offsets();
+    // The preview has the leader's offsets, which a replica on this broker may trail.
+    let found =
+        AnyPartition::find(visit, topic.as_str(), partition)?.reaching(visit, Offset(offset.0.saturating_sub(1)));
+    let Range { start, end } = found.offsets();
     if !(start..=end).contains(&offset) {
         let sentence = format!(
             "Offset {offset} is out of range for partition {partition} of topic {topic}: enter {start} to {end}."
         );
         return Err(Problem::bad("plan", sentence));
     }
-    Ok(Position::new(TopicPartition { topic, partition }, Some(offset)))
+    Ok((TopicPartition { topic, partition }, offset))
 }
 
 fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
@@ -210,11 +214,7 @@ fn try_delete(posted: &Posted) -> Result<String, Problem> {
     let (visit, id) = (&posted.visit, posted.fields.get("id"));
     visit.authorize(Operation::Delete, Resource::Group(id))?;
     posted.confirm(id)?;
-    let (group, services) = (GroupId::from(id), visit.services());
-    match remote::groups::coordinator(visit, &group) {
-        Some(broker) => remote::groups::delete(visit, broker, &group)?,
-        None => visit.wait(services.groups.delete_group(&group, services.shares.states())).map_err(Problem::refused)?,
-    }
+    brokers::change(visit, Destination::Group(id), async |admin| admin.delete_group(id).await)?;
     info!(group = id, user = visit.viewer.user(), "group deleted from the console");
     Ok("groups".to_owned())
 }

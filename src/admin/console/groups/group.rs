@@ -2,8 +2,7 @@
 //!
 //! Each part of the page is a field of [`GroupPage`] with a function that renders it.
 
-use super::description::{Description, Member};
-use super::lookup::find;
+use super::lookup::{FoundGroup, find};
 use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
 use crate::admin::console::chart::{Chart, Unit, charts};
@@ -11,15 +10,13 @@ use crate::admin::console::clients::software;
 use crate::admin::console::form::{Form, hidden};
 use crate::admin::console::layout::{Head, Section, live, tile};
 use crate::admin::console::page::Page;
-use crate::admin::console::remote;
 use crate::admin::console::table::{Column, first, paged, table};
 use crate::admin::console::text::{count, counted, name};
 use crate::admin::console::visit::Visit;
-use crate::admin::lag::{GroupLag, PartitionLag};
 use crate::admin::problem::Problem;
-use crate::coordinator::GroupKind;
+use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::security::{Operation, Resource};
-use crate::types::TopicPartition;
+use crate::types::{GroupKind, TopicPartition};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
@@ -80,10 +77,10 @@ pub(super) enum AnyGroup {
 }
 
 pub(super) fn build(visit: &Visit) -> Result<AnyGroup, Problem> {
-    let (group, lag) = find(visit)?;
-    Ok(match group.kind {
-        GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(visit, group, lag)),
-        GroupKind::Share => AnyGroup::Share(share_group::build(visit, &group)),
+    let found = find(visit)?;
+    Ok(match found.group.kind {
+        GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(visit, found)),
+        GroupKind::Share => AnyGroup::Share(share_group::build(visit, &found.group, &found.lag)),
     })
 }
 
@@ -104,19 +101,20 @@ impl Page for AnyGroup {
     }
 }
 
-fn build_for_consumers(visit: &Visit, described: Description, lag: GroupLag) -> GroupPage {
+fn build_for_consumers(visit: &Visit, found: FoundGroup) -> GroupPage {
+    let FoundGroup { group: described, lag, coordinator } = found;
     let id = &lag.id;
     let (course, end): (Vec<i64>, _) = {
         let history = visit.running.history.lock();
         (history.lags_of(id).into_iter().flatten().copied().collect(), history.sampled_at())
     };
-    let coordinator = remote::groups::coordinator(visit, id).map(|broker| broker.0);
+    let is_sampled = coordinator == visit.services().config.node_id.0;
     let chart = || Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64));
     GroupPage {
-        coordinator: coordinator.unwrap_or(visit.services().config.node_id.0),
+        coordinator,
         group: rows(visit, std::slice::from_ref(&lag)).remove(0),
         diagnosis: diagnosis(&described, &lag, &course),
-        charts: coordinator.is_none().then(chart).into_iter().collect(),
+        charts: is_sampled.then(chart).into_iter().collect(),
         members: members(visit, &described.members),
         partitions: partitions(visit, &lag.partitions, &owners(&described.members)),
         assignor: described.assignor,
@@ -124,7 +122,7 @@ fn build_for_consumers(visit: &Visit, described: Description, lag: GroupLag) -> 
 }
 
 /// The likely cause of the group's lag.
-fn diagnosis(group: &Description, lag: &GroupLag, course: &[i64]) -> String {
+fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
     let unread = lag.records(None);
     if let unknown @ 1.. = lag.unknown_partitions() {
         return format!(
@@ -229,7 +227,7 @@ impl Page for GroupPage {
             (live("figures", html! {
                 p.diagnosis { (self.diagnosis) }
                 dl.tiles {
-                    (tile("State", state(self.group.state)))
+                    (tile("State", state(&self.group.state)))
                     (tile("Members", count(self.group.members)))
                     (tile("Unread records", self.group.unread()))
                     (tile("Behind", behind(self.group.lag_seconds)))

@@ -24,7 +24,7 @@ pub(super) fn build(visit: &Visit) -> Result<Groups, Problem> {
     let (mut groups, sort) = (rows(visit, &found.consumers), Sort::new(&visit.address, ORDER));
     groups.extend(share_group::rows(visit, &found.shared));
     sort.apply(&mut groups, |a, b| match sort.key {
-        "state" => a.state.cmp(b.state),
+        "state" => a.state.cmp(&b.state),
         "members" => a.members.cmp(&b.members),
         "lag" => a.lag.cmp(&b.lag),
         "behind" => a.lag_seconds.unwrap_or(0.0).total_cmp(&b.lag_seconds.unwrap_or(0.0)),

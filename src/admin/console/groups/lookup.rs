@@ -1,131 +1,161 @@
 //! Finds the groups of the whole cluster, with their lag, as far as the viewer may see them. All functions block the calling thread.
+//!
+//! Lists take this broker's consumer groups from its snapshot, which the metrics need anyway and which caches timestamps. All other
+//! groups come from the admin client. Offsets and timestamps come from a replica on this broker, if there is one.
 
-use super::description::Description;
+use super::offsets::coordinator;
+use crate::admin::console::brokers;
 use crate::admin::console::partition::AnyPartition;
-use crate::admin::console::remote;
 use crate::admin::console::visit::Visit;
-use crate::admin::lag::{GroupLag, PartitionLag, first_unread_time, time_of};
+use crate::admin::lag::{add_offsets, first_unread_time, time_of};
 use crate::admin::problem::Problem;
 use crate::admin::snapshot;
-use crate::coordinator::GroupKind;
+use crate::client::admin::{Group, GroupLag, PartitionLag};
+use crate::coordinator::OFFSETS_TOPIC;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, Offset, TopicName, TopicPartition};
+use crate::types::{BrokerId, GroupId, GroupKind, TopicName, TopicPartition};
+use crate::wire::{ErrorCode, name_of};
+use axum::http::StatusCode;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::Duration;
-use tokio::time::Instant;
 
-/// How long a page waits for the start offsets of share groups. After that, their lag is unknown.
-pub(in crate::admin::console) const SHARE_STATES_TIMEOUT: Duration = Duration::from_secs(1);
 /// A lag in time takes a request if the partition is on another broker. A page asks for this many, the largest lags first.
 const REMOTE_TIMES_MAX: usize = 32;
+/// Stands for the missing coordinator among the brokers that a page could not ask.
+const NO_BROKER: BrokerId = BrokerId(-1);
 
 /// The groups of the cluster.
 pub(in crate::admin::console) struct Groups {
     /// Classic and consumer groups.
     pub consumers: Vec<GroupLag>,
-    pub shared: Vec<Description>,
+    pub shared: Vec<GroupLag>,
 }
 
-/// Adds the groups of other brokers to those of this one, and keeps those with a wanted name.
+/// One group, with its members and its lag.
+pub(super) struct FoundGroup {
+    pub(super) group: Group,
+    pub(super) lag: GroupLag,
+    pub(super) coordinator: i32,
+}
+
+/// The names of all groups, also of those that the viewer may not see.
+pub(in crate::admin::console) fn names(visit: &Visit) -> Vec<GroupId> {
+    brokers::ask_coordinators(visit, OFFSETS_TOPIC, async |broker| {
+        if visit.services().authorizer.is_on() {
+            visit.admin.check_group_access(broker).await?;
+        }
+        Ok(visit.admin.list_groups(broker).await?.into_iter().map(|group| group.id).collect())
+    })
+}
+
+/// Adds all other groups to the snapshot of this broker, and keeps those with a wanted name.
 pub(in crate::admin::console) fn all(visit: &Visit, local: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Groups {
-    let mut groups = collect(visit, local, is_wanted);
-    complete(visit, &mut groups.consumers);
-    groups
+    complete(visit, collect(visit, local, is_wanted))
 }
 
 /// The groups with offsets in a topic, without their other topics.
 pub(in crate::admin::console) fn of_topic(visit: &Visit, topic: &TopicName) -> Groups {
     let mut groups = collect(visit, snapshot::groups(&visit.running), |_| true);
-    groups.consumers.retain_mut(|group| {
+    groups.retain_mut(|group| {
         group.partitions.retain(|lag| lag.partition.topic == *topic);
         !group.partitions.is_empty()
     });
-    groups.shared.retain_mut(|group| {
-        group.positions.retain(|position| position.partition.topic == *topic);
-        !group.positions.is_empty()
-    });
-    complete(visit, &mut groups.consumers);
-    groups
-}
-
-/// Like [`all`], without the lag in partitions on other brokers.
-fn collect(visit: &Visit, mut local: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Groups {
-    let is_wanted = |id: &str| is_wanted(id) && visit.sees(Resource::Group(id));
-    local.retain(|group| is_wanted(group.id.as_str()));
-    let (shared, mut consumers): (Vec<_>, Vec<_>) = local.into_iter().partition(|group| group.kind == GroupKind::Share);
-    let deadline = Instant::now() + SHARE_STATES_TIMEOUT;
-    let mut shared: Vec<Description> =
-        shared.iter().filter_map(|group| Description::of_share_group(visit, &group.id, deadline).ok()).collect();
-    // While a coordinator moves, two brokers may report the same group.
-    let known: BTreeSet<&str> =
-        consumers.iter().map(|group| group.id.as_str()).chain(shared.iter().map(|group| group.id.as_str())).collect();
-    for group in remote::groups::all(visit, &|id| is_wanted(id) && !known.contains(id)) {
-        match group.kind {
-            GroupKind::Classic | GroupKind::Consumer => consumers.push(lag_of(visit, &group)),
-            GroupKind::Share => shared.push(group),
-        }
-    }
-    shared.iter_mut().for_each(|group| hide_topics(visit, group));
-    Groups { consumers, shared }
+    complete(visit, groups)
 }
 
 /// The group in the field `id` of the query.
-pub(super) fn find(visit: &Visit) -> Result<(Description, GroupLag), Problem> {
+pub(super) fn find(visit: &Visit) -> Result<FoundGroup, Problem> {
     if !visit.address.query.has("id") {
         return Err(Problem::bad("id", "The address names no group. Choose one from the list of groups."));
     }
-    let (id, services) = (GroupId::from(visit.param("id")), visit.services());
-    visit.authorize(Operation::Describe, Resource::Group(id.as_str()))?;
-    remote::groups::check_coordinator(visit, &id)?;
+    let id = visit.param("id");
+    visit.authorize(Operation::Describe, Resource::Group(id))?;
     let unknown = || Problem::unknown(&format!("group {id}"));
-    let (mut group, mut lag) = match remote::groups::coordinator(visit, &id) {
-        Some(broker) => {
-            let group = remote::groups::one(visit, broker, id.as_str())?.ok_or_else(unknown)?;
-            let lag = lag_of(visit, &group);
-            (group, lag)
-        }
-        None => {
-            let lag = visit.running.history.lock().lags.of(&id, &services.groups, &services.partitions.hosted());
-            let lag = lag.ok_or_else(unknown)?;
-            let group = match lag.kind {
-                GroupKind::Classic | GroupKind::Consumer => Description::of_consumers(visit, &id),
-                GroupKind::Share => Description::of_share_group(visit, &id, Instant::now() + SHARE_STATES_TIMEOUT),
-            };
-            (group?, lag)
+    let coordinator = coordinator(visit, id)?.ok_or_else(unknown)?;
+    let group = match visit.wait(visit.admin.describe_group(id)) {
+        Ok(group) if group.is_dead() => return Err(unknown()),
+        Ok(group) => group,
+        Err(error) => {
+            return Err(match error.error_code() {
+                Some(ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId) => unknown(),
+                Some(code) if code.is_retriable() => {
+                    let sentence =
+                        format!("Could not describe group {id}: {}. Try again in a moment.", name_of(code.code()));
+                    Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+                }
+                _ => brokers::problem(coordinator, &error),
+            });
         }
     };
-    hide_topics(visit, &mut group);
-    complete(visit, std::slice::from_mut(&mut lag));
-    Ok((group, lag))
+    let positions = visit.admin.positions_at(coordinator, std::slice::from_ref(&group));
+    let mut lags = brokers::ask(visit, coordinator, positions)?;
+    lags.iter_mut().for_each(|lag| add_local_state(visit, lag));
+    let Groups { consumers, shared } = complete(visit, lags);
+    let lag = consumers.into_iter().chain(shared).next().expect("there is a lag for each group");
+    Ok(FoundGroup { group, lag, coordinator })
 }
 
-fn hide_topics(visit: &Visit, group: &mut Description) {
-    group.positions.retain(|position| visit.sees(Resource::Topic(position.partition.topic.as_str())));
-}
-
-/// The lag of another broker's group in the partitions on this broker.
-fn lag_of(visit: &Visit, group: &Description) -> GroupLag {
-    let assigned = group.members.iter().flat_map(|member| &member.partitions).map(|name| (name, None));
-    let mut offsets: BTreeMap<&TopicPartition, Option<Offset>> = assigned.collect();
-    offsets.extend(group.positions.iter().map(|position| (&position.partition, position.offset)));
-    let partitions = offsets.into_iter().filter(|_| group.kind != GroupKind::Share).map(|(name, committed)| {
-        let found = visit.services().partitions.find(name.topic.as_str(), name.partition).ok();
-        let mut lag = PartitionLag::new(name.clone(), committed, found.as_deref());
-        lag.unread_since = found.zip(lag.unread()).and_then(|(found, unread)| time_of(&found, unread.start));
-        lag
+/// The wanted groups that the viewer may see, without the lag in partitions on other brokers.
+fn collect(visit: &Visit, mut groups: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Vec<GroupLag> {
+    let image = visit.services().image();
+    if image.topic(OFFSETS_TOPIC).is_some_and(|topic| topic.partitions.iter().any(|of| of.leader.is_none())) {
+        let sentence = format!("Groups may be missing, because partitions of {OFFSETS_TOPIC} have no leader.");
+        visit.failed_brokers.lock().insert(NO_BROKER, Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+    }
+    let is_wanted = |id: &str| is_wanted(id) && visit.sees(Resource::Group(id));
+    groups.retain(|group| group.kind != GroupKind::Share && is_wanted(group.id.as_str()));
+    let known: BTreeSet<&str> = groups.iter().map(|group| group.id.as_str()).collect();
+    let is_missing = |id: &str| !known.contains(id) && is_wanted(id);
+    let others = brokers::ask_coordinators(visit, OFFSETS_TOPIC, async |broker| {
+        if visit.services().authorizer.is_on() {
+            visit.admin.check_group_access(broker).await?;
+        }
+        visit.admin.all_positions_at(broker, &is_missing).await
     });
-    let (id, members) = (group.id.clone(), group.members.len());
-    GroupLag { id, kind: group.kind, state: group.state, members, partitions: partitions.collect() }
+    // While a coordinator moves, two brokers may report the same group.
+    let others: BTreeMap<GroupId, GroupLag> = others.into_iter().map(|group| (group.id.clone(), group)).collect();
+    for mut group in others.into_values() {
+        add_local_state(visit, &mut group);
+        groups.push(group);
+    }
+    groups
 }
 
-/// Removes the topics that the viewer may not see, and adds the lag in partitions on other brokers.
-fn complete(visit: &Visit, groups: &mut [GroupLag]) {
+/// Adds what this broker has of a group from the admin client.
+fn add_local_state(visit: &Visit, group: &mut GroupLag) {
+    match group.kind {
+        GroupKind::Classic | GroupKind::Consumer => {
+            for lag in &mut group.partitions {
+                let found = visit.services().partitions.find(lag.partition.topic.as_str(), lag.partition.partition);
+                let Ok(replica) = found else { continue };
+                add_offsets(lag, &replica);
+                lag.unread_since = lag.unread().and_then(|unread| time_of(&replica, unread.start));
+            }
+        }
+        // If a share coordinator is down, the positions are missing. The lag is then unknown, and not 0.
+        GroupKind::Share if group.partitions.is_empty() => {
+            let image = visit.services().image();
+            let Ok(described) = visit.services().groups.describe_share_group(&group.id) else { return };
+            for (topic, indexes) in described.partitions {
+                let Some(topic) = image.topic_by_id(topic) else { continue };
+                let names =
+                    indexes.into_iter().map(|partition| TopicPartition { topic: topic.name.clone(), partition });
+                group.partitions.extend(names.map(|name| PartitionLag::new(name, None)));
+            }
+        }
+        GroupKind::Share => {}
+    }
+}
+
+/// Removes the topics that the viewer may not see, and adds the lag of consumers in partitions on other brokers.
+fn complete(visit: &Visit, mut groups: Vec<GroupLag>) -> Groups {
     for group in groups.iter_mut().filter(|_| visit.viewer.is_limited()) {
         group.partitions.retain(|lag| visit.sees(Resource::Topic(lag.partition.topic.as_str())));
     }
+    let (shared, mut consumers): (Vec<_>, Vec<_>) =
+        groups.into_iter().partition(|group| group.kind == GroupKind::Share);
     let mut unknown: Vec<&mut PartitionLag> =
-        groups.iter_mut().flat_map(|group| &mut group.partitions).filter(|lag| lag.end.is_none()).collect();
+        consumers.iter_mut().flat_map(|group| &mut group.partitions).filter(|lag| lag.end.is_none()).collect();
     let names: BTreeSet<TopicPartition> = unknown.iter().map(|lag| lag.partition.clone()).collect();
     let found = AnyPartition::available(visit, names.into_iter().collect());
     let found: HashMap<&TopicPartition, &AnyPartition> = found.iter().map(|one| (&one.name, one)).collect();
@@ -139,4 +169,5 @@ fn complete(visit: &Visit, groups: &mut [GroupLag]) {
         let found = found[&lag.partition];
         lag.unread_since = lag.unread().and_then(|unread| first_unread_time(unread, |offset| found.header_at(offset)));
     }
+    Groups { consumers, shared }
 }

@@ -1,7 +1,6 @@
 //! The pages of groups: their list, one group, and the forms that reset its offsets or delete it.
 
 mod changes;
-mod description;
 mod group;
 mod list;
 mod lookup;
@@ -13,8 +12,7 @@ use super::page::page;
 use crate::admin::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
-pub(super) use description::{Description, Member, Position};
-pub(super) use lookup::{Groups, SHARE_STATES_TIMEOUT, all, of_topic};
+pub(super) use lookup::{Groups, all, names, of_topic};
 pub(super) use offsets::{commit, committed};
 pub(super) use row::{GroupRow, rows, table};
 pub(super) use share_group::rows as share_rows;

@@ -1,44 +1,37 @@
-//! Reads and commits the offsets of a group, whichever broker coordinates it. Both functions block the calling thread.
+//! Finds the coordinator of a group, and reads and commits its offsets there. All functions block the calling thread.
 
-use super::description::Position;
-use crate::admin::console::remote;
+use crate::admin::console::brokers;
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
-use crate::coordinator::{Claim, Commit, CommittedOffset, OFFSETS_TOPIC};
-use crate::types::{Generation, GroupId, MemberId, TopicPartition};
+use crate::client::Destination;
+use crate::client::admin::{Commits, Committer};
+use crate::coordinator::OFFSETS_TOPIC;
+use axum::http::StatusCode;
 
-/// The committed offsets of a group.
-pub(in crate::admin::console) fn committed(visit: &Visit, id: &GroupId) -> Result<Vec<Position>, Problem> {
-    if visit.services().image().topic(OFFSETS_TOPIC).is_none() {
-        return Ok(Vec::new());
+/// The coordinator of a group; `None` if there cannot be any group yet.
+///
+/// # Errors
+/// The partition that stores the group has no leader, so it is unknown whether the group exists.
+pub(super) fn coordinator(visit: &Visit, id: &str) -> Result<Option<i32>, Problem> {
+    let image = visit.services().image();
+    let Some(index) = visit.services().groups.partition_of(&id.into()) else { return Ok(None) };
+    let partition = image.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index));
+    if partition.is_none_or(|partition| partition.leader.is_some()) {
+        return Ok(brokers::leader(visit, OFFSETS_TOPIC, index));
     }
-    remote::groups::check_coordinator(visit, id)?;
-    if let Some(broker) = remote::groups::coordinator(visit, id) {
-        return remote::groups::committed(visit, broker, id);
-    }
-    let (_, topics) = visit.services().groups.summary(id).map_err(Problem::refused)?;
-    let positions = topics.into_iter().flat_map(|(topic, partitions)| {
-        partitions.into_iter().map(move |(partition, committed)| Position {
-            metadata: committed.metadata.into(),
-            ..Position::new(TopicPartition { topic: topic.clone(), partition }, Some(committed.offset))
-        })
-    });
-    Ok(positions.collect())
+    let sentence = format!("Group {id} is stored in {OFFSETS_TOPIC}-{}, which has no leader. See Overview.", index.0);
+    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
 }
 
-/// Commits offsets for a group without members. The error continues a sentence.
-pub(in crate::admin::console) fn commit(visit: &Visit, id: &GroupId, positions: Vec<Position>) -> Result<(), String> {
-    let commits = positions.into_iter().filter_map(|Position { partition, offset, metadata, .. }| {
-        let (metadata, committed_at) = (metadata.into(), visit.now());
-        let committed =
-            CommittedOffset { offset: offset?, leader_epoch: None, metadata, committed_at, expires_at: None };
-        Some(Commit { topic: partition.topic, partition: partition.partition, committed })
-    });
-    let commits: Vec<Commit> = commits.collect();
-    if let Some(broker) = remote::groups::coordinator(visit, id) {
-        return remote::groups::commit(visit, broker, id, &commits).map_err(|problem| problem.cause());
-    }
-    let claim = Claim { member_id: MemberId::default(), instance_id: None, generation: Generation::NONE };
-    let outcomes = visit.wait(visit.services().groups.commit(id, &claim, commits));
-    outcomes.and_then(|outcomes| outcomes.into_iter().collect()).map_err(|error| error.to_string())
+/// The committed offsets of a group.
+pub(in crate::admin::console) fn committed(visit: &Visit, id: &str) -> Result<Commits, Problem> {
+    let Some(broker) = coordinator(visit, id)? else { return Ok(Commits::new()) };
+    brokers::ask(visit, broker, visit.admin.committed_with_metadata(id))
+}
+
+/// Commits offsets for a group without members.
+pub(in crate::admin::console) fn commit(visit: &Visit, id: &str, commits: &Commits) -> Result<(), Problem> {
+    brokers::change(visit, Destination::Group(id), async |admin| {
+        admin.commit_with_metadata(id, Committer::ADMINISTRATOR, commits).await
+    })
 }

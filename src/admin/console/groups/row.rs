@@ -6,8 +6,8 @@ use crate::admin::console::table::{Column, Sort, sorted_table};
 use crate::admin::console::text::{count, duration, name};
 use crate::admin::console::visit::Visit;
 use crate::admin::history::grows;
-use crate::admin::lag::GroupLag;
-use crate::coordinator::GroupKind;
+use crate::client::admin::GroupLag;
+use crate::types::GroupKind;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(in crate::admin::console) struct GroupRow {
     pub(super) id: String,
     pub(super) kind: &'static str,
-    pub(super) state: &'static str,
+    pub(super) state: String,
     pub(super) members: usize,
     /// Unread records.
     pub(in crate::admin::console) lag: i64,
@@ -46,7 +46,7 @@ pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[GroupLag]) -> Vec
     let row = |group: &GroupLag| GroupRow {
         id: group.id.to_string(),
         kind: group.kind.name(),
-        state: group.state,
+        state: group.state.clone(),
         members: group.members,
         lag: group.records(None),
         unknown_partitions: group.unknown_partitions(),
@@ -70,7 +70,7 @@ pub(in crate::admin::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_
         sort,
         html! { @for group in groups { tr {
             th scope="row" { a href=(of_group(&group.id)) { (name(&group.id)) } @if group.kind == GroupKind::Share.name() { " " (badge(Tone::Neutral, "share group")) } }
-            td { (state(group.state)) }
+            td { (state(&group.state)) }
             td.number { (count(group.members)) }
             td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }
             td.number { (behind(group.lag_seconds)) }

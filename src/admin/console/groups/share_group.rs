@@ -1,23 +1,22 @@
 //! Share groups: their rows in lists of groups, and the page of one, with what is in flight, what waits, and why.
 
-use super::description::Description;
 use super::row::{GroupRow, state};
+use crate::admin::console::brokers;
 use crate::admin::console::layout::{Head, Precision, Section, Tone, badge, live, moment, tile};
 use crate::admin::console::page::Page;
-use crate::admin::console::remote;
 use crate::admin::console::table::{Column, first, paged, table};
 use crate::admin::console::text::{count, counted, name};
 use crate::admin::console::visit::Visit;
+use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::config::DEAD_LETTER_TOPIC;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, TimestampMs, TopicPartition};
-use crate::wire::share_status::{ShareStatus, ShareTotals};
+use crate::types::{GroupId, TimestampMs};
 use maud::{Markup, html};
 use serde::Serialize;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
-/// What the leaders report for the partitions of groups. There is no status while no member fetches a partition.
-type Statuses = HashMap<GroupId, HashMap<TopicPartition, (Option<ShareStatus>, ShareTotals)>>;
+/// What the leaders report for the partitions of each group.
+type Statuses = HashMap<GroupId, ShareStatuses>;
 
 #[derive(Serialize)]
 pub(super) struct SharePage {
@@ -57,17 +56,17 @@ struct PartitionRow {
 }
 
 /// The rows of share groups.
-pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[Description]) -> Vec<GroupRow> {
+pub(in crate::admin::console) fn rows(visit: &Visit, groups: &[GroupLag]) -> Vec<GroupRow> {
     let statuses = statuses(visit, groups);
     groups.iter().map(|group| row(group, &partitions(group, &statuses))).collect()
 }
 
-fn row(group: &Description, partitions: &[PartitionRow]) -> GroupRow {
+fn row(group: &GroupLag, partitions: &[PartitionRow]) -> GroupRow {
     GroupRow {
         id: group.id.to_string(),
         kind: group.kind.name(),
-        state: group.state,
-        members: group.members.len(),
+        state: group.state.clone(),
+        members: group.members,
         lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
         unknown_partitions: partitions.iter().filter(|partition| partition.lag.is_none()).count(),
         lag_seconds: None,
@@ -75,43 +74,39 @@ fn row(group: &Description, partitions: &[PartitionRow]) -> GroupRow {
     }
 }
 
-fn statuses(visit: &Visit, groups: &[Description]) -> Statuses {
-    let mut statuses = Statuses::new();
-    for (group, partition, status) in remote::groups::statuses(visit, groups) {
-        let totals = status.totals;
-        statuses.entry(group).or_default().insert(partition, (Some(status).filter(|of| of.start_offset >= 0), totals));
-    }
-    for led in groups.iter().flat_map(|group| visit.services().shares.led(Some(&group.id))) {
-        statuses.entry(led.group).or_default().insert(led.partition, (led.status, led.totals));
-    }
-    statuses
+fn statuses(visit: &Visit, groups: &[GroupLag]) -> Statuses {
+    let partitions = groups.iter().flat_map(|group| &group.partitions).map(|lag| &lag.partition);
+    let leaders: BTreeSet<i32> =
+        partitions.filter_map(|name| brokers::leader(visit, name.topic.as_str(), name.partition)).collect();
+    let ids: Vec<GroupId> = groups.iter().map(|group| group.id.clone()).collect();
+    brokers::collect(visit, visit.admin.share_statuses_at(leaders.into_iter().collect(), &ids))
 }
 
-fn partitions(group: &Description, statuses: &Statuses) -> Vec<PartitionRow> {
-    let rows = group.positions.iter().map(|stored| {
+fn partitions(group: &GroupLag, statuses: &Statuses) -> Vec<PartitionRow> {
+    let rows = group.partitions.iter().map(|stored| {
         let led = statuses.get(&group.id).and_then(|statuses| statuses.get(&stored.partition));
         // The leader is ahead of the stored state.
-        let status = led.and_then(|(status, _)| status.as_ref());
+        let status = led.filter(|status| status.start_offset >= 0);
         PartitionRow {
             topic: stored.partition.topic.to_string(),
             partition: stored.partition.partition.0,
-            start_offset: status.map(|status| status.start_offset).or(stored.offset.map(|start| start.0)),
-            lag: status.map(|status| status.lag).or(stored.lag),
+            start_offset: status.map(|status| status.start_offset).or(stored.committed.map(|start| start.0)),
+            lag: status.map(|status| status.lag).or(stored.unfinished),
             in_flight: status.map(|status| status.in_flight),
             waiting: status.map(|status| status.waiting),
             held: status.map(|status| status.held),
             next_due_ms: status.and_then(|status| status.next_due_ms),
             oldest: status.and_then(|status| status.oldest.as_ref()).map(ToString::to_string),
             dead_letter_error: status.and_then(|status| status.dead_letter_error.clone()),
-            redelivered: led.map(|(_, totals)| totals.redelivered),
-            dead_letters: led.map(|(_, totals)| totals.dead_letters),
+            redelivered: led.map(|led| led.totals.redelivered),
+            dead_letters: led.map(|led| led.totals.dead_letters),
         }
     });
     rows.collect()
 }
 
-pub(super) fn build(visit: &Visit, described: &Description) -> SharePage {
-    let mut partitions = partitions(described, &statuses(visit, std::slice::from_ref(described)));
+pub(super) fn build(visit: &Visit, described: &Group, lag: &GroupLag) -> SharePage {
+    let mut partitions = partitions(lag, &statuses(visit, std::slice::from_ref(lag)));
     partitions.sort_by_key(|partition| std::cmp::Reverse(partition.lag));
     let members = described.members.iter().map(|member| MemberRow {
         id: member.id.clone(),
@@ -119,7 +114,8 @@ pub(super) fn build(visit: &Visit, described: &Description) -> SharePage {
         address: member.address.clone(),
         partitions: member.partitions.len(),
     });
-    let (group, image) = (row(described, &partitions), visit.services().image());
+    let group = row(lag, &partitions);
+    let image = visit.services().image();
     let dead_letter_topic = image.group_configs.get(&group.id).and_then(|settings| settings.get(DEAD_LETTER_TOPIC));
     SharePage {
         diagnosis: diagnosis(&group, &partitions),
@@ -168,7 +164,7 @@ impl Page for SharePage {
             (live("figures", html! {
                 p.diagnosis { (self.diagnosis) }
                 dl.tiles {
-                    (tile("Share group", state(self.group.state)))
+                    (tile("Share group", state(&self.group.state)))
                     (tile("Members", count(self.group.members)))
                     (tile("Unfinished records", self.group.unread()))
                     (tile("In flight", sum(|row| row.in_flight)))

@@ -10,11 +10,12 @@ use super::read::{each_record, find_partition, with_record};
 use super::record::RecordContent;
 use super::send::message_bytes_max;
 use crate::admin::console::address::Fields;
-use crate::admin::console::groups::{self, Position};
+use crate::admin::console::groups;
 use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::topics::find;
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
+use crate::client::admin::{Commits, partition_key};
 use crate::filter::Filter;
 use crate::record::{RecordView, partition_of};
 use crate::redrive::{self, ABORTED, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE, TOO_MANY_MISSING};
@@ -23,7 +24,7 @@ use crate::types::{Offset, PartitionIndex, TimestampMs, TopicName};
 use axum::http::StatusCode;
 use futures_util::FutureExt;
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
@@ -112,17 +113,15 @@ impl<'a> Selection<'a> {
 
     /// The partitions of the topic, in their order.
     pub(super) fn sources(&self) -> Result<Vec<Source>, Problem> {
-        let (topic, committed) =
-            (find(self.visit, self.topic, Operation::Read)?, groups::committed(self.visit, &GROUP.into())?);
-        let committed: HashMap<_, _> = committed.iter().map(|stored| (&stored.partition, stored)).collect();
+        let topic = find(self.visit, self.topic, Operation::Read)?;
+        let committed = groups::committed(self.visit, GROUP)?;
         let mut available = AnyPartition::of_topic(self.visit, &topic).into_iter().peekable();
         let mut weight = 0;
         let source = |index: i32| {
             let partition = available.next_if(|partition| partition.index() == index);
             let partition = partition.map_or_else(|| find_partition(self.visit, self.topic, index), Ok)?;
-            let stored = committed.get(&partition.name);
-            let stored = stored.and_then(|stored| Some(Progress::load(stored.offset?.0, &stored.metadata)));
-            let mut progress = stored.unwrap_or_default();
+            let stored = committed.get(&partition_key(&partition.name));
+            let mut progress = stored.map(|(offset, metadata)| Progress::load(*offset, metadata)).unwrap_or_default();
             let epoch_at = async |offset| {
                 Ok::<_, Infallible>(partition.header_at(Offset(offset)).map(|batch| batch.leader_epoch.0))
             };
@@ -258,20 +257,22 @@ impl<'a> Selection<'a> {
 
     /// Checks that progress can be stored. Otherwise each attempt would send the same dead letters again. Blocks the calling thread.
     pub(super) fn check_commit(&self, source: &Source) -> Result<(), Problem> {
-        self.store(source).map_err(|error| {
+        self.store(source).map_err(|problem| {
+            let error = problem.cause();
             Problem::refused(format!("Sent nothing, because group {GROUP} could not store the progress: {error}."))
         })
     }
 
-    fn store(&self, Source { partition, progress, .. }: &Source) -> Result<(), String> {
-        let position = Position::new(partition.name.clone(), Some(Offset(progress.next_offset())));
-        groups::commit(self.visit, &GROUP.into(), vec![Position { metadata: progress.metadata(), ..position }])
+    fn store(&self, Source { partition, progress, .. }: &Source) -> Result<(), Problem> {
+        let commit = (partition_key(&partition.name), (progress.next_offset(), progress.metadata()));
+        groups::commit(self.visit, GROUP, &Commits::from([commit]))
     }
 
     /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.
     pub(super) fn commit(&self, mut source: Source, until: i64) -> Result<(), Problem> {
         source.progress.add(&redrive::except_topics(&self.conditions, &source.missing), until);
-        self.store(&source).map_err(|error| {
+        self.store(&source).map_err(|problem| {
+            let error = problem.cause();
             Problem::refused(format!(
                 "Could not store which dead letters were sent, so another redrive would repeat them: {error}."
             ))

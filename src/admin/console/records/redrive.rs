@@ -194,7 +194,7 @@ async fn try_redrive(posted: &Posted, topic: &str, query: &Fields) -> Result<usi
 fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, Problem> {
     let _slot = SearchSlot::take(visit)?;
     let began = Instant::now();
-    while let Err(problem) = groups::committed(visit, &GROUP.into()) {
+    while let Err(problem) = groups::committed(visit, GROUP) {
         if began.elapsed() > TIME_MAX {
             return Err(Problem::refused(format!("Could not read which dead letters were sent: {}.", problem.cause())));
         }

@@ -4,11 +4,11 @@ use super::presenter::Presenter;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
 use crate::admin::console::address::{Address, Fields, encoded};
+use crate::admin::console::brokers::{self, CHANGE_TIMEOUT};
 use crate::admin::console::form::Form;
 use crate::admin::console::layout::Head;
 use crate::admin::console::page::Page;
 use crate::admin::console::posted::Posted;
-use crate::admin::console::remote;
 use crate::admin::console::requests::{CLIENT_ID, client};
 use crate::admin::console::topics;
 use crate::admin::console::visit::Visit;
@@ -18,7 +18,7 @@ use crate::handlers::produce_one;
 use crate::record::{BatchBuilder, partition_of};
 use crate::schema::{self, Part, SchemaId, Selector, Tagged};
 use crate::security::Operation;
-use crate::types::{Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
+use crate::types::{Offset, PartitionIndex, TimestampMs};
 use axum::extract::Path;
 use axum::response::Response;
 use base64::Engine;
@@ -53,17 +53,18 @@ pub(super) fn append(
         // If no codec is enough, the leader refuses the batch.
         batch.compress_to_fit(limit);
     }
-    if visit
-        .services()
-        .image()
-        .topic(topic)
-        .and_then(|of| of.partition(partition))
-        .is_some_and(|of| of.leader.is_none())
-    {
+    let image = visit.services().image();
+    let found = image.topic(topic);
+    if found.and_then(|found| found.partition(partition)).is_some_and(|found| found.leader.is_none()) {
         return Err(format!("partition {partition} has no leader"));
     }
-    let appended = match remote::leader(visit, topic, partition).and(TopicName::new(topic).ok()) {
-        Some(topic) => remote::partitions::produce(visit, &TopicPartition { topic, partition }, batch.build()),
+    let appended = match found.filter(|_| brokers::remote_leader(visit, topic, partition).is_some()) {
+        Some(found) => {
+            let router = visit.services().router.with_timeout(CHANGE_TIMEOUT);
+            visit
+                .wait(router.produce(&found.name, found.id, partition, batch.build()))
+                .map_err(|error| error.to_string())
+        }
         None => visit.wait(produce_one(visit.services(), &client(visit), CLIENT_ID, topic, partition, &batch.build())),
     };
     appended.map_err(|error| record_error(&error).unwrap_or(&error).to_owned())

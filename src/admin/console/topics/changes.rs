@@ -2,24 +2,26 @@
 
 use super::{find, list, settings};
 use crate::admin::console::address::{Address, encoded};
+use crate::admin::console::brokers::{self, CHANGE_TIMEOUT};
 use crate::admin::console::posted::Posted;
-use crate::admin::console::remote;
 use crate::admin::console::requests::{TIMEOUT_MS, check, send};
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
+use crate::client::admin::LeaderIds;
 use crate::client::{text, topic_name};
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::controller::NewTopic;
 use crate::metadata::Topic;
+use crate::partition::LookupError;
 use crate::security::{Operation, Resource};
-use crate::types::{BrokerId, PartitionIndex, is_internal};
+use crate::types::{PartitionIndex, is_internal};
+use crate::wire::ErrorCode;
 use axum::extract::Path;
 use axum::response::Response;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
 use std::collections::BTreeMap;
-use tokio::time::Instant;
 use tracing::info;
 
 /// `ConfigResource.Type.TOPIC`.
@@ -149,35 +151,30 @@ async fn empty(posted: &Posted, name: &str) -> Result<String, Problem> {
 
 /// Deletes all records of a topic at the leaders of its partitions. Blocks the calling thread.
 fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
-    let hosted = visit.services().partitions.hosted();
-    let online = hosted.topic(topic.name.as_str()).into_iter().flat_map(|topic| topic.online_partitions());
-    let led: Vec<_> = online.filter(|partition| partition.leadership().is_local).collect();
-    let mut by_leader: BTreeMap<BrokerId, Vec<i32>> = BTreeMap::new();
-    for index in (0..).take(topic.partitions.len()) {
-        if let Some(leader) = remote::leader(visit, topic.name.as_str(), PartitionIndex(index)) {
-            by_leader.entry(leader).or_default().push(index);
+    const END: i64 = -1;
+    let name = topic.name.as_str();
+    let mut leaders = LeaderIds::new();
+    for index in (0..).take(topic.partitions.len()).map(PartitionIndex) {
+        let has_failed_here = matches!(visit.services().partitions.find(name, index), Err(LookupError::Offline));
+        let leader = if has_failed_here { brokers::remote_leader } else { brokers::leader };
+        let leader = leader(visit, name, index)
+            .ok_or_else(|| Problem::refused("A partition of this topic is offline. See Overview for what to do."))?;
+        leaders.insert((name.to_owned(), index.0), leader);
+    }
+    let before: BTreeMap<_, _> = leaders.keys().map(|partition| (partition.clone(), END)).collect();
+    let admin = brokers::admin_for_changes(visit);
+    let deleted = visit.wait(admin.delete_records(&before, &leaders, CHANGE_TIMEOUT.as_millis() as i32));
+    let Some((leader, error)) = deleted.errors.first_key_value() else { return Ok(()) };
+    Err(match error.error_code() {
+        Some(ErrorCode::PolicyViolation) => {
+            Problem::bad("what", "Records of a topic with cleanup.policy=compact cannot be deleted.")
         }
-    }
-    let forbidden = || Problem::bad("what", "Records of a topic with cleanup.policy=compact cannot be deleted.");
-    if led.iter().any(|partition| !partition.config().deletes) {
-        return Err(forbidden());
-    }
-    if led.len() + by_leader.values().map(Vec::len).sum::<usize>() < topic.partitions.len() {
-        return Err(Problem::refused("A partition of this topic is offline. See Overview for what to do."));
-    }
-    for (leader, indexes) in by_leader {
-        if !remote::partitions::delete_records(visit, leader, &topic.name, &indexes)? {
-            return Err(forbidden());
+        Some(ErrorCode::InvalidTopicException) => {
+            Problem::bad("what", "Records of an internal topic cannot be deleted.")
         }
-    }
-    let starts: Result<Vec<_>, _> = led.iter().map(|partition| partition.delete_records(None)).collect();
-    let starts = starts.map_err(Problem::refused)?;
-    visit.services().partitions.save_log_starts().map_err(Problem::refused)?;
-    let deadline = Instant::now() + remote::CHANGE_TIMEOUT;
-    let mut waits = led.iter().zip(starts).map(|(partition, start)| partition.wait_until_deleted(start, deadline));
-    waits.try_for_each(|wait| visit.wait(wait)).map_err(|_| {
-        Problem::refused(
+        Some(ErrorCode::RequestTimedOut) => Problem::refused(
             "Not all replicas have confirmed the deletion, so a failure may bring the records back. Try again.",
-        )
+        ),
+        _ => brokers::change_problem(*leader, error),
     })
 }

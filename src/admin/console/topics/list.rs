@@ -1,10 +1,10 @@
 //! The list of topics.
 
+use crate::admin::console::brokers;
 use crate::admin::console::chart::Unit;
 use crate::admin::console::form::Form;
 use crate::admin::console::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use crate::admin::console::page::Page;
-use crate::admin::console::remote;
 use crate::admin::console::table::{Column, Sort, paged, sorted_table};
 use crate::admin::console::text::{bytes, count, counted};
 use crate::admin::console::visit::Visit;
@@ -113,7 +113,8 @@ pub(in crate::admin::console) fn add_remote_records(visit: &Visit, rows: &mut [T
         (0..).take(topic.partitions.len()).map(name)
     });
     let names = Vec::from_iter(names.filter(|name| partitions.find(name.topic.as_str(), name.partition).is_err()));
-    let (offsets, mut records) = (remote::partitions::offsets(visit, &names), HashMap::<&str, i64>::new());
+    let offsets = brokers::remote_offsets(visit, &names);
+    let mut records = HashMap::<&str, i64>::new();
     for (name, offsets) in &offsets {
         *records.entry(name.topic.as_str()).or_default() += offsets.end.0 - offsets.start.0;
     }

@@ -1,0 +1,137 @@
+//! The brokers from which a page gets its data with the admin client, and their errors.
+//!
+//! Invariants:
+//! * requests to other brokers use the login of this one, and reads from this one have no ACLs. The caller checks the viewer's
+//!   permissions first;
+//! * a page names each broker whose data it lacks;
+//! * the functions that send requests block the calling thread.
+
+use super::problem::Problem;
+use super::requests::{CLIENT_ID, client};
+use super::visit::Visit;
+use crate::client::admin::{Admin, LeaderIds, Partial, ask_each, partition_key};
+use crate::client::{Destination, Error};
+use crate::types::{BrokerId, Offset, PartitionIndex, TopicPartition};
+use crate::wire::{ErrorCode, name_of};
+use axum::http::StatusCode;
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
+use std::time::Duration;
+
+/// How long a change waits for its replicas.
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+const DENIALS: [ErrorCode; 3] = [
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::TransactionalIdAuthorizationFailed,
+];
+
+/// The leader of a partition, which may be this broker. A node that is only a controller asks no broker, and finds none.
+pub(super) fn leader(visit: &Visit, topic: &str, partition: PartitionIndex) -> Option<i32> {
+    let services = visit.services();
+    let leader = services.image().topic(topic)?.partition(partition)?.leader?;
+    (leader == services.config.node_id || services.router.has_remote_nodes()).then_some(leader.0)
+}
+
+/// The leader of a partition, if that is another broker.
+pub(super) fn remote_leader(visit: &Visit, topic: &str, partition: PartitionIndex) -> Option<i32> {
+    leader(visit, topic, partition).filter(|leader| *leader != visit.services().config.node_id.0)
+}
+
+/// Asks the leaders of an internal topic in parallel, and joins their results.
+pub(super) fn ask_coordinators<T>(
+    visit: &Visit,
+    topic: &str,
+    ask: impl AsyncFn(i32) -> Result<Vec<T>, Error>,
+) -> Vec<T> {
+    let partitions = visit.services().image().topic(topic).map_or(0, |topic| topic.partitions.len());
+    let leaders = (0..).take(partitions).filter_map(|index| leader(visit, topic, PartitionIndex(index)));
+    let leaders: BTreeSet<i32> = leaders.collect();
+    collect(visit, ask_each(leaders.into_iter().collect(), |broker| ask(broker)))
+}
+
+/// Waits for the results of several brokers. The page names those that fail.
+pub(super) fn collect<T>(visit: &Visit, requests: impl Future<Output = Partial<T>>) -> T {
+    let Partial { found, errors } = visit.wait(requests);
+    for (broker, error) in errors {
+        visit.failed_brokers.lock().entry(BrokerId(broker)).or_insert_with(|| problem(broker, &error));
+    }
+    found
+}
+
+/// Waits for the result of one broker. The page names the broker if it does not respond.
+pub(super) fn ask<T>(
+    visit: &Visit,
+    broker: i32,
+    request: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Problem> {
+    visit.wait(request).map_err(|error| {
+        let problem = problem(broker, &error);
+        if error.code().is_none() {
+            visit.failed_brokers.lock().insert(BrokerId(broker), problem.clone());
+        }
+        problem
+    })
+}
+
+/// The offsets that consumers can read in each of these partitions that another broker leads.
+pub(super) fn remote_offsets<'a>(
+    visit: &Visit,
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> HashMap<TopicPartition, Range<Offset>> {
+    let mut leaders = LeaderIds::new();
+    let mut names = HashMap::new();
+    for name in partitions {
+        if let Some(leader) = remote_leader(visit, name.topic.as_str(), name.partition) {
+            leaders.insert(partition_key(name), leader);
+            names.insert(partition_key(name), name);
+        }
+    }
+    if leaders.is_empty() {
+        return HashMap::new();
+    }
+    let found = collect(visit, visit.admin.offset_ranges(&leaders)).into_iter();
+    found
+        .filter_map(|(key, range)| Some((names.remove(&key)?.clone(), Offset(range.start)..Offset(range.end))))
+        .collect()
+}
+
+/// The admin client for changes. This broker authorizes and logs them in the viewer's name.
+pub(super) fn admin_for_changes(visit: &Visit) -> Admin {
+    Admin::new(visit.services().router_for(client(visit), CLIENT_ID).with_timeout(2 * CHANGE_TIMEOUT))
+}
+
+/// Makes a change at the coordinator of a group or a transactional ID.
+pub(super) fn change<T>(
+    visit: &Visit,
+    coordinator: Destination<'_>,
+    change: impl AsyncFnOnce(&Admin) -> Result<T, Error>,
+) -> Result<T, Problem> {
+    let broker = visit.wait(visit.services().router.find(coordinator));
+    let broker = broker.map_err(|_| Problem::refused("No coordinator is available."))?;
+    visit.wait(change(&admin_for_changes(visit))).map_err(|error| change_problem(broker, &error))
+}
+
+/// Turns the error of a change into one of the console.
+pub(super) fn change_problem(broker: i32, error: &Error) -> Problem {
+    match error.error_code() {
+        Some(ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId) => Problem::refused("The group has members."),
+        Some(code) if !DENIALS.contains(&code) => Problem { status: StatusCode::CONFLICT, ..problem(broker, error) },
+        _ => problem(broker, error),
+    }
+}
+
+/// Turns the error of a request to a broker into one of the console.
+pub(super) fn problem(broker: i32, error: &Error) -> Problem {
+    let sentence = match error {
+        Error::Unreachable { address, reason } => format!("Could not reach broker {broker} at {address}: {reason}."),
+        Error::Refused(refused) if DENIALS.iter().any(|denial| denial.code() == refused.code) => {
+            format!("Broker {broker} returned {}. Add the brokers' user to super.users.", name_of(refused.code))
+        }
+        Error::Refused(refused) => format!("Broker {broker} returned {}.", name_of(refused.code)),
+        Error::Unsupported { .. } | Error::Unreadable { .. } | Error::Damaged(_) | Error::Usage(_) => {
+            format!("A request to broker {broker} failed: {error}.")
+        }
+    };
+    Problem::new(StatusCode::BAD_GATEWAY, sentence)
+}
