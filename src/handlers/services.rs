@@ -12,7 +12,7 @@ use crate::controller::{Controller, Mode, NewTopic};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share_state::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
-use crate::kraft::NewerLeaders;
+use crate::kraft::{BrokerState, NewerLeaders};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, MutationQuota, ReplicationTraffic, Windows};
@@ -184,6 +184,11 @@ impl Services {
     /// The elections that the [image](Services::image) lacks; `None` if it is up to date, as far as this broker can tell.
     pub fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
         Some(self.controller.member()?.newer_leaders()).filter(|newer| newer.is_outdated())
+    }
+
+    /// Whether the controllers may have given this broker's partitions to others without its knowledge.
+    pub(super) fn may_be_replaced(&self) -> bool {
+        self.controller.member().is_some_and(|member| !member.has_contact() || member.state() != BrokerState::Serving)
     }
 
     /// The current metadata of the cluster.

@@ -62,6 +62,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a broker waits for controllers before it serves with the metadata that it has stored.
 const SERVE_ALONE_AFTER: Duration = Duration::from_secs(5);
+/// How late the response to a heartbeat may be.
+const HEARTBEAT_GRACE: Duration = Duration::from_secs(1);
 
 /// The identity of a broker, and how it reaches its cluster.
 #[derive(Clone, Debug)]
@@ -295,6 +297,12 @@ impl ClusterMembership {
     /// The time since a controller has accepted a heartbeat; `None` if none has since the start.
     pub fn time_since_heartbeat(&self) -> Option<Duration> {
         self.0.contact.borrow().map(|at| at.elapsed())
+    }
+
+    /// Whether a controller has accepted the last heartbeat that was due.
+    pub fn has_contact(&self) -> bool {
+        let silence_max = self.membership().heartbeat_interval + HEARTBEAT_GRACE;
+        self.time_since_heartbeat().is_some_and(|silence| silence <= silence_max)
     }
 
     /// The leaders that other brokers have reported, and that the image lacks. Takes no lock.

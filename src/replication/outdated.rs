@@ -23,8 +23,6 @@ const ROUND_PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_PER_PARTITION: Duration = Duration::from_micros(100);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const ASKED_AT_ONCE_MAX: usize = 3;
-/// How late the response to a heartbeat may be.
-const HEARTBEAT_GRACE: Duration = Duration::from_secs(1);
 /// An election that the controllers do not confirm within this time of contact has not happened in this cluster.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(30);
 
@@ -53,9 +51,10 @@ impl Replication {
         let mut is_applied = true;
         for round in 0.. {
             sleep(ROUND_PAUSE).await;
-            let membership = self.member.membership();
-            let Some(silence) = self.member.time_since_heartbeat() else { continue };
-            let has_contact = silence <= membership.heartbeat_interval + HEARTBEAT_GRACE;
+            if self.member.time_since_heartbeat().is_none() {
+                continue;
+            }
+            let has_contact = self.member.has_contact();
             let has_bad_disk =
                 self.partitions.is_disk_full() || self.partitions.disk().condition() != DiskCondition::Responsive;
             if has_contact && !has_bad_disk && !newer.is_outdated() && is_applied {

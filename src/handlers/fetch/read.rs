@@ -196,6 +196,7 @@ fn read_all(
     let image = (limits.follower.is_some() || limits.rack.is_some()).then(|| services.image());
     let is_throttled = limits.follower.is_some() && throttle::is_rate_exceeded(services);
     let mut reader = Reader {
+        services,
         call,
         hosted: &hosted,
         image,
@@ -218,6 +219,7 @@ fn read_all(
 }
 
 struct Reader<'a> {
+    services: &'a Services,
     call: &'a Call<'a>,
     hosted: &'a HostedTopics,
     /// The metadata, for followers and for consumers that may be redirected to them.
@@ -265,6 +267,18 @@ impl<'a> Reader<'a> {
         known.zip(follower.epoch).is_some_and(|(broker, epoch)| epoch < broker.epoch)
     }
 
+    /// Keeps a consumer from resetting its position because of a former leader, whose successor may have the offset. A reader that sends
+    /// its last fetched epoch asks about this very log, and gets the error unchanged.
+    #[cold]
+    fn consumer_error(&self, error: ReadError, partition: &Partition, read: &Read) -> ReadError {
+        let is_beyond_end = matches!(error, ReadError::OutOfRange { end, .. } if read.from > end);
+        let may_exist = is_beyond_end
+            && read.last_fetched_epoch.is_none()
+            && partition.leadership().replicas.len() > 1
+            && self.services.may_be_replaced();
+        if may_exist { ReadError::NotLeader } else { error }
+    }
+
     /// A failed partition, with an error code that the client's version understands. Old clients do not understand KAFKA_STORAGE_ERROR;
     /// NOT_LEADER_OR_FOLLOWER makes them look for another leader.
     fn failed(&self, at: usize, code: ErrorCode, partition: Option<Arc<Partition>>) -> FetchedPartition {
@@ -308,7 +322,7 @@ impl<'a> Reader<'a> {
             (read.bytes_max, read.minimum) = (0, Minimum::Nothing);
         }
         let read = match self.limits.follower {
-            None => partition.read(&read),
+            None => partition.read(&read).map_err(|e| self.consumer_error(e, &partition, &read)),
             Some(follower) if self.is_outdated(follower) => Err(ReadError::NotLeader),
             Some(follower) => partition.read_for_follower(&read, follower, Offset(wanted.log_start_offset)),
         };

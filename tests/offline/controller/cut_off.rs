@@ -14,6 +14,7 @@ use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce_request};
 use crate::support::{readiness, wait_until};
 
+const OFFSET_OUT_OF_RANGE: i16 = 1;
 const NOT_LEADER: i16 = 6;
 
 /// A controller behind a proxy, which can close all connections of broker 1.
@@ -123,6 +124,25 @@ fn a_broker_that_starts_without_a_controller_takes_records_only_if_it_is_the_onl
     });
     let later = replicated(&[&two], 3);
     write(&[&two, &one, &three], &later, "confirmed");
+}
+
+#[test]
+fn a_leader_that_may_have_been_replaced_does_not_make_consumers_reset_their_offsets() {
+    let mut proxied = Proxied::start();
+    let brokers = [1, 2, 3].map(|id| proxied.broker(id).start());
+    let one = &brokers[0];
+    let [shared, own] = [3, 1].map(|replicas| replicated(&[one], replicas));
+    wait_until_in_sync(one, &shared, 3);
+    let [shared_index, own_index] = [&shared, &own].map(|topic| led_by_first(one, topic));
+    let error_at =
+        |topic, index, offset| fetch(&mut Client::connect(one.address()), 12, topic, index, offset).error_code;
+    wait_until("the offset is out of range", || error_at(&shared, shared_index, 100) == OFFSET_OUT_OF_RANGE);
+
+    // Broker 1 cannot tell this from a cut, behind which another leader appends records.
+    proxied.controller.kill();
+    wait_until("the consumer must retry", || error_at(&shared, shared_index, 100) == NOT_LEADER);
+    assert_eq!(error_at(&shared, shared_index, 0), 0);
+    assert_eq!(error_at(&own, own_index, 100), OFFSET_OUT_OF_RANGE, "no other broker can have the offset");
 }
 
 #[test]
