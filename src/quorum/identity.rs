@@ -130,6 +130,10 @@ impl Node {
         if header.origin.founded_at != 0 && founded_at != 0 {
             return true;
         }
+        // A survivor may have lost its origin with its `quorum-state`. Its former voters must still stop.
+        if header.recovered_at != self.peers.log.state().recovered_at {
+            return false;
+        }
         // An earlier version has founded or copied one of the logs. Within one cluster, at least one of them names the other's directory.
         let members = self.members();
         let is_stranger = |voter: &Voter| members.nodes().all(|(_, member)| member.directory_id != voter.directory_id);
