@@ -3,12 +3,10 @@
 //! Invariant: regular expressions are resolved without a lock, before the heartbeat that needs them.
 
 use super::classic_group::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
-use super::consumer_group::{
-    ConsumerGroupContext, ConsumerGroupError, DescribedConsumerGroup, HeartbeatReply, HeartbeatRequest,
-};
+use super::consumer_group::{ConsumerGroupContext, DescribedConsumerGroup, HeartbeatReply, HeartbeatRequest};
 use super::expressions::resolve;
 use super::group_shard::Groups;
-use super::{GroupCoordinator, GroupError};
+use super::{DetailedGroupError, GroupCoordinator, GroupError};
 use crate::types::{GroupId, MemberEpoch, MemberId};
 use tracing::info;
 
@@ -22,27 +20,26 @@ impl GroupCoordinator {
         group: &GroupId,
         request: HeartbeatRequest,
         may_see: impl Fn(&str) -> bool,
-    ) -> Result<HeartbeatReply, ConsumerGroupError> {
+    ) -> Result<HeartbeatReply, DetailedGroupError> {
         let image = self.images.load_full();
         let expression = request.expression.as_ref();
         let unresolved = self.read(group, |shard, _| shard.unresolved(group, expression, &image))?;
-        let resolved = match unresolved.is_empty() {
-            true => Vec::new(),
-            false => {
-                let now = self.runtime.clock().now();
-                let resolved = self.match_names(|| resolve(unresolved, &image, may_see, now)).await;
-                resolved.inspect_err(|refusal| {
-                    let (member, client_id) = (&request.member_id, &request.client_id);
-                    info!(%group, %member, %client_id, error = %refusal, "refused a subscription; correct its expression");
-                })?
-            }
+        let resolved = if unresolved.is_empty() {
+            Vec::new()
+        } else {
+            let now = self.runtime.clock().now();
+            let resolved = self.match_names(|| resolve(unresolved, &image, may_see, now)).await;
+            resolved.inspect_err(|error| {
+                info!(%group, member = %request.member_id, client_id = %request.client_id, %error,
+                    "refused a subscription; correct its expression");
+            })?
         };
         let decide = |shard: &mut Groups, consumer_cx: &ConsumerGroupContext<'_>, cx: &mut ClassicGroupContext<'_>| {
             let consumer_cx = ConsumerGroupContext { resolved: &resolved, ..*consumer_cx };
             shard.consumer_group_heartbeat(group, &request, &consumer_cx, cx)
         };
         let reply = self.update(group, &image, decide).await;
-        reply.map_err(|refusal| ConsumerGroupError { error: self.unknown_group(refusal.error), ..refusal })
+        reply.map_err(|detailed| DetailedGroupError { error: self.unknown_group(detailed.error), ..detailed })
     }
 
     /// Matches topic names with the regular expressions of one client at a time. Other tasks continue on another thread.
@@ -62,8 +59,8 @@ impl GroupCoordinator {
         let decide = |shard: &mut Groups, consumer_cx: &ConsumerGroupContext<'_>, _: &mut ClassicGroupContext<'_>| {
             shard.join_consumer_group(group, request, consumer_cx)
         };
-        let joined: Result<JoinReply, ConsumerGroupError> = self.update(group, &image, decide).await;
-        Some(joined.unwrap_or_else(|refusal| JoinReply::refused(refusal.error, request.member_id.clone())))
+        let joined: Result<JoinReply, DetailedGroupError> = self.update(group, &image, decide).await;
+        Some(joined.unwrap_or_else(|detailed| JoinReply::refused(detailed.error, request.member_id.clone())))
     }
 
     fn has_consumer_group_members(&self, group: &GroupId) -> bool {
@@ -84,8 +81,8 @@ impl GroupCoordinator {
         let decide = |shard: &mut Groups, consumer_cx: &ConsumerGroupContext<'_>, _: &mut ClassicGroupContext<'_>| {
             shard.leave_consumer_group(group, leavers, consumer_cx)
         };
-        let left: Result<_, ConsumerGroupError> = self.update(group, &image, decide).await;
-        Some(left.map_err(|refusal| refusal.error))
+        let left: Result<_, DetailedGroupError> = self.update(group, &image, decide).await;
+        Some(left.map_err(|detailed| detailed.error))
     }
 
     /// Describes a consumer group; `None` if there is none with this id.

@@ -66,3 +66,31 @@ pub enum GroupError {
     #[error("the metadata of the offset is longer than offset.metadata.max.bytes")]
     MetadataTooLarge,
 }
+
+/// A [`GroupError`] with a message, for the APIs whose responses have one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct DetailedGroupError {
+    /// Determines the error code.
+    pub error: GroupError,
+    /// The error message, in Kafka's words.
+    pub message: String,
+}
+
+impl DetailedGroupError {
+    pub(super) fn new(error: GroupError, message: String) -> DetailedGroupError {
+        DetailedGroupError { error, message }
+    }
+}
+
+impl From<GroupError> for DetailedGroupError {
+    fn from(error: GroupError) -> DetailedGroupError {
+        DetailedGroupError::new(error, error.to_string())
+    }
+}
+
+impl From<Unavailable> for DetailedGroupError {
+    fn from(error: Unavailable) -> DetailedGroupError {
+        GroupError::from(error).into()
+    }
+}

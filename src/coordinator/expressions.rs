@@ -2,9 +2,8 @@
 //!
 //! Source: `TopicRegexResolver`, `Utils.throwIfRegularExpressionIsInvalid`.
 
-use super::consumer_group::ConsumerGroupError;
 use super::consumer_group::record::ResolvedExpression;
-use super::error::GroupError;
+use super::error::{DetailedGroupError, GroupError};
 use super::re2j::{InvalidExpression, compile};
 use crate::metadata::ClusterImage;
 use crate::types::TimestampMs;
@@ -20,10 +19,10 @@ pub(super) fn resolve(
     image: &ClusterImage,
     may_see: impl Fn(&str) -> bool,
     now: TimestampMs,
-) -> Result<Vec<(Arc<str>, ResolvedExpression)>, ConsumerGroupError> {
+) -> Result<Vec<(Arc<str>, ResolvedExpression)>, DetailedGroupError> {
     let version = image.position.offset.0;
     let resolve = |expression: Arc<str>| {
-        let topics = matching(&expression, image).map_err(|reason| refusal(&expression, &reason))?;
+        let topics = matching(&expression, image).map_err(|reason| invalid_expression(&expression, &reason))?;
         let topics = topics.into_iter().filter(|name| may_see(name)).map(Arc::from).collect();
         Ok((expression, ResolvedExpression { topics, version, at: now }))
     };
@@ -41,13 +40,13 @@ fn matching<'a>(expression: &str, image: &'a ClusterImage) -> Result<BTreeSet<&'
     Ok(topics)
 }
 
-fn refusal(expression: &str, reason: &InvalidExpression) -> ConsumerGroupError {
+fn invalid_expression(expression: &str, reason: &InvalidExpression) -> DetailedGroupError {
     let mut shown: String = expression.chars().take(SHOWN_CHARS_MAX).collect();
     if shown.len() < expression.len() {
         shown.push('…');
     }
-    let text = format!("SubscribedTopicRegex `{shown}` is not a valid regular expression: {reason}.");
-    ConsumerGroupError::new(GroupError::InvalidExpression, text)
+    let message = format!("SubscribedTopicRegex `{shown}` is not a valid regular expression: {reason}.");
+    DetailedGroupError::new(GroupError::InvalidExpression, message)
 }
 
 /// How much of an expression an error message repeats.

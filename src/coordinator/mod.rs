@@ -52,10 +52,8 @@ pub use crate::types::GroupKind;
 pub use classic_group::{
     Claim, DescribedMember, GroupState, JoinReply, JoinRequest, LeavingMember, Protocol, SyncRequest,
 };
-pub use consumer_group::{
-    ConsumerGroupError, DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest,
-};
-pub use error::GroupError;
+pub use consumer_group::{DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest};
+pub use error::{DetailedGroupError, GroupError};
 pub use group_shard::{Commit, DescribedGroup, ListedGroup, OFFSETS_TOPIC};
 pub use offset_requests::Stability;
 pub use offsets::TopicOffsets;
@@ -224,7 +222,7 @@ impl GroupCoordinator {
     /// The group does not exist or has members.
     pub async fn delete_group(&self, group: &GroupId, states: &StateStore) -> Result<(), GroupError> {
         if self.read(group, |shard, _| shard.existing_share_group(group).is_ok())? {
-            return self.delete_share_group(group, states).await.map_err(|refusal| refusal.error);
+            return self.delete_share_group(group, states).await.map_err(|detailed| detailed.error);
         }
         self.runtime.update_and_replicate(group, |shard, _| shard.delete_group(group)).await
     }

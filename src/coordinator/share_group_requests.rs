@@ -5,8 +5,8 @@
 //!   members already read;
 //! * a member that joins gets its partitions in the first response: their states are initialized while it waits.
 
+use super::consumer_group::HeartbeatReply;
 use super::consumer_group::assignor::Partitions;
-use super::consumer_group::{ConsumerGroupError, HeartbeatReply};
 use super::group_shard::Groups;
 use super::journal::Writer;
 use super::result::CoordinatorResult;
@@ -15,7 +15,7 @@ use super::schema::Record;
 use super::share_group::record::ShareGroupRecord;
 use super::share_group::{DescribedShareGroup, ShareGroup, ShareGroupContext, ShareHeartbeat};
 use super::share_state::{ShareKey, StateError, StateStore};
-use super::{GroupCoordinator, GroupError, Unavailable};
+use super::{DetailedGroupError, GroupCoordinator, GroupError, Unavailable};
 use crate::config::{LogConfig, RecordSelection};
 use crate::metadata::ClusterImage;
 use crate::types::{GroupId, MemberEpoch, Offset, PartitionIndex, TopicId};
@@ -45,7 +45,7 @@ impl GroupCoordinator {
         request: ShareHeartbeat,
         states: &StateStore,
         create_topic: impl Future<Output = bool>,
-    ) -> Result<HeartbeatReply, ConsumerGroupError> {
+    ) -> Result<HeartbeatReply, DetailedGroupError> {
         let (mut reply, mut missing) = self.update_share_member(group, &request).await?;
         if !missing.is_empty() && create_topic.await && self.initialize_missing(group, &request, states).await? {
             let again = ShareHeartbeat { epoch: reply.epoch, ..request };
@@ -64,7 +64,7 @@ impl GroupCoordinator {
         &self,
         group: &GroupId,
         request: &ShareHeartbeat,
-    ) -> Result<(HeartbeatReply, Partitions), ConsumerGroupError> {
+    ) -> Result<(HeartbeatReply, Partitions), DetailedGroupError> {
         let slot = self.runtime.slot(group)?;
         let image = self.images.load_full();
         let settings = self.runtime.partitions().config().share_group(image.group_configs.get(group.as_str()));
@@ -75,13 +75,13 @@ impl GroupCoordinator {
             log.append_and_apply(shard, records, Writer::Coordinator)?;
             let found = shard.share_group_mut(group).ok_or(GroupError::UnknownGroup)?;
             found.renew_session(&request.member_id, &cx);
-            Ok::<_, ConsumerGroupError>((reply, found.uninitialized(&request.member_id, &image)))
+            Ok::<_, DetailedGroupError>((reply, found.uninitialized(&request.member_id, &image)))
         })?;
         self.runtime.wait_until_replicated(&slot, end).await?;
         let is_member = request.epoch != MemberEpoch::FIRST;
-        value.map_err(|refusal| ConsumerGroupError {
-            error: if is_member { self.unknown_group(refusal.error) } else { refusal.error },
-            ..refusal
+        value.map_err(|detailed| DetailedGroupError {
+            error: if is_member { self.unknown_group(detailed.error) } else { detailed.error },
+            ..detailed
         })
     }
 
@@ -91,7 +91,7 @@ impl GroupCoordinator {
         group: &GroupId,
         request: &ShareHeartbeat,
         states: &StateStore,
-    ) -> Result<bool, ConsumerGroupError> {
+    ) -> Result<bool, DetailedGroupError> {
         // The heartbeat must be answered even if another request waits for a share coordinator.
         let Ok(_turn) = tokio::time::timeout(INTERVAL_WHILE_INITIALIZING, self.turn_of(group)).await else {
             return Ok(false);
@@ -127,7 +127,7 @@ impl GroupCoordinator {
         group: &GroupId,
         starts: &BTreeMap<(TopicId, PartitionIndex), Offset>,
         states: &StateStore,
-    ) -> Result<StateOutcomes, ConsumerGroupError> {
+    ) -> Result<StateOutcomes, DetailedGroupError> {
         let _turn = self.turn_of(group).await;
         let (image, partitions) = (self.images.load_full(), by_topic(starts.keys()));
         let begun = self.change_share_group(group, |shard| {
@@ -151,7 +151,7 @@ impl GroupCoordinator {
         group: &GroupId,
         is_chosen: impl Fn(TopicId) -> bool,
         states: &StateStore,
-    ) -> Result<StateOutcomes, ConsumerGroupError> {
+    ) -> Result<StateOutcomes, DetailedGroupError> {
         let _turn = self.turn_of(group).await;
         self.delete_states(group, is_chosen, states).await
     }
@@ -161,7 +161,7 @@ impl GroupCoordinator {
         &self,
         group: &GroupId,
         states: &StateStore,
-    ) -> Result<(), ConsumerGroupError> {
+    ) -> Result<(), DetailedGroupError> {
         let _turn = self.turn_of(group).await;
         if let Some(error) = self.delete_states(group, |_| true, states).await?.into_values().find_map(Result::err) {
             warn!(%group, %error, "could not delete the state of a share group; delete the group again");
@@ -177,7 +177,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// The group does not exist or is of another kind, or this broker is not its coordinator.
-    pub fn describe_share_group(&self, group: &GroupId) -> Result<DescribedShareGroup, ConsumerGroupError> {
+    pub fn describe_share_group(&self, group: &GroupId) -> Result<DescribedShareGroup, DetailedGroupError> {
         let image = self.images.load_full();
         self.read(group, |shard, _| shard.existing_share_group(group).map(|found| found.describe(&image)))?
     }
@@ -231,8 +231,8 @@ impl GroupCoordinator {
     async fn change_share_group<T>(
         &self,
         group: &GroupId,
-        decide: impl FnOnce(&Groups) -> Result<(Vec<ShareGroupRecord>, T), ConsumerGroupError>,
-    ) -> Result<T, ConsumerGroupError> {
+        decide: impl FnOnce(&Groups) -> Result<(Vec<ShareGroupRecord>, T), DetailedGroupError>,
+    ) -> Result<T, DetailedGroupError> {
         let decide = |shard: &mut Groups, _| {
             decide(shard).map(|(records, reply)| CoordinatorResult::new(Record::of_share_group(group, records), reply))
         };
@@ -245,7 +245,7 @@ impl GroupCoordinator {
         group: &GroupId,
         partitions: &Partitions,
         initialize: impl Fn(ShareKey) -> F,
-    ) -> Result<StateOutcomes, ConsumerGroupError> {
+    ) -> Result<StateOutcomes, DetailedGroupError> {
         let outcomes = change_each(group, partitions, initialize).await;
         let done = by_topic(outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).map(|(partition, _)| partition));
         if !done.is_empty() {
@@ -263,7 +263,7 @@ impl GroupCoordinator {
         group: &GroupId,
         is_chosen: impl Fn(TopicId) -> bool,
         states: &StateStore,
-    ) -> Result<StateOutcomes, ConsumerGroupError> {
+    ) -> Result<StateOutcomes, DetailedGroupError> {
         let image = self.images.load_full();
         let begun = self.change_share_group(group, |shard| {
             let (record, partitions) =
@@ -284,10 +284,10 @@ impl GroupCoordinator {
     }
 }
 
-fn without_members(group: &ShareGroup) -> Result<&ShareGroup, ConsumerGroupError> {
+fn without_members(group: &ShareGroup) -> Result<&ShareGroup, DetailedGroupError> {
     match group.is_empty() {
         true => Ok(group),
-        false => Err(ConsumerGroupError::new(GroupError::NotEmpty, "The group is not empty.".into())),
+        false => Err(DetailedGroupError::new(GroupError::NotEmpty, "The group is not empty.".into())),
     }
 }
 

@@ -14,7 +14,7 @@ use super::errors::{ApiError, group_error};
 use super::group::{is_consumer_protocol_served, owned, text};
 use super::response::milliseconds;
 use super::{Call, Services};
-use crate::coordinator::{ConsumerGroupError, HeartbeatAction, HeartbeatRequest};
+use crate::coordinator::{DetailedGroupError, HeartbeatAction, HeartbeatRequest};
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
@@ -60,7 +60,7 @@ async fn respond(
     let epoch = request.member_epoch;
     let request = heartbeat(call, request);
     let may_see = |topic: &str| call.allows(Operation::Describe, Resource::Topic(topic));
-    let refused = |ConsumerGroupError { error, text }| (group_error(error), Some(text));
+    let refused = |DetailedGroupError { error, message }| (group_error(error), Some(message));
     let reply = services.groups.consumer_group_heartbeat(&group, request, may_see).await.map_err(refused)?;
     let response = ConsumerGroupHeartbeatResponse::default()
         .with_member_id(Some(text(reply.member_id.as_str())))

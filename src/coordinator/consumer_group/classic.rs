@@ -9,13 +9,13 @@ use super::assignment::MemberState;
 use super::assignor::Partitions;
 use super::member::Member;
 use super::record::ClassicMember;
-use super::{ConsumerGroup, ConsumerGroupContext, ConsumerGroupError, HeartbeatAction, HeartbeatRequest};
+use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
 use crate::coordinator::classic_group::{
     CONSUMERS, Claim, JoinReply, JoinRequest, LeavingMember, Protocol, SyncReply, SyncRequest,
 };
 use crate::coordinator::completion::GroupResult;
 use crate::coordinator::consumer_protocol::{assignment, read_subscription};
-use crate::coordinator::error::GroupError;
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::result::CoordinatorResult;
 use crate::metadata::ClusterImage;
 use crate::types::{Generation, MemberEpoch, MemberId, PartitionIndex};
@@ -31,13 +31,13 @@ impl ConsumerGroup {
         &self,
         request: &JoinRequest,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<JoinReply>, ConsumerGroupError> {
+    ) -> Result<GroupResult<JoinReply>, DetailedGroupError> {
         if !self.supports(&request.protocol_type, &request.protocols) {
             return Err(GroupError::InconsistentProtocol.into());
         }
         let Some(first) = request.protocols.first() else { return Err(GroupError::InconsistentProtocol.into()) };
         let subscription = read_subscription(&first.metadata)
-            .map_err(|_| ConsumerGroupError::from(GroupError::InconsistentProtocol))?;
+            .map_err(|_| DetailedGroupError::from(GroupError::InconsistentProtocol))?;
         let mut owned = Partitions::new();
         for (topic, partitions) in subscription.owned.iter().filter(|(_, partitions)| !partitions.is_empty()) {
             if let Some(topic) = cx.image.topic(topic) {
@@ -91,7 +91,7 @@ impl ConsumerGroup {
 
     /// The classic member that sends a request, if it is in its current epoch.
     fn find_classic(&self, claim: &Claim) -> Result<(&Member, &ClassicMember), GroupError> {
-        let member = self.find(&claim.member_id, claim.instance_id.as_ref()).map_err(|refusal| refusal.error)?;
+        let member = self.find(&claim.member_id, claim.instance_id.as_ref()).map_err(|detailed| detailed.error)?;
         let classic = member.classic().ok_or(GroupError::UnknownMember)?;
         if claim.generation.0 != member.current.epoch.0 {
             return Err(GroupError::IllegalGeneration);
@@ -171,7 +171,7 @@ impl ConsumerGroup {
                 Some(instance) => self.static_members.get(instance).ok_or(GroupError::UnknownMember)?,
                 None => &leaver.member_id,
             };
-            let member = self.find(id, leaver.instance_id.as_ref()).map_err(|refusal| refusal.error)?;
+            let member = self.find(id, leaver.instance_id.as_ref()).map_err(|detailed| detailed.error)?;
             member.classic().map(|_| id.clone()).ok_or(GroupError::UnknownMember)
         };
         leavers.iter().map(find).collect()

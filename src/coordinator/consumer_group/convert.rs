@@ -14,10 +14,10 @@ use super::record::{
     ClassicMember, ConsumerGroupRecord, GroupMetadata, SubscribedTopics, Subscription, TargetMetadata,
     member_tombstones,
 };
-use super::{ConsumerGroup, ConsumerGroupContext, ConsumerGroupError};
+use super::{ConsumerGroup, ConsumerGroupContext};
 use crate::coordinator::classic_group::{CONSUMERS, ClassicGroup};
 use crate::coordinator::consumer_protocol::{PartitionsByName, read_assignment, read_subscription};
-use crate::coordinator::error::GroupError;
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::schema::{Record, StoredGroup, StoredMember};
 use crate::metadata::ClusterImage;
 use crate::types::{Generation, GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
@@ -36,14 +36,14 @@ pub(in crate::coordinator) fn upgrade(
     id: &GroupId,
     from: &ClassicGroup,
     cx: &ConsumerGroupContext<'_>,
-) -> Result<Vec<ConsumerGroupRecord>, ConsumerGroupError> {
+) -> Result<Vec<ConsumerGroupRecord>, DetailedGroupError> {
     let refused = |reason: &str| {
-        let text = format!("Cannot upgrade classic group {id} to consumer group because {reason}.");
-        Err(ConsumerGroupError::new(GroupError::UnknownGroup, text))
+        let message = format!("Cannot upgrade classic group {id} to consumer group because {reason}.");
+        Err(DetailedGroupError::new(GroupError::UnknownGroup, message))
     };
     if !cx.config.migration.allows_upgrade() || from.protocol_type() != Some(CONSUMERS) {
-        let text = format!("Group {id} is not a consumer group.");
-        return Err(ConsumerGroupError::new(GroupError::UnknownGroup, text));
+        let message = format!("Group {id} is not a consumer group.");
+        return Err(DetailedGroupError::new(GroupError::UnknownGroup, message));
     }
     if from.member_count() > cx.config.size_max as usize {
         return refused("it has too many members");

@@ -13,11 +13,9 @@ use super::record::{
     ClassicMember, ConsumerGroupRecord, GroupMetadata, ResolvedExpression, SubscribedTopics, Subscription,
     member_tombstones,
 };
-use super::{
-    ConsumerGroup, ConsumerGroupContext, ConsumerGroupError, HeartbeatAction, HeartbeatReply, HeartbeatRequest,
-};
+use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatReply, HeartbeatRequest};
 use crate::coordinator::completion::{GroupCompletion, GroupResult};
-use crate::coordinator::error::GroupError;
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema::Record;
 use crate::types::{MemberEpoch, MemberId, TopicId};
@@ -48,7 +46,7 @@ impl ConsumerGroup {
         &self,
         request: &HeartbeatRequest,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<HeartbeatReply>, ConsumerGroupError> {
+    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
         match request.action {
             HeartbeatAction::Join => {
                 self.update_member(request, MemberEpoch::FIRST, self.find_joining(request, None, cx)?, None, cx)
@@ -66,7 +64,7 @@ impl ConsumerGroup {
         request: &HeartbeatRequest,
         classic: Option<&ClassicMember>,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<Requester<'_>, ConsumerGroupError> {
+    ) -> Result<Requester<'_>, DetailedGroupError> {
         let id = match request.member_id.is_some() {
             true => request.member_id.clone(),
             false => MemberId::from(Uuid::new_v4().to_string().as_str()),
@@ -77,11 +75,11 @@ impl ConsumerGroup {
             let is_classic = classic.is_some() || known.classic().is_some();
             if known.current.epoch != MemberEpoch::AWAY && !is_classic {
                 let instance = request.instance.as_deref().unwrap_or_default();
-                let text = format!(
+                let message = format!(
                     "Static member {id} with instance id {instance} cannot join the group because the instance id is \
                      owned by {former} member."
                 );
-                return Err(ConsumerGroupError::new(GroupError::UnreleasedInstanceId, text));
+                return Err(DetailedGroupError::new(GroupError::UnreleasedInstanceId, message));
             }
             info!(group = %self.id, member = %id, previous_member = %former, "static member returned");
             return Ok(Requester { id, former: Some(former), known: Some(known) });
@@ -89,8 +87,8 @@ impl ConsumerGroup {
         let known = self.members.get(&id);
         let size_max = cx.config.size_max;
         if known.is_none() && self.members.len() >= size_max as usize {
-            let text = format!("The consumer group has reached its maximum capacity of {size_max} members.");
-            return Err(ConsumerGroupError::new(GroupError::MaxSizeReached, text));
+            let message = format!("The consumer group has reached its maximum capacity of {size_max} members.");
+            return Err(DetailedGroupError::new(GroupError::MaxSizeReached, message));
         }
         Ok(Requester { id, former: None, known })
     }
@@ -99,16 +97,16 @@ impl ConsumerGroup {
         &self,
         request: &HeartbeatRequest,
         epoch: MemberEpoch,
-    ) -> Result<Requester<'_>, ConsumerGroupError> {
+    ) -> Result<Requester<'_>, DetailedGroupError> {
         let member = self.find(&request.member_id, request.instance.as_ref())?;
         let (current, owned) = (&member.current, request.owned.as_ref());
         let fenced = |order: &str| {
-            let text = format!(
+            let message = format!(
                 "The consumer group member has a {order} member epoch ({epoch}) than the one known by the group \
                  coordinator ({}). The member must abandon all its partitions and rejoin.",
                 current.epoch
             );
-            Err(ConsumerGroupError::new(GroupError::FencedMemberEpoch, text))
+            Err(DetailedGroupError::new(GroupError::FencedMemberEpoch, message))
         };
         if epoch > current.epoch {
             return fenced("greater");
@@ -122,22 +120,23 @@ impl ConsumerGroup {
     }
 
     /// The member with this id and, if it is static, this instance id.
-    pub(super) fn find(&self, id: &MemberId, instance: Option<&Arc<str>>) -> Result<&Member, ConsumerGroupError> {
+    pub(super) fn find(&self, id: &MemberId, instance: Option<&Arc<str>>) -> Result<&Member, DetailedGroupError> {
         if let Some(instance) = instance {
             match self.static_members.get(instance) {
                 None => {
-                    let text = format!("Instance id {instance} is unknown.");
-                    return Err(ConsumerGroupError::new(GroupError::UnknownMember, text));
+                    let message = format!("Instance id {instance} is unknown.");
+                    return Err(DetailedGroupError::new(GroupError::UnknownMember, message));
                 }
                 Some(known) if known != id => {
-                    let text = format!("Static member {id} with instance id {instance} was fenced by member {known}.");
-                    return Err(ConsumerGroupError::new(GroupError::FencedInstanceId, text));
+                    let message =
+                        format!("Static member {id} with instance id {instance} was fenced by member {known}.");
+                    return Err(DetailedGroupError::new(GroupError::FencedInstanceId, message));
                 }
                 Some(_) => {}
             }
         }
         let unknown = || format!("Member {id} is not a member of group {}.", self.id);
-        self.members.get(id).ok_or_else(|| ConsumerGroupError::new(GroupError::UnknownMember, unknown()))
+        self.members.get(id).ok_or_else(|| DetailedGroupError::new(GroupError::UnknownMember, unknown()))
     }
 
     /// Updates the subscription of a member that has confirmed `epoch`, the target assignment if necessary, and the member's current
@@ -149,7 +148,7 @@ impl ConsumerGroup {
         from: Requester<'_>,
         classic: Option<ClassicMember>,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<HeartbeatReply>, ConsumerGroupError> {
+    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
         let before = from.known.and_then(|known| known.subscription.as_ref());
         let subscription = self.subscription(request, before, classic);
         let is_new = from.known.is_none() || from.former.is_some();

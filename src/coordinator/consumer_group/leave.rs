@@ -3,9 +3,9 @@
 use super::assignment::CurrentAssignment;
 use super::draft::{Draft, hash_of};
 use super::record::{ConsumerGroupRecord, GroupMetadata, TargetMetadata, member_tombstones};
-use super::{ConsumerGroup, ConsumerGroupContext, ConsumerGroupError, HeartbeatReply, HeartbeatRequest};
+use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatReply, HeartbeatRequest};
 use crate::coordinator::completion::{GroupCompletion, GroupResult};
-use crate::coordinator::error::GroupError;
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema::Record;
 use crate::types::{MemberEpoch, MemberId};
@@ -21,7 +21,7 @@ impl ConsumerGroup {
         &self,
         request: &HeartbeatRequest,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<HeartbeatReply>, ConsumerGroupError> {
+    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
         let id = &request.member_id;
         self.find(id, request.instance.as_ref())?;
         info!(group = %self.id, member = %id, "member left the group");
@@ -32,7 +32,7 @@ impl ConsumerGroup {
     pub(super) fn leave_for_now(
         &self,
         request: &HeartbeatRequest,
-    ) -> Result<GroupResult<HeartbeatReply>, ConsumerGroupError> {
+    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
         let (id, instance) = (&request.member_id, request.instance.as_ref());
         let member = self.find(id, instance)?;
         if instance.is_none() {

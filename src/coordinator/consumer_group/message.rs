@@ -2,8 +2,7 @@
 
 use super::record::{ResolvedExpression, Subscription};
 use crate::config::{ConsumerGroupsConfig, ConsumerTimes};
-use crate::coordinator::error::GroupError;
-use crate::coordinator::shard::{Now, Unavailable};
+use crate::coordinator::shard::Now;
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId, PartitionIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,34 +73,6 @@ pub struct HeartbeatReply {
     pub interval: Duration,
     /// The partitions that the member may read; `None` if it has received them.
     pub assignment: Option<BTreeMap<TopicId, BTreeSet<PartitionIndex>>>,
-}
-
-/// Why a request to a consumer group or a share group was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub struct ConsumerGroupError {
-    /// Determines the error code.
-    pub error: GroupError,
-    /// The error message, in Kafka's words.
-    pub text: String,
-}
-
-impl ConsumerGroupError {
-    pub(in crate::coordinator) fn new(error: GroupError, text: String) -> ConsumerGroupError {
-        ConsumerGroupError { error, text }
-    }
-}
-
-impl From<GroupError> for ConsumerGroupError {
-    fn from(error: GroupError) -> ConsumerGroupError {
-        ConsumerGroupError { error, text: error.to_string() }
-    }
-}
-
-impl From<Unavailable> for ConsumerGroupError {
-    fn from(error: Unavailable) -> ConsumerGroupError {
-        GroupError::from(error).into()
-    }
 }
 
 /// The input of an operation on a consumer group.

@@ -31,7 +31,7 @@ pub(super) mod record;
 mod tests;
 
 pub use describe::{DescribedConsumer, DescribedConsumerGroup};
-pub use message::{ConsumerGroupError, HeartbeatAction, HeartbeatReply, HeartbeatRequest};
+pub use message::{HeartbeatAction, HeartbeatReply, HeartbeatRequest};
 
 pub(super) use commit::Admitted;
 pub(super) use convert::upgrade;

@@ -7,7 +7,7 @@ use super::*;
 use crate::config::{BrokerConfig, ConsumerGroupsConfig};
 use crate::coordinator::classic_group::{Claim, JoinReply, JoinRequest, Protocol};
 use crate::coordinator::completion::{GroupCompletion, GroupResult};
-use crate::coordinator::error::GroupError;
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::expressions::resolve;
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema;
@@ -79,7 +79,7 @@ impl World {
         }
     }
 
-    fn heartbeat(&mut self, request: &HeartbeatRequest) -> Result<HeartbeatReply, ConsumerGroupError> {
+    fn heartbeat(&mut self, request: &HeartbeatRequest) -> Result<HeartbeatReply, DetailedGroupError> {
         let unresolved = self.group.unresolved(request.expression.as_ref(), &self.image);
         let resolved = resolve(unresolved, &self.image, |topic| !topic.starts_with("secret"), self.now.time)?;
         let World { group, image, now, config, .. } = self;
@@ -96,7 +96,7 @@ impl World {
     }
 
     /// A member joins with the classic protocol.
-    fn join_classic(&mut self, member: &str, topic: &str) -> Result<JoinReply, ConsumerGroupError> {
+    fn join_classic(&mut self, member: &str, topic: &str) -> Result<JoinReply, DetailedGroupError> {
         let mut metadata = vec![0, 0, 0, 0, 0, 1, 0, topic.len() as u8];
         metadata.extend_from_slice(topic.as_bytes());
         metadata.extend_from_slice(&(-1_i32).to_be_bytes());

@@ -7,9 +7,9 @@ use crate::coordinator::classic_group::{
 };
 use crate::coordinator::completion::GroupResult;
 use crate::coordinator::consumer_group::{
-    self, ConsumerGroup, ConsumerGroupContext, ConsumerGroupError, HeartbeatAction, HeartbeatReply, HeartbeatRequest,
+    self, ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatReply, HeartbeatRequest,
 };
-use crate::coordinator::error::GroupError;
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::Group;
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema::Record;
@@ -29,8 +29,8 @@ impl Groups {
         request: &HeartbeatRequest,
         consumer_cx: &ConsumerGroupContext<'_>,
         cx: &mut ClassicGroupContext<'_>,
-    ) -> Result<GroupResult<HeartbeatReply>, ConsumerGroupError> {
-        let not_found = |text| ConsumerGroupError::new(GroupError::UnknownGroup, text);
+    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
+        let not_found = |message| DetailedGroupError::new(GroupError::UnknownGroup, message);
         let (mut records, mut new) = (Vec::new(), ConsumerGroup::new(id.clone()));
         let group = match self.groups.get(id).map(|entry| &entry.group) {
             Some(Group::Consumer(group)) => group,
@@ -77,7 +77,7 @@ impl Groups {
         id: &GroupId,
         request: &JoinRequest,
         consumer_cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<JoinReply>, ConsumerGroupError> {
+    ) -> Result<GroupResult<JoinReply>, DetailedGroupError> {
         self.consumer_group(id).ok_or(GroupError::UnknownMember)?.join_classic(request, consumer_cx)
     }
 
@@ -90,7 +90,7 @@ impl Groups {
         id: &GroupId,
         leavers: &[LeavingMember],
         consumer_cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<Outcomes>, ConsumerGroupError> {
+    ) -> Result<GroupResult<Outcomes>, DetailedGroupError> {
         let group = self.consumer_group(id).ok_or(GroupError::UnknownMember)?;
         let found = group.find_leavers(leavers);
         let mut removed: Vec<MemberId> = found.iter().flatten().cloned().collect();

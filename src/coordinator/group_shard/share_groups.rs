@@ -1,8 +1,8 @@
 //! The share groups of a shard.
 
 use super::Groups;
-use crate::coordinator::consumer_group::{ConsumerGroupError, HeartbeatReply};
-use crate::coordinator::error::GroupError;
+use crate::coordinator::consumer_group::HeartbeatReply;
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::Group;
 use crate::coordinator::schema::Record;
 use crate::coordinator::shard::Now;
@@ -26,11 +26,11 @@ impl Groups {
     ///
     /// # Errors
     /// It is a group of another kind.
-    pub(in crate::coordinator) fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, ConsumerGroupError> {
+    pub(in crate::coordinator) fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, DetailedGroupError> {
         match self.groups.get(id).map(|entry| &entry.group) {
             Some(Group::Share(group)) => Ok(Some(group)),
             Some(Group::Classic(_) | Group::Consumer(_)) => {
-                Err(ConsumerGroupError::new(GroupError::UnknownGroup, format!("Group {id} is not a share group.")))
+                Err(DetailedGroupError::new(GroupError::UnknownGroup, format!("Group {id} is not a share group.")))
             }
             None => Ok(None),
         }
@@ -40,8 +40,8 @@ impl Groups {
     ///
     /// # Errors
     /// There is no group with it, or one of another kind.
-    pub(in crate::coordinator) fn existing_share_group(&self, id: &GroupId) -> Result<&ShareGroup, ConsumerGroupError> {
-        let missing = || ConsumerGroupError::new(GroupError::UnknownGroup, format!("Group {id} not found."));
+    pub(in crate::coordinator) fn existing_share_group(&self, id: &GroupId) -> Result<&ShareGroup, DetailedGroupError> {
+        let missing = || DetailedGroupError::new(GroupError::UnknownGroup, format!("Group {id} not found."));
         self.share_group(id)?.ok_or_else(missing)
     }
 
@@ -61,13 +61,13 @@ impl Groups {
         id: &GroupId,
         request: &ShareHeartbeat,
         cx: &ShareGroupContext<'_>,
-    ) -> Result<(Vec<Record>, HeartbeatReply), ConsumerGroupError> {
+    ) -> Result<(Vec<Record>, HeartbeatReply), DetailedGroupError> {
         let (records, reply) = match (self.share_group(id)?, request.epoch) {
             (Some(group), _) => group.heartbeat(request, cx)?,
             (None, MemberEpoch::FIRST) => ShareGroup::new(id.clone()).heartbeat(request, cx)?,
             (None, MemberEpoch::LEFT) => self.existing_share_group(id)?.heartbeat(request, cx)?,
             (None, _) => {
-                return Err(ConsumerGroupError::new(GroupError::UnknownGroup, format!("Share group {id} not found.")));
+                return Err(DetailedGroupError::new(GroupError::UnknownGroup, format!("Share group {id} not found.")));
             }
         };
         Ok((Record::of_share_group(id, records), reply))

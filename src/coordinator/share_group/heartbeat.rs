@@ -7,8 +7,8 @@ use super::record::{ShareAssignment, ShareGroupRecord, ShareSubscription};
 use super::{ShareGroup, ShareGroupContext, ShareMember, assignor};
 use crate::coordinator::consumer_group::assignor::Partitions;
 use crate::coordinator::consumer_group::record::{GroupMetadata, TargetMetadata};
-use crate::coordinator::consumer_group::{ConsumerGroupError, HeartbeatReply, hash_of};
-use crate::coordinator::error::GroupError;
+use crate::coordinator::consumer_group::{HeartbeatReply, hash_of};
+use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::types::{MemberEpoch, MemberId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +42,7 @@ impl ShareGroup {
         &self,
         request: &ShareHeartbeat,
         cx: &ShareGroupContext<'_>,
-    ) -> Result<(Vec<ShareGroupRecord>, HeartbeatReply), ConsumerGroupError> {
+    ) -> Result<(Vec<ShareGroupRecord>, HeartbeatReply), DetailedGroupError> {
         let id = &request.member_id;
         let member = self.admit(request, cx)?;
         let reply = |epoch, interval, assignment| HeartbeatReply { member_id: id.clone(), epoch, interval, assignment };
@@ -89,16 +89,16 @@ impl ShareGroup {
         &self,
         request: &ShareHeartbeat,
         cx: &ShareGroupContext<'_>,
-    ) -> Result<Option<&ShareMember>, ConsumerGroupError> {
-        let refuse = |error, text| Err(ConsumerGroupError::new(error, text));
+    ) -> Result<Option<&ShareMember>, DetailedGroupError> {
+        let refuse = |error, message| Err(DetailedGroupError::new(error, message));
         let (id, given) = (&request.member_id, request.epoch);
         let Some(member) = self.members.get(id) else {
             if given != MemberEpoch::FIRST {
                 return refuse(GroupError::UnknownMember, format!("Member {id} is not a member of group {}.", self.id));
             }
             if self.members.len() >= cx.size_max as usize {
-                let text = format!("The share group has reached its maximum capacity of {} members.", cx.size_max);
-                return refuse(GroupError::MaxSizeReached, text);
+                let message = format!("The share group has reached its maximum capacity of {} members.", cx.size_max);
+                return refuse(GroupError::MaxSizeReached, message);
             }
             return Ok(None);
         };
@@ -110,11 +110,11 @@ impl ShareGroup {
             true => ("greater", String::new()),
             false => ("smaller", format!(", and it does not match the previous member epoch ({previous})")),
         };
-        let text = format!(
+        let message = format!(
             "The share group member has a {relation} member epoch ({given}) than the one known by the group coordinator \
              ({epoch}){detail}. The member must abandon all its partitions and rejoin."
         );
-        refuse(GroupError::FencedMemberEpoch, text)
+        refuse(GroupError::FencedMemberEpoch, message)
     }
 
     /// The records that remove members and give their partitions to the others.

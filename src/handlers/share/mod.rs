@@ -16,7 +16,7 @@ pub(super) use dead_letter_topic::check_dead_letter_topic;
 
 use super::Services;
 use super::errors::{ApiError, TOPIC_AUTHORIZATION_FAILED, group_error, unavailable};
-use crate::coordinator::ConsumerGroupError;
+use crate::coordinator::DetailedGroupError;
 use crate::coordinator::share_state::StateError;
 use crate::metadata::SHARE_VERSION;
 use crate::wire::ErrorCode;
@@ -51,8 +51,8 @@ fn standard(code: ErrorCode) -> Refusal {
     (code, Some(message.into()))
 }
 
-fn group_refusal(ConsumerGroupError { error, text }: ConsumerGroupError) -> Refusal {
-    (group_error(error), Some(text))
+fn group_refusal(DetailedGroupError { error, message }: DetailedGroupError) -> Refusal {
+    (group_error(error), Some(message))
 }
 
 fn state_error(error: StateError) -> ErrorCode {

@@ -45,7 +45,7 @@ impl Client {
         HeartbeatRequest { instance: self.instance.clone(), ..request }
     }
 
-    fn handle(&mut self, answer: Result<HeartbeatReply, ConsumerGroupError>) {
+    fn handle(&mut self, answer: Result<HeartbeatReply, DetailedGroupError>) {
         match answer {
             Ok(reply) => {
                 (self.is_in, self.epoch) = (true, reply.epoch.0);
