@@ -3,9 +3,10 @@
 //! Invariant: regular expressions are resolved without a lock, before the heartbeat that needs them.
 
 use super::classic_group::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
-use super::consumer_group::{ConsumerGroupContext, DescribedConsumerGroup, HeartbeatReply, HeartbeatRequest};
+use super::consumer_group::{ConsumerGroupContext, DescribedConsumerGroup, HeartbeatRequest};
 use super::expressions::resolve;
 use super::group_shard::Groups;
+use super::modern_group::HeartbeatReply;
 use super::{DetailedGroupError, GroupCoordinator, GroupError};
 use crate::types::{GroupId, MemberEpoch, MemberId};
 use tracing::info;

@@ -31,6 +31,7 @@ mod grace;
 mod group;
 mod group_shard;
 mod journal;
+mod modern_group;
 mod offset_requests;
 mod offsets;
 mod pending;

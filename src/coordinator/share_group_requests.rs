@@ -5,10 +5,9 @@
 //!   members already read;
 //! * a member that joins gets its partitions in the first response: their states are initialized while it waits.
 
-use super::consumer_group::HeartbeatReply;
-use super::consumer_group::assignor::Partitions;
 use super::group_shard::Groups;
 use super::journal::Writer;
+use super::modern_group::{HeartbeatReply, Partitions};
 use super::result::CoordinatorResult;
 use super::runtime::Done;
 use super::schema::Record;

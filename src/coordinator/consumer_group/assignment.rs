@@ -15,7 +15,7 @@
 //!
 //! Source: `CurrentAssignmentBuilder`, `ConsumerGroupMember`.
 
-use super::assignor::Partitions;
+use crate::coordinator::modern_group::Partitions;
 use crate::types::{MemberEpoch, PartitionIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,8 +68,13 @@ pub(in crate::coordinator) struct CurrentAssignment {
 
 impl Default for CurrentAssignment {
     fn default() -> CurrentAssignment {
-        let (epoch, state) = (MemberEpoch::FIRST, MemberState::default());
-        CurrentAssignment { epoch, previous: epoch, state, assigned: Assigned::new(), revoking: Assigned::new() }
+        CurrentAssignment {
+            epoch: MemberEpoch::FIRST,
+            previous: MemberEpoch::FIRST,
+            state: MemberState::default(),
+            assigned: Assigned::new(),
+            revoking: Assigned::new(),
+        }
     }
 }
 
@@ -128,10 +133,8 @@ impl CurrentAssignment {
         if is_revoking && !to.has_new_topics {
             return self.clone();
         }
-        let (mut assigned, mut revoking) = (Assigned::new(), Assigned::new());
-        if is_revoking {
-            revoking = self.revoking.clone();
-        }
+        let mut assigned = Assigned::new();
+        let mut revoking = if is_revoking { self.revoking.clone() } else { Assigned::new() };
         for (topic, partitions) in &self.assigned {
             let target = to.target.get(topic);
             for (index, since) in partitions {

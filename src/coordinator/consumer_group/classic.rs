@@ -6,8 +6,7 @@
 //! Source: `GroupMetadataManager`, `classicGroupJoinToConsumerGroup` and the methods after it.
 
 use super::assignment::MemberState;
-use super::assignor::Partitions;
-use super::member::Member;
+use super::member::ConsumerMember;
 use super::record::ClassicMember;
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
 use crate::coordinator::classic_group::{
@@ -16,6 +15,7 @@ use crate::coordinator::classic_group::{
 use crate::coordinator::completion::GroupResult;
 use crate::coordinator::consumer_protocol::{assignment, read_subscription};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
+use crate::coordinator::modern_group::Partitions;
 use crate::coordinator::result::CoordinatorResult;
 use crate::metadata::ClusterImage;
 use crate::types::{Generation, MemberEpoch, MemberId, PartitionIndex};
@@ -84,13 +84,13 @@ impl ConsumerGroup {
 
     /// Whether a client has a protocol in common with all classic members.
     fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
-        let classic = self.members.values().filter_map(Member::classic);
+        let classic = self.members.values().filter_map(ConsumerMember::classic);
         let is_common = |name: &str| classic.clone().all(|classic| classic.metadata_of(name).is_some());
         protocol_type == CONSUMERS && protocols.iter().any(|protocol| is_common(&protocol.name))
     }
 
     /// The classic member that sends a request, if it is in its current epoch.
-    fn find_classic(&self, claim: &Claim) -> Result<(&Member, &ClassicMember), GroupError> {
+    fn find_classic(&self, claim: &Claim) -> Result<(&ConsumerMember, &ClassicMember), GroupError> {
         let member = self.find(&claim.member_id, claim.instance_id.as_ref()).map_err(|detailed| detailed.error)?;
         let classic = member.classic().ok_or(GroupError::UnknownMember)?;
         if claim.generation.0 != member.current.epoch.0 {
@@ -115,13 +115,17 @@ impl ConsumerGroup {
         if differs(&request.protocol_type, CONSUMERS) || differs(&request.protocol, &protocol.name) {
             return Err(GroupError::InconsistentProtocol);
         }
-        let (protocol_type, protocol_name) = (Some(CONSUMERS.into()), Some(protocol.name.clone()));
         let assignment = self.classic_assignment(member, &protocol.metadata, image);
-        Ok(SyncReply { error: None, protocol_type, protocol: protocol_name, assignment })
+        Ok(SyncReply {
+            error: None,
+            protocol_type: Some(CONSUMERS.into()),
+            protocol: Some(protocol.name.clone()),
+            assignment,
+        })
     }
 
     /// The current assignment of a member in the format of classic consumers.
-    pub(super) fn classic_assignment(&self, member: &Member, metadata: &[u8], image: &ClusterImage) -> Bytes {
+    pub(super) fn classic_assignment(&self, member: &ConsumerMember, metadata: &[u8], image: &ClusterImage) -> Bytes {
         let partitions = member.current.assigned.iter();
         let named = partitions.filter_map(|(topic, partitions)| {
             let partitions = partitions.keys().map(|index| index.0).collect();
@@ -140,7 +144,7 @@ impl ConsumerGroup {
         cx: &ConsumerGroupContext<'_>,
     ) -> Result<(), GroupError> {
         let (member, classic) = self.find_classic(claim)?;
-        let is_free = |topic, index| !self.readers.contains_key(&(topic, index));
+        let is_free = |topic, index| !self.variant.readers.contains_key(&(topic, index));
         let must_join = match member.current.state {
             _ if member.current.epoch < self.target.epoch || self.may_assign(cx) => true,
             MemberState::Stable => false,
@@ -168,7 +172,7 @@ impl ConsumerGroup {
         let find = |leaver: &LeavingMember| {
             let known = leaver.instance_id.as_ref().filter(|_| !leaver.member_id.is_some());
             let id = match known {
-                Some(instance) => self.static_members.get(instance).ok_or(GroupError::UnknownMember)?,
+                Some(instance) => self.variant.static_members.get(instance).ok_or(GroupError::UnknownMember)?,
                 None => &leaver.member_id,
             };
             let member = self.find(id, leaver.instance_id.as_ref()).map_err(|detailed| detailed.error)?;

@@ -36,7 +36,7 @@ impl Admitted<'_> {
         match self {
             Admitted::All => Ok(()),
             Admitted::Member { group, id, error } => {
-                let reader = topic.and_then(|topic| group.readers.get(&(topic, index)));
+                let reader = topic.and_then(|topic| group.variant.readers.get(&(topic, index)));
                 let has_other_reader = reader.is_some_and(|reader| reader != *id);
                 if has_other_reader && moves_backwards() { Err(*error) } else { Ok(()) }
             }
@@ -87,11 +87,12 @@ impl ConsumerGroup {
             return Ok(());
         }
         let member = self.members.get(id).ok_or(GroupError::UnknownMember)?;
-        let is_classic = member.classic().is_some();
-        match () {
-            () if epoch == member.current.epoch => Ok(()),
-            () if is_classic => Err(GroupError::IllegalGeneration),
-            () => Err(GroupError::StaleMemberEpoch),
+        if epoch == member.current.epoch {
+            Ok(())
+        } else if member.classic().is_some() {
+            Err(GroupError::IllegalGeneration)
+        } else {
+            Err(GroupError::StaleMemberEpoch)
         }
     }
 }

@@ -8,16 +8,13 @@
 //! Source: `ConsumerGroup.fromClassicGroup`, `ClassicGroup.fromConsumerGroup`.
 
 use super::assignment::{Assigned, CurrentAssignment, MemberState};
-use super::assignor::Partitions;
-use super::member::Member;
-use super::record::{
-    ClassicMember, ConsumerGroupRecord, GroupMetadata, SubscribedTopics, Subscription, TargetMetadata,
-    member_tombstones,
-};
+use super::member::ConsumerMember;
+use super::record::{ClassicMember, ConsumerGroupRecord, SubscribedTopics, Subscription, member_tombstones};
 use super::{ConsumerGroup, ConsumerGroupContext};
 use crate::coordinator::classic_group::{CONSUMERS, ClassicGroup};
 use crate::coordinator::consumer_protocol::{PartitionsByName, read_assignment, read_subscription};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
+use crate::coordinator::modern_group::{GroupMetadata, Partitions, TargetMetadata};
 use crate::coordinator::schema::{Record, StoredGroup, StoredMember};
 use crate::metadata::ClusterImage;
 use crate::types::{Generation, GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
@@ -42,8 +39,7 @@ pub(in crate::coordinator) fn upgrade(
         Err(DetailedGroupError::new(GroupError::UnknownGroup, message))
     };
     if !cx.config.migration.allows_upgrade() || from.protocol_type() != Some(CONSUMERS) {
-        let message = format!("Group {id} is not a consumer group.");
-        return Err(DetailedGroupError::new(GroupError::UnknownGroup, message));
+        return Err(ConsumerGroup::other_kind_error(id));
     }
     if from.member_count() > cx.config.size_max as usize {
         return refused("it has too many members");
@@ -54,7 +50,8 @@ pub(in crate::coordinator) fn upgrade(
         ConsumerGroupRecord::TargetEpoch(Some(TargetMetadata { epoch, made_at: TimestampMs(0) })),
     ];
     let is_known = from.protocol().is_some_and(|name| KNOWN_ASSIGNORS.contains(&name));
-    let (mut members, mut taken) = (Vec::new(), BTreeSet::new());
+    let mut members = Vec::new();
+    let mut taken = BTreeSet::new();
     for (member, protocols) in from.members_to_upgrade() {
         let subscription = read_subscription(&member.subscription);
         let assignment = read_assignment(&member.assignment);
@@ -129,8 +126,9 @@ impl ConsumerGroup {
             left.iter().filter_map(|(_, member)| member.classic()).all(|classic| classic.metadata_of(name).is_some())
         };
         let protocol = first.protocols.iter().map(|protocol| &protocol.name).find(|name| is_common(name))?.clone();
-        let stored = |(id, member): &(&MemberId, &Member)| {
-            let (subscription, classic) = (member.subscription.as_ref()?, member.classic()?);
+        let stored = |(id, member): &(&MemberId, &ConsumerMember)| {
+            let subscription = member.subscription.as_ref()?;
+            let classic = member.classic()?;
             let metadata = classic.metadata_of(&protocol)?.clone();
             Some(StoredMember {
                 id: (*id).clone(),

@@ -1,11 +1,11 @@
 //! Descriptions of consumer groups for ConsumerGroupDescribe and DescribeGroups.
 
 use super::ConsumerGroup;
-use super::assignor::Partitions;
 use super::draft::Draft;
-use super::member::Member;
+use super::member::ConsumerMember;
 use super::record::Subscription;
 use crate::coordinator::classic_group::DescribedMember;
+use crate::coordinator::modern_group::Partitions;
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId};
 use bytes::Bytes;
@@ -57,12 +57,15 @@ pub struct DescribedConsumer {
 impl ConsumerGroup {
     /// Kafka's name of the group's state.
     pub(in crate::coordinator) fn state(&self) -> &'static str {
-        let is_reconciled = |member: &Member| member.current.is_reconciled(self.target.epoch);
-        match () {
-            () if self.members.is_empty() => "Empty",
-            () if self.epoch > self.target.epoch => "Assigning",
-            () if !self.members.values().all(is_reconciled) => "Reconciling",
-            () => "Stable",
+        let is_reconciled = |member: &ConsumerMember| member.current.is_reconciled(self.target.epoch);
+        if self.members.is_empty() {
+            "Empty"
+        } else if self.epoch > self.target.epoch {
+            "Assigning"
+        } else if self.members.values().all(is_reconciled) {
+            "Stable"
+        } else {
+            "Reconciling"
         }
     }
 
@@ -73,7 +76,7 @@ impl ConsumerGroup {
 
     /// The members as DescribeGroups shows them.
     pub(in crate::coordinator) fn described_members(&self, image: &ClusterImage) -> Vec<DescribedMember> {
-        let describe = |(id, member): (&MemberId, &Member)| {
+        let describe = |(id, member): (&MemberId, &ConsumerMember)| {
             let subscription = member.subscription.as_ref()?;
             Some(DescribedMember {
                 id: id.clone(),
@@ -89,7 +92,7 @@ impl ConsumerGroup {
 
     /// Describes the group. `assignors` are those of the settings.
     pub(in crate::coordinator) fn describe(&self, assignors: &[String]) -> DescribedConsumerGroup {
-        let member = |(id, member): (&MemberId, &Member)| describe(id, member, member.subscription.as_deref()?);
+        let member = |(id, member): (&MemberId, &ConsumerMember)| describe(id, member, member.subscription.as_deref()?);
         DescribedConsumerGroup {
             state: self.state(),
             epoch: self.epoch,
@@ -100,7 +103,7 @@ impl ConsumerGroup {
     }
 }
 
-fn describe(id: &MemberId, member: &Member, subscription: &Subscription) -> Option<DescribedConsumer> {
+fn describe(id: &MemberId, member: &ConsumerMember, subscription: &Subscription) -> Option<DescribedConsumer> {
     Some(DescribedConsumer {
         id: id.clone(),
         instance: subscription.instance.clone(),

@@ -3,14 +3,13 @@
 //! Source: `TargetAssignmentBuilder`, `ModernGroup.computeSubscribedTopicNames`.
 
 use super::ConsumerGroup;
-use super::assignor::{Assignor, Partitions, Subscriber};
+use super::assignor::{Assignor, Subscriber};
 use super::message::ConsumerGroupContext;
-use super::record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription, TargetMetadata};
+use super::record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription};
+use crate::coordinator::modern_group::{Partitions, TargetMetadata};
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId, TopicId};
-use siphasher::sip::SipHasher13;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::hash::Hasher;
 use std::sync::Arc;
 
 /// A member that is new or has changed.
@@ -50,20 +49,24 @@ impl<'a> Draft<'a> {
         let is_left = |(subscribed, count): &(&SubscribedTopics, &usize)| {
             removed.get(subscribed).is_none_or(|removed| removed < count)
         };
-        let left = self.group.subscribed.iter().filter(is_left).map(|(subscribed, _)| subscribed);
+        let left = self.group.variant.subscribed.iter().filter(is_left).map(|(subscribed, _)| subscribed);
         left.chain(self.changed.map(|changed| &changed.subscription.subscribed)).collect()
     }
 
     /// The names of the topics that match a regular expression.
-    fn matches_of(&self, expression: &Arc<str>) -> Option<&'a BTreeSet<Arc<str>>> {
+    fn matching_topics(&self, expression: &Arc<str>) -> Option<&'a BTreeSet<Arc<str>>> {
         let new = self.resolved.iter().find(|(known, _)| known == expression);
-        let resolved = new.map(|(_, resolved)| resolved).or_else(|| self.group.expressions.get(expression));
+        let resolved = new.map(|(_, resolved)| resolved).or_else(|| self.group.variant.expressions.get(expression));
         resolved.map(|resolved| &resolved.topics)
     }
 
     /// The existing topics of a subscription, with their numbers of partitions.
-    pub(super) fn topics_of(&self, subscribed: &'a SubscribedTopics, image: &ClusterImage) -> BTreeMap<TopicId, i32> {
-        let matched = subscribed.expression.as_ref().and_then(|expression| self.matches_of(expression));
+    pub(super) fn subscribed_topics(
+        &self,
+        subscribed: &'a SubscribedTopics,
+        image: &ClusterImage,
+    ) -> BTreeMap<TopicId, i32> {
+        let matched = subscribed.expression.as_ref().and_then(|expression| self.matching_topics(expression));
         let names = subscribed.topics.iter().chain(matched.into_iter().flatten());
         let found = names.filter_map(|name| image.topic(name));
         found.map(|topic| (topic.id, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))).collect()
@@ -71,20 +74,19 @@ impl<'a> Draft<'a> {
 
     /// The existing topics of all subscriptions, with their numbers of partitions.
     pub(super) fn topics(&self, image: &ClusterImage) -> BTreeMap<TopicId, i32> {
-        self.subscribed().into_iter().flat_map(|subscribed| self.topics_of(subscribed, image)).collect()
+        self.subscribed().into_iter().flat_map(|subscribed| self.subscribed_topics(subscribed, image)).collect()
     }
 
     /// Tombstones for the regular expressions that members no longer use.
-    pub(super) fn unused_expressions(&self) -> impl Iterator<Item = ConsumerGroupRecord> {
-        let used: BTreeSet<&Arc<str>> = match self.group.expressions.is_empty() {
-            true => BTreeSet::new(),
-            false => self.subscribed().into_iter().filter_map(|subscribed| subscribed.expression.as_ref()).collect(),
-        };
-        let unused = self.group.expressions.keys().filter(move |expression| !used.contains(expression));
-        unused
-            .map(|expression| ConsumerGroupRecord::Expression(expression.clone(), None))
-            .collect::<Vec<_>>()
-            .into_iter()
+    pub(super) fn unused_expressions(&self) -> Vec<ConsumerGroupRecord> {
+        let expressions = &self.group.variant.expressions;
+        if expressions.is_empty() {
+            return Vec::new();
+        }
+        let used: BTreeSet<&Arc<str>> =
+            self.subscribed().into_iter().filter_map(|subscribed| subscribed.expression.as_ref()).collect();
+        let unused = expressions.keys().filter(|expression| !used.contains(expression));
+        unused.map(|expression| ConsumerGroupRecord::Expression(expression.clone(), None)).collect()
     }
 
     /// The assignor that most members prefer. In a tie, the order of the setting decides.
@@ -119,7 +121,7 @@ impl<'a> Draft<'a> {
         // Members with equal subscriptions share one set, which the assignors exploit.
         let mut sets: BTreeMap<&SubscribedTopics, Arc<BTreeSet<TopicId>>> = BTreeMap::new();
         for subscribed in self.subscribed() {
-            let topics = || Arc::new(self.topics_of(subscribed, cx.image).into_keys().collect());
+            let topics = || Arc::new(self.subscribed_topics(subscribed, cx.image).into_keys().collect());
             sets.entry(subscribed).or_insert_with(topics);
         }
         let subscriber = |Changed { id, subscription, target }: Changed<'_>| {
@@ -130,7 +132,8 @@ impl<'a> Draft<'a> {
         let subscribers: BTreeMap<MemberId, Subscriber> = self.members().map(subscriber).collect();
         let counts: HashMap<TopicId, i32> = topics.iter().map(|(id, count)| (*id, *count)).collect();
         let mut assignment = self.assignor(&cx.config.assignors).assign(&subscribers, &counts);
-        let (mut records, mut own) = (Vec::new(), Arc::default());
+        let mut records = Vec::new();
+        let mut own = Arc::default();
         for Changed { id, target: before, .. } in self.members() {
             let target = Arc::new(assignment.remove(id).unwrap_or_default());
             if self.changed.is_some_and(|changed| changed.id == id) {
@@ -143,17 +146,4 @@ impl<'a> Draft<'a> {
         records.push(ConsumerGroupRecord::TargetEpoch(Some(TargetMetadata { epoch, made_at: cx.now.time })));
         (records, own)
     }
-}
-
-/// A hash of topics and their numbers of partitions; 0 if there are none.
-pub(in crate::coordinator) fn hash_of(topics: &BTreeMap<TopicId, i32>) -> i64 {
-    if topics.is_empty() {
-        return 0;
-    }
-    let mut hasher = SipHasher13::new();
-    for (id, count) in topics {
-        hasher.write(id.0.as_bytes());
-        hasher.write(&count.to_be_bytes());
-    }
-    hasher.finish().cast_signed()
 }

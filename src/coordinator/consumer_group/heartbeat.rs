@@ -6,16 +6,15 @@
 //! Source: `GroupMetadataManager.consumerGroupHeartbeat`.
 
 use super::assignment::{CurrentAssignment, MemberState, Reconciliation};
-use super::assignor::Partitions;
-use super::draft::{Changed, Draft, hash_of};
-use super::member::{AssignmentAck, Member};
+use super::draft::{Changed, Draft};
+use super::member::{AssignmentAck, ConsumerMember};
 use super::record::{
-    ClassicMember, ConsumerGroupRecord, GroupMetadata, ResolvedExpression, SubscribedTopics, Subscription,
-    member_tombstones,
+    ClassicMember, ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription, member_tombstones,
 };
-use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatReply, HeartbeatRequest};
+use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
 use crate::coordinator::completion::{GroupCompletion, GroupResult};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
+use crate::coordinator::modern_group::{GroupMetadata, HeartbeatReply, Partitions, hash_topics};
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema::Record;
 use crate::types::{MemberEpoch, MemberId, TopicId};
@@ -34,7 +33,7 @@ pub(super) struct Requester<'a> {
     /// The previous id of a static member that has returned with a new one.
     pub(super) former: Option<&'a MemberId>,
     /// The state of the member; `None` if it is new.
-    pub(super) known: Option<&'a Member>,
+    pub(super) known: Option<&'a ConsumerMember>,
 }
 
 impl ConsumerGroup {
@@ -65,11 +64,12 @@ impl ConsumerGroup {
         classic: Option<&ClassicMember>,
         cx: &ConsumerGroupContext<'_>,
     ) -> Result<Requester<'_>, DetailedGroupError> {
-        let id = match request.member_id.is_some() {
-            true => request.member_id.clone(),
-            false => MemberId::from(Uuid::new_v4().to_string().as_str()),
+        let id = if request.member_id.is_some() {
+            request.member_id.clone()
+        } else {
+            MemberId::from(Uuid::new_v4().to_string().as_str())
         };
-        let known = request.instance.as_ref().and_then(|instance| self.static_members.get(instance));
+        let known = request.instance.as_ref().and_then(|instance| self.variant.static_members.get(instance));
         let former = known.filter(|known| **known != id);
         if let Some((former, known)) = former.and_then(|former| self.members.get_key_value(former)) {
             let is_classic = classic.is_some() || known.classic().is_some();
@@ -84,12 +84,7 @@ impl ConsumerGroup {
             info!(group = %self.id, member = %id, previous_member = %former, "static member returned");
             return Ok(Requester { id, former: Some(former), known: Some(known) });
         }
-        let known = self.members.get(&id);
-        let size_max = cx.config.size_max;
-        if known.is_none() && self.members.len() >= size_max as usize {
-            let message = format!("The consumer group has reached its maximum capacity of {size_max} members.");
-            return Err(DetailedGroupError::new(GroupError::MaxSizeReached, message));
-        }
+        let known = self.admit_member(&id, cx.config.size_max)?;
         Ok(Requester { id, former: None, known })
     }
 
@@ -99,30 +94,23 @@ impl ConsumerGroup {
         epoch: MemberEpoch,
     ) -> Result<Requester<'_>, DetailedGroupError> {
         let member = self.find(&request.member_id, request.instance.as_ref())?;
-        let (current, owned) = (&member.current, request.owned.as_ref());
-        let fenced = |order: &str| {
-            let message = format!(
-                "The consumer group member has a {order} member epoch ({epoch}) than the one known by the group \
-                 coordinator ({}). The member must abandon all its partitions and rejoin.",
-                current.epoch
-            );
-            Err(DetailedGroupError::new(GroupError::FencedMemberEpoch, message))
-        };
-        if epoch > current.epoch {
-            return fenced("greater");
-        }
+        let current = &member.current;
         // The response with the current epoch may have been lost.
-        let is_previous = epoch == current.previous && owned.is_none_or(|owned| current.holds(owned));
-        if epoch < current.epoch && !is_previous {
-            return fenced("smaller");
+        let is_previous = epoch == current.previous && request.owned.as_ref().is_none_or(|owned| current.holds(owned));
+        if epoch > current.epoch || (epoch < current.epoch && !is_previous) {
+            return Err(Self::fenced_epoch_error(epoch, current.epoch, ""));
         }
         Ok(Requester { id: request.member_id.clone(), former: None, known: Some(member) })
     }
 
     /// The member with this id and, if it is static, this instance id.
-    pub(super) fn find(&self, id: &MemberId, instance: Option<&Arc<str>>) -> Result<&Member, DetailedGroupError> {
+    pub(super) fn find(
+        &self,
+        id: &MemberId,
+        instance: Option<&Arc<str>>,
+    ) -> Result<&ConsumerMember, DetailedGroupError> {
         if let Some(instance) = instance {
-            match self.static_members.get(instance) {
+            match self.variant.static_members.get(instance) {
                 None => {
                     let message = format!("Instance id {instance} is unknown.");
                     return Err(DetailedGroupError::new(GroupError::UnknownMember, message));
@@ -135,8 +123,7 @@ impl ConsumerGroup {
                 Some(_) => {}
             }
         }
-        let unknown = || format!("Member {id} is not a member of group {}.", self.id);
-        self.members.get(id).ok_or_else(|| DetailedGroupError::new(GroupError::UnknownMember, unknown()))
+        self.find_member(id)
     }
 
     /// Updates the subscription of a member that has confirmed `epoch`, the target assignment if necessary, and the member's current
@@ -176,8 +163,8 @@ impl ConsumerGroup {
         let current = match before {
             // A returning member keeps its partitions, but has not confirmed any epoch.
             Some(current) if from.former.is_some() => {
-                let (epoch, previous) = (MemberEpoch::FIRST, MemberEpoch::FIRST);
-                Cow::Owned(CurrentAssignment { epoch, previous, ..current.clone() })
+                let epoch = MemberEpoch::FIRST;
+                Cow::Owned(CurrentAssignment { epoch, previous: epoch, ..current.clone() })
             }
             Some(current) => Cow::Borrowed(current),
             None => Cow::Owned(CurrentAssignment::default()),
@@ -185,13 +172,14 @@ impl ConsumerGroup {
         let next = if current.is_reconciled(target_epoch) && !has_new_topics {
             current
         } else {
-            let topics = draft.topics_of(&subscription.subscribed, cx.image);
+            let topics = draft.subscribed_topics(&subscription.subscribed, cx.image);
             let target = subscribed_part(&target, &topics);
-            let (owned, joins) = (request.owned.as_ref(), request.action == HeartbeatAction::Join);
+            let owned = request.owned.as_ref();
+            let joins = request.action == HeartbeatAction::Join;
             let to =
                 Reconciliation { epoch: target_epoch, target: &target, owned, confirmed: epoch, has_new_topics, joins };
             let is_free = |topic, index| {
-                let reader = self.readers.get(&(topic, index));
+                let reader = self.variant.readers.get(&(topic, index));
                 reader.is_none_or(|reader| *reader == from.id || Some(reader) == from.former)
             };
             Cow::Owned(current.reconcile(&to, is_free))
@@ -241,7 +229,8 @@ impl ConsumerGroup {
         let topics = topics.or_else(|| Some(before?.subscribed.topics.clone())).unwrap_or_default();
         let subscribed = SubscribedTopics { topics, expression };
         // Members with equal subscriptions share them.
-        let subscribed = self.subscribed.get_key_value(&subscribed).map_or(subscribed, |(known, _)| known.clone());
+        let subscribed =
+            self.variant.subscribed.get_key_value(&subscribed).map_or(subscribed, |(known, _)| known.clone());
         let or_before = |new: &Option<Arc<str>>, old: fn(&Subscription) -> &Option<Arc<str>>| {
             new.clone().or_else(|| old(before?).clone())
         };
@@ -273,14 +262,15 @@ impl ConsumerGroup {
         cx: &ConsumerGroupContext<'_>,
         records: &mut Vec<ConsumerGroupRecord>,
     ) -> (MemberEpoch, Arc<Partitions>) {
-        let (mut epoch, mut topics) = (self.epoch, None);
+        let mut epoch = self.epoch;
+        let mut topics = None;
         let matches_others = |(expression, resolved): &&(Arc<str>, ResolvedExpression)| {
-            self.expressions.get(expression).is_none_or(|known| known.topics != resolved.topics)
+            self.variant.expressions.get(expression).is_none_or(|known| known.topics != resolved.topics)
         };
         let expressions: Vec<_> = cx.resolved.iter().filter(matches_others).collect();
-        if has_new_topics || !expressions.is_empty() || self.seen_metadata < Some(cx.image.position.offset) {
+        if has_new_topics || !expressions.is_empty() || self.variant.seen_metadata < Some(cx.image.position.offset) {
             let found = draft.topics(cx.image);
-            let topics_hash = hash_of(&found);
+            let topics_hash = hash_topics(&found);
             if has_new_topics
                 || !expressions.is_empty()
                 || topics_hash != self.topics_hash
@@ -342,7 +332,7 @@ impl ConsumerGroup {
 fn ack_after(
     request: &HeartbeatRequest,
     epoch: MemberEpoch,
-    known: Option<&Member>,
+    known: Option<&ConsumerMember>,
     next: &CurrentAssignment,
 ) -> AssignmentAck {
     let has_new_partitions =

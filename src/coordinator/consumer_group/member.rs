@@ -1,9 +1,9 @@
 //! One member of a consumer group.
 
 use super::assignment::CurrentAssignment;
-use super::assignor::Partitions;
 use super::record::{ClassicMember, Subscription};
 use crate::config::ConsumerTimes;
+use crate::coordinator::modern_group::Partitions;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,7 +21,7 @@ pub(in crate::coordinator) enum AssignmentAck {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Member {
+pub(in crate::coordinator) struct ConsumerMember {
     pub(super) subscription: Option<Arc<Subscription>>,
     pub(super) target: Option<Arc<Partitions>>,
     pub(super) current: CurrentAssignment,
@@ -32,7 +32,7 @@ pub(super) struct Member {
     pub(super) revokes_by: Option<Instant>,
 }
 
-impl Member {
+impl ConsumerMember {
     pub(super) fn session_timeout(&self, times: &ConsumerTimes) -> Duration {
         self.classic().map_or(times.session_timeout, |classic| classic.session_timeout)
     }

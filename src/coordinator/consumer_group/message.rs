@@ -2,10 +2,11 @@
 
 use super::record::{ResolvedExpression, Subscription};
 use crate::config::{ConsumerGroupsConfig, ConsumerTimes};
+use crate::coordinator::modern_group::Partitions;
 use crate::coordinator::shard::Now;
 use crate::metadata::ClusterImage;
-use crate::types::{MemberEpoch, MemberId, PartitionIndex, TopicId};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::types::{MemberEpoch, MemberId};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ pub struct HeartbeatRequest {
     /// The assignor that the member prefers. It exists.
     pub assignor: Option<Arc<str>>,
     /// The partitions that the member owns.
-    pub owned: Option<BTreeMap<TopicId, BTreeSet<PartitionIndex>>>,
+    pub owned: Option<Partitions>,
     /// The client id.
     pub client_id: Arc<str>,
     /// The client's address in Kafka's notation: `/127.0.0.1`.
@@ -58,21 +59,9 @@ impl HeartbeatRequest {
             && assignor.is_none()
             && before.classic.is_none()
             && instance.as_ref().is_none_or(|instance| before.instance.as_ref() == Some(instance))
-            && (&self.client_id, &self.client_host) == (&before.client_id, &before.client_host)
+            && self.client_id == before.client_id
+            && self.client_host == before.client_host
     }
-}
-
-/// The reply to the heartbeat of a consumer group or a share group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeartbeatReply {
-    /// The member id.
-    pub member_id: MemberId,
-    /// The member's current epoch.
-    pub epoch: MemberEpoch,
-    /// The time until the next heartbeat.
-    pub interval: Duration,
-    /// The partitions that the member may read; `None` if it has received them.
-    pub assignment: Option<BTreeMap<TopicId, BTreeSet<PartitionIndex>>>,
 }
 
 /// The input of an operation on a consumer group.

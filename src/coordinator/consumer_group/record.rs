@@ -18,11 +18,11 @@
 //! Source: `group-coordinator/src/main/resources/common/message/ConsumerGroup*.json` of Kafka 4.3.
 
 use super::assignment::{Assigned, CurrentAssignment, MemberState};
-use super::assignor::Partitions;
 use crate::coordinator::classic_group::Protocol;
 use crate::coordinator::fields::{
     Fields, MalformedRecord, milliseconds, put_compact_count, put_compact_text, put_tagged_field, put_text,
 };
+use crate::coordinator::modern_group::{GroupMetadata, Partitions, TargetMetadata};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
 use bytes::{Buf, BufMut, Bytes};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,19 +51,6 @@ pub(in crate::coordinator) enum ConsumerGroupRecord {
     /// The current assignment of a member.
     Current(MemberId, Option<CurrentAssignment>),
     Expression(Arc<str>, Option<ResolvedExpression>),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct GroupMetadata {
-    pub epoch: MemberEpoch,
-    /// A hash of the topics that members subscribe to, and of their numbers of partitions.
-    pub topics_hash: i64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct TargetMetadata {
-    pub epoch: MemberEpoch,
-    pub made_at: TimestampMs,
 }
 
 /// A member's client, and what it subscribes to.

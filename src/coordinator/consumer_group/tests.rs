@@ -2,13 +2,13 @@
 
 mod model;
 
-use super::assignor::Partitions;
 use super::*;
 use crate::config::{BrokerConfig, ConsumerGroupsConfig};
 use crate::coordinator::classic_group::{Claim, JoinReply, JoinRequest, Protocol};
 use crate::coordinator::completion::{GroupCompletion, GroupResult};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::expressions::resolve;
+use crate::coordinator::modern_group::{HeartbeatReply, Partitions};
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema;
 use crate::coordinator::shard::Now;
@@ -363,7 +363,7 @@ fn members_follow_their_topics_and_regular_expressions() {
     world.heartbeat(&other).unwrap();
     assert!(!world.group.subscribes_to("logs-b"));
     world.reload();
-    assert!(world.group.expressions.is_empty());
+    assert!(world.group.variant.expressions.is_empty());
 }
 
 /// KIP-1251.
@@ -404,7 +404,10 @@ fn a_group_has_a_maximum_size_and_can_be_deleted() {
     world.heartbeat(&HeartbeatRequest { action: HeartbeatAction::Leave, ..beat("a", 2) }).unwrap();
     world.heartbeat(&join("b", &["t"])).unwrap();
     world.heartbeat(&HeartbeatRequest { action: HeartbeatAction::Leave, ..beat("b", 4) }).unwrap();
-    assert_eq!((world.group.state(), world.group.readers.len(), world.group.subscribed.len()), ("Empty", 0, 0));
+    assert_eq!(
+        (world.group.state(), world.group.variant.readers.len(), world.group.variant.subscribed.len()),
+        ("Empty", 0, 0)
+    );
     let ends = world.group.tombstones();
     world.apply(ends);
     assert_eq!(world.group.epoch, MemberEpoch::FIRST);

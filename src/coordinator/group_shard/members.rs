@@ -7,10 +7,11 @@ use crate::coordinator::classic_group::{
 };
 use crate::coordinator::completion::GroupResult;
 use crate::coordinator::consumer_group::{
-    self, ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatReply, HeartbeatRequest,
+    self, ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest,
 };
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::Group;
+use crate::coordinator::modern_group::HeartbeatReply;
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema::Record;
 use crate::coordinator::shard::Now;
@@ -46,7 +47,7 @@ impl Groups {
                 &new
             }
             Some(Group::Classic(_) | Group::Share(_)) => {
-                return Err(not_found(format!("Group {id} is not a consumer group.")));
+                return Err(ConsumerGroup::other_kind_error(id));
             }
             None if request.action == HeartbeatAction::Join => &new,
             None if matches!(request.action, HeartbeatAction::Stay(_)) => {

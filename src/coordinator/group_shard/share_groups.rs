@@ -1,9 +1,9 @@
 //! The share groups of a shard.
 
 use super::Groups;
-use crate::coordinator::consumer_group::HeartbeatReply;
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::Group;
+use crate::coordinator::modern_group::HeartbeatReply;
 use crate::coordinator::schema::Record;
 use crate::coordinator::shard::Now;
 use crate::coordinator::share_group::record::ShareGroupRecord;
@@ -29,9 +29,7 @@ impl Groups {
     pub(in crate::coordinator) fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, DetailedGroupError> {
         match self.groups.get(id).map(|entry| &entry.group) {
             Some(Group::Share(group)) => Ok(Some(group)),
-            Some(Group::Classic(_) | Group::Consumer(_)) => {
-                Err(DetailedGroupError::new(GroupError::UnknownGroup, format!("Group {id} is not a share group.")))
-            }
+            Some(Group::Classic(_) | Group::Consumer(_)) => Err(ShareGroup::other_kind_error(id)),
             None => Ok(None),
         }
     }

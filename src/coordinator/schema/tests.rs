@@ -1,6 +1,6 @@
 use super::*;
-use crate::coordinator::consumer_group::record::{GroupMetadata, TargetMetadata};
 use crate::coordinator::golden::Golden;
+use crate::coordinator::modern_group::{GroupMetadata, TargetMetadata};
 use crate::coordinator::share_group::record::{PartitionStates, ShareAssignment, ShareSubscription};
 use crate::types::{MemberEpoch, TopicId};
 use std::collections::{BTreeMap, BTreeSet};

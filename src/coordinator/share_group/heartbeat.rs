@@ -5,10 +5,8 @@
 
 use super::record::{ShareAssignment, ShareGroupRecord, ShareSubscription};
 use super::{ShareGroup, ShareGroupContext, ShareMember, assignor};
-use crate::coordinator::consumer_group::assignor::Partitions;
-use crate::coordinator::consumer_group::record::{GroupMetadata, TargetMetadata};
-use crate::coordinator::consumer_group::{HeartbeatReply, hash_of};
-use crate::coordinator::error::{DetailedGroupError, GroupError};
+use crate::coordinator::error::DetailedGroupError;
+use crate::coordinator::modern_group::{GroupMetadata, HeartbeatReply, Partitions, TargetMetadata, hash_topics};
 use crate::types::{MemberEpoch, MemberId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,10 +43,9 @@ impl ShareGroup {
     ) -> Result<(Vec<ShareGroupRecord>, HeartbeatReply), DetailedGroupError> {
         let id = &request.member_id;
         let member = self.admit(request, cx)?;
-        let reply = |epoch, interval, assignment| HeartbeatReply { member_id: id.clone(), epoch, interval, assignment };
         if request.epoch == MemberEpoch::LEFT {
             let records = self.remove_members(std::slice::from_ref(id), cx);
-            return Ok((records, reply(MemberEpoch::LEFT, std::time::Duration::ZERO, None)));
+            return Ok((records, HeartbeatReply::left(id, MemberEpoch::LEFT)));
         }
         let before = member.map(|member| &*member.subscription);
         let topics = request.topics.clone().or_else(|| Some(before?.topics.clone())).unwrap_or_default();
@@ -70,7 +67,7 @@ impl ShareGroup {
         let has_changed = before.is_none_or(|before| before.topics != subscription.topics);
         let (epoch, mut targets) = match self.reassign(&members, has_changed, cx, &mut records) {
             Some(reassigned) => reassigned,
-            None => (self.target_epoch, BTreeMap::new()),
+            None => (self.target.epoch, BTreeMap::new()),
         };
         let partitions = targets.remove(id).or_else(|| Some(member?.target.clone())).unwrap_or_default();
         let current = member.and_then(|member| member.current.as_ref());
@@ -79,9 +76,11 @@ impl ShareGroup {
             records.push(ShareGroupRecord::Current(id.clone(), Some(assignment)));
         }
         // A member with the previous epoch has missed the response with its assignment.
-        let has_it = current.is_some_and(|current| current.epoch == request.epoch && current.partitions == partitions);
-        let assignment = (!has_it || request.topics.is_some()).then(|| Partitions::clone(&partitions));
-        Ok((records, reply(epoch, cx.settings.heartbeat_interval, assignment)))
+        let has_assignment =
+            current.is_some_and(|current| current.epoch == request.epoch && current.partitions == partitions);
+        let assignment = (!has_assignment || request.topics.is_some()).then(|| Partitions::clone(&partitions));
+        let interval = cx.settings.heartbeat_interval;
+        Ok((records, HeartbeatReply { member_id: id.clone(), epoch, interval, assignment }))
     }
 
     /// The member that sent a heartbeat; `None` if it joins for the first time.
@@ -90,36 +89,27 @@ impl ShareGroup {
         request: &ShareHeartbeat,
         cx: &ShareGroupContext<'_>,
     ) -> Result<Option<&ShareMember>, DetailedGroupError> {
-        let refuse = |error, message| Err(DetailedGroupError::new(error, message));
-        let (id, given) = (&request.member_id, request.epoch);
-        let Some(member) = self.members.get(id) else {
-            if given != MemberEpoch::FIRST {
-                return refuse(GroupError::UnknownMember, format!("Member {id} is not a member of group {}.", self.id));
-            }
-            if self.members.len() >= cx.size_max as usize {
-                let message = format!("The share group has reached its maximum capacity of {} members.", cx.size_max);
-                return refuse(GroupError::MaxSizeReached, message);
-            }
-            return Ok(None);
-        };
+        let sent = request.epoch;
+        if sent == MemberEpoch::FIRST {
+            return self.admit_member(&request.member_id, cx.size_max);
+        }
+        let member = self.find_member(&request.member_id)?;
         let Some(ShareAssignment { epoch, previous, .. }) = member.current else { return Ok(Some(member)) };
-        if [MemberEpoch::FIRST, MemberEpoch::LEFT, epoch, previous].contains(&given) {
+        if [MemberEpoch::LEFT, epoch, previous].contains(&sent) {
             return Ok(Some(member));
         }
-        let (relation, detail) = match given > epoch {
-            true => ("greater", String::new()),
-            false => ("smaller", format!(", and it does not match the previous member epoch ({previous})")),
+        let detail = if sent > epoch {
+            String::new()
+        } else {
+            format!(", and it does not match the previous member epoch ({previous})")
         };
-        let message = format!(
-            "The share group member has a {relation} member epoch ({given}) than the one known by the group coordinator \
-             ({epoch}){detail}. The member must abandon all its partitions and rejoin."
-        );
-        refuse(GroupError::FencedMemberEpoch, message)
+        Err(Self::fenced_epoch_error(sent, epoch, &detail))
     }
 
     /// The records that remove members and give their partitions to the others.
     pub(super) fn remove_members(&self, removed: &[MemberId], cx: &ShareGroupContext<'_>) -> Vec<ShareGroupRecord> {
-        let (mut records, mut members) = (Vec::new(), self.subscriptions());
+        let mut records = Vec::new();
+        let mut members = self.subscriptions();
         for id in removed {
             members.remove(id);
             records.push(ShareGroupRecord::Current(id.clone(), None));
@@ -145,13 +135,13 @@ impl ShareGroup {
         let name = |id: TopicId| cx.image.topic_by_id(id).map(|topic| topic.name.as_str());
         let is_subscribed =
             |id: TopicId| name(id).is_some_and(|name| members.values().any(|member| member.topics.contains(name)));
-        let assignable = || self.states.initialized.iter().filter(|(id, _)| is_subscribed(**id));
+        let assignable = || self.variant.states.initialized.iter().filter(|(id, _)| is_subscribed(**id));
         let count = |indexes: &BTreeSet<_>| i32::try_from(indexes.len()).unwrap_or(i32::MAX);
-        let topics_hash = hash_of(&assignable().map(|(id, (_, indexes))| (*id, count(indexes))).collect());
-        if !has_changed && topics_hash == self.metadata.topics_hash && self.target_epoch == self.metadata.epoch {
+        let topics_hash = hash_topics(&assignable().map(|(id, (_, indexes))| (*id, count(indexes))).collect());
+        if !has_changed && topics_hash == self.topics_hash && self.target.epoch == self.epoch {
             return None;
         }
-        let epoch = self.metadata.epoch.next();
+        let epoch = self.epoch.next();
         records.push(ShareGroupRecord::Group(Some(GroupMetadata { epoch, topics_hash })));
         let none = Partitions::new();
         let before: Vec<&Partitions> =

@@ -3,11 +3,7 @@
 //! Several members may have the same partition, so there is no rebalance: a member gets its target assignment with its next heartbeat.
 //! Which member gets which record is decided by the partition's leader, in the module `share`.
 //!
-//! Invariants:
-//! * There is no I/O and no clock. An operation gets the time and the metadata in a [`ShareGroupContext`], and returns records.
-//! * Stored state changes only in [`ShareGroup::apply`]. Sessions are not stored.
-//! * A partition is assigned only when its state is initialized.
-//! * [`ShareGroup::due`] is never later than the end of the first session.
+//! Invariant, beside those of a [`ModernGroup`]: a partition is assigned only when its state is initialized.
 //!
 //! Source: `ShareGroup`, and `GroupMetadataManager.shareGroupHeartbeat`.
 
@@ -21,16 +17,13 @@ mod tests;
 pub use heartbeat::ShareHeartbeat;
 pub use record::ShareSubscription;
 
-use super::consumer_group::assignor::Partitions;
-use super::consumer_group::record::GroupMetadata;
+use super::modern_group::{ModernGroup, Partitions, RETRY_PAUSE, Variant};
 use super::shard::Now;
 use crate::config::ShareGroupSettings;
 use crate::metadata::ClusterImage;
-use crate::types::{GroupId, MemberEpoch, MemberId};
+use crate::types::{MemberEpoch, MemberId};
 use record::{PartitionStates, ShareAssignment, ShareGroupRecord};
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
 use tracing::info;
 
@@ -38,23 +31,24 @@ use tracing::info;
 pub(super) const SHARE: &str = "share";
 /// The name of the only assignor.
 pub const SHARE_ASSIGNOR: &str = "simple";
-/// As in Kafka, the first member makes it 2.
-const NEW_GROUP: GroupMetadata = GroupMetadata { epoch: MemberEpoch(1), topics_hash: 0 };
-/// The pause before expired members are removed again, if their tombstones could not be appended.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
-pub(super) struct ShareGroup {
-    id: GroupId,
-    metadata: GroupMetadata,
-    target_epoch: MemberEpoch,
-    members: BTreeMap<MemberId, ShareMember>,
+pub(super) type ShareGroup = ModernGroup<Share>;
+
+/// The state that only share groups have.
+#[derive(Debug, Default)]
+pub(super) struct Share {
     states: PartitionStates,
-    due: Option<Instant>,
+}
+
+impl Variant for Share {
+    const NAME: &'static str = "share";
+    /// As in Kafka, the first member makes it 2.
+    const FIRST_EPOCH: MemberEpoch = MemberEpoch(1);
+    type Member = ShareMember;
 }
 
 #[derive(Debug, Default)]
-struct ShareMember {
+pub(super) struct ShareMember {
     subscription: Arc<ShareSubscription>,
     target: Arc<Partitions>,
     current: Option<ShareAssignment>,
@@ -101,22 +95,16 @@ pub struct DescribedShareMember {
 }
 
 impl ShareGroup {
-    pub(super) fn new(id: GroupId) -> ShareGroup {
-        let (members, states) = (BTreeMap::new(), PartitionStates::default());
-        ShareGroup { id, metadata: NEW_GROUP, target_epoch: NEW_GROUP.epoch, members, states, due: None }
-    }
-
-    /// Applies a record. A new member makes the group due now, and [`expire`](ShareGroup::expire) begins its session.
     pub(super) fn apply(&mut self, record: ShareGroupRecord, now: Instant) {
         match record {
-            ShareGroupRecord::Group(metadata) => self.metadata = metadata.unwrap_or(NEW_GROUP),
-            ShareGroupRecord::TargetEpoch(target) => {
-                self.target_epoch = target.map_or(NEW_GROUP.epoch, |target| target.epoch)
+            ShareGroupRecord::Group(metadata) => self.apply_metadata(metadata),
+            ShareGroupRecord::TargetEpoch(target) => self.apply_target(target),
+            ShareGroupRecord::States(states) => self.variant.states = states.unwrap_or_default(),
+            ShareGroupRecord::Member(id, Some(subscription)) => {
+                self.member_or_insert(id, now).subscription = subscription
             }
-            ShareGroupRecord::States(states) => self.states = states.unwrap_or_default(),
-            ShareGroupRecord::Member(id, Some(subscription)) => self.member(id, now).subscription = subscription,
-            ShareGroupRecord::Target(id, Some(target)) => self.member(id, now).target = target,
-            ShareGroupRecord::Current(id, current @ Some(_)) => self.member(id, now).current = current,
+            ShareGroupRecord::Target(id, Some(target)) => self.member_or_insert(id, now).target = target,
+            ShareGroupRecord::Current(id, current @ Some(_)) => self.member_or_insert(id, now).current = current,
             ShareGroupRecord::Member(id, None) => drop(self.members.remove(&id)),
             ShareGroupRecord::Target(id, None) => {
                 self.members.get_mut(&id).into_iter().for_each(|member| member.target = Arc::default())
@@ -125,22 +113,6 @@ impl ShareGroup {
                 self.members.get_mut(&id).into_iter().for_each(|member| member.current = None)
             }
         }
-    }
-
-    /// The member with this id, which is created if it does not exist.
-    fn member(&mut self, id: MemberId, now: Instant) -> &mut ShareMember {
-        if !self.members.contains_key(&id) {
-            self.due = Some(self.due.map_or(now, |due| due.min(now)));
-        }
-        self.members.entry(id).or_default()
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.members.is_empty()
-    }
-
-    pub(super) fn member_count(&self) -> usize {
-        self.members.len()
     }
 
     /// Kafka's name of the group's state.
@@ -153,17 +125,12 @@ impl ShareGroup {
         [ShareGroupRecord::TargetEpoch(None), ShareGroupRecord::States(None), ShareGroupRecord::Group(None)]
     }
 
-    /// When [`expire`](ShareGroup::expire) must be called, at the latest.
-    pub(super) fn due(&self) -> Option<Instant> {
-        self.due
-    }
-
     /// Renews the session of a member, after the records of its request have been applied.
     pub(super) fn renew_session(&mut self, id: &MemberId, cx: &ShareGroupContext<'_>) {
         if let Some(member) = self.members.get_mut(id) {
             let expires_at = cx.now.instant + cx.settings.session_timeout;
             member.expires_at = Some(expires_at);
-            self.due = Some(self.due.map_or(expires_at, |due| due.min(expires_at)));
+            self.schedule(expires_at);
         }
     }
 
@@ -174,17 +141,12 @@ impl ShareGroup {
         cx: &ShareGroupContext<'_>,
     ) -> Vec<ShareGroupRecord> {
         let now = cx.now.instant;
-        let mut expired = Vec::new();
-        for (id, member) in &mut self.members {
-            let expires_at = member.expires_at.get_or_insert(now + cx.settings.session_timeout);
-            if *expires_at <= now {
-                *expires_at = grace_ends_at.unwrap_or(now + RETRY_PAUSE);
-                expired.extend(grace_ends_at.is_none().then(|| id.clone()));
-            }
-        }
-        self.due = self.members.values().filter_map(|member| member.expires_at).min();
-        for member in &expired {
-            info!(group = %self.id, %member, "removed a member of a share group: its session expired");
+        let deadline = |member: &mut ShareMember| *member.expires_at.get_or_insert(now + cx.settings.session_timeout);
+        let expired = self.expired_members(now, grace_ends_at, deadline);
+        for id in &expired {
+            info!(group = %self.id, member = %id, "removed a member of a share group: its session expired");
+            // If the append fails, the deadlines of other members do not shorten the pause.
+            self.members.entry(id.clone()).and_modify(|member| member.expires_at = Some(now + RETRY_PAUSE));
         }
         if expired.is_empty() { Vec::new() } else { self.remove_members(&expired, cx) }
     }
@@ -197,7 +159,7 @@ impl ShareGroup {
             assigned: member.current.as_ref().map(|current| current.partitions.clone()).unwrap_or_default(),
         };
         let mut partitions: Partitions =
-            self.states.initialized.iter().map(|(id, (_, indexes))| (*id, indexes.clone())).collect();
+            self.variant.states.initialized.iter().map(|(id, (_, indexes))| (*id, indexes.clone())).collect();
         let topics = partitions.keys().filter_map(|id| image.topic_by_id(*id));
         let added = self.added(&topics.filter_map(|topic| self.without_state(topic)).collect(), image);
         for (id, indexes) in &added {
@@ -205,8 +167,8 @@ impl ShareGroup {
         }
         DescribedShareGroup {
             state: self.state(),
-            epoch: self.metadata.epoch,
-            target_epoch: self.target_epoch,
+            epoch: self.epoch,
+            target_epoch: self.target.epoch,
             members: self.members.iter().map(describe).collect(),
             partitions,
             added,

@@ -16,14 +16,13 @@
 //!
 //! Source: `group-coordinator/src/main/resources/common/message/ShareGroup*.json` of Kafka 4.4.
 
-use crate::coordinator::consumer_group::assignor::Partitions;
 use crate::coordinator::consumer_group::record::{
-    GroupMetadata, TargetMetadata, put_numbers, put_partitions, put_target_epoch, read_names, read_partitions,
-    read_target, read_target_epoch,
+    put_numbers, put_partitions, put_target_epoch, read_names, read_partitions, read_target, read_target_epoch,
 };
 use crate::coordinator::fields::{
     Fields, MalformedRecord, put_compact_count, put_compact_text, put_tagged_field, put_text,
 };
+use crate::coordinator::modern_group::{GroupMetadata, Partitions, TargetMetadata};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TopicId};
 use bytes::{Buf, BufMut};
 use std::collections::{BTreeMap, BTreeSet};

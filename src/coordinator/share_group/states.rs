@@ -9,8 +9,7 @@
 
 use super::ShareGroup;
 use super::record::{NamedPartitions, PartitionStates, ShareGroupRecord, ShareSubscription};
-use crate::coordinator::consumer_group::assignor::Partitions;
-use crate::coordinator::consumer_group::record::GroupMetadata;
+use crate::coordinator::modern_group::{GroupMetadata, Partitions};
 use crate::metadata::{ClusterImage, Topic};
 use crate::types::{MemberId, PartitionIndex, TopicId};
 use std::collections::BTreeSet;
@@ -24,7 +23,7 @@ impl ShareGroup {
 
     /// The partitions of a topic that have no state; `None` if all have one.
     pub(super) fn without_state(&self, topic: &Topic) -> Option<(TopicId, BTreeSet<PartitionIndex>)> {
-        let known = self.states.initialized.get(&topic.id).map(|(_, indexes)| indexes);
+        let known = self.variant.states.initialized.get(&topic.id).map(|(_, indexes)| indexes);
         if known.is_some_and(|known| known.len() == topic.partitions.len()) {
             return None;
         }
@@ -38,7 +37,7 @@ impl ShareGroup {
             if image.topic_by_id(*id).is_some_and(|topic| self.is_newer_than_a_subscription(topic)) {
                 return Some((*id, indexes.clone()));
             }
-            let sets = [&self.states.initializing, &self.states.initialized];
+            let sets = [&self.variant.states.initializing, &self.variant.states.initialized];
             let known: Vec<_> = sets.into_iter().filter_map(|topics| topics.get(id)).collect();
             let is_added = |index: &PartitionIndex| known.iter().all(|(_, known)| !known.contains(index));
             (!known.is_empty()).then(|| (*id, indexes.iter().copied().filter(is_added).collect()))
@@ -62,7 +61,7 @@ impl ShareGroup {
         let marked: Partitions = new_topics.map(|topic| (topic.id, indexes(topic).collect())).collect();
         add(&mut states.initializing, &marked, image);
         states.deleting.retain(|id, _| !partitions.contains_key(id));
-        (vec![ShareGroupRecord::States(Some(states))], self.metadata.epoch.0)
+        (vec![ShareGroupRecord::States(Some(states))], self.epoch.0)
     }
 
     /// Like [`begin_initialization`](ShareGroup::begin_initialization) for partitions that may have a state. A new epoch fences the leaders
@@ -72,9 +71,9 @@ impl ShareGroup {
         partitions: &Partitions,
         image: &ClusterImage,
     ) -> (Vec<ShareGroupRecord>, i32) {
-        let epoch = self.metadata.epoch.next();
+        let epoch = self.epoch.next();
         let (mut records, _) = self.begin_initialization(partitions, image);
-        records.insert(0, ShareGroupRecord::Group(Some(GroupMetadata { epoch, ..self.metadata })));
+        records.insert(0, ShareGroupRecord::Group(Some(GroupMetadata { epoch, topics_hash: self.topics_hash })));
         (records, epoch.0)
     }
 
@@ -113,14 +112,14 @@ impl ShareGroup {
 
     /// Stores that topics have no state.
     pub(in crate::coordinator) fn complete_deletion(&self, topics: &BTreeSet<TopicId>) -> ShareGroupRecord {
-        let mut states = self.states.clone();
+        let mut states = self.variant.states.clone();
         states.deleting.retain(|id, _| !topics.contains(id));
         ShareGroupRecord::States(Some(states))
     }
 
     /// The share coordinators delete the states of deleted topics by themselves.
     fn states_of_existing_topics(&self, image: &ClusterImage) -> PartitionStates {
-        let mut states = self.states.clone();
+        let mut states = self.variant.states.clone();
         let exists = |id: &TopicId| image.topic_by_id(*id).is_some();
         states.initializing.retain(|id, _| exists(id));
         states.initialized.retain(|id, _| exists(id));

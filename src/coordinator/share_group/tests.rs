@@ -2,11 +2,13 @@
 
 use super::*;
 use crate::config::BrokerConfig;
-use crate::coordinator::consumer_group::HeartbeatReply;
 use crate::coordinator::error::GroupError;
+use crate::coordinator::modern_group::HeartbeatReply;
 use crate::metadata::{PartitionRegistration, Topic, topic_records};
 use crate::types::{BrokerId, ClusterId, PartitionIndex, TimestampMs, TopicId, TopicName};
 use bytes::Buf;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 const JOIN: MemberEpoch = MemberEpoch::FIRST;
 

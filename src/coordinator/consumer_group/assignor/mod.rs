@@ -15,8 +15,9 @@ mod subscriber;
 mod tests;
 mod uniform;
 
-pub(in crate::coordinator) use subscriber::{Partitions, Subscriber};
+pub(in crate::coordinator) use subscriber::Subscriber;
 
+use crate::coordinator::modern_group::Partitions;
 use crate::types::{MemberId, TopicId};
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,11 +1,9 @@
 //! The input of the assignors.
 
-use crate::types::{PartitionIndex, TopicId};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::coordinator::modern_group::Partitions;
+use crate::types::TopicId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// Partitions by topic. Topics without partitions are left out.
-pub(in crate::coordinator) type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 
 /// A member, as far as it matters for its assignment.
 #[derive(Clone, Debug)]
