@@ -2,7 +2,7 @@
 
 use super::classic_group::{Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, SyncReply, SyncRequest};
 use super::completion::GroupResult;
-use super::consumer_group::ConsumerGroupContext;
+use super::group::GroupContext;
 use super::group_shard::Groups;
 use super::runtime::Done;
 use super::{GroupCoordinator, GroupError, Unavailable};
@@ -59,10 +59,10 @@ impl GroupCoordinator {
         &self,
         group: &GroupId,
         image: &ClusterImage,
-        decide: impl FnOnce(&mut Groups, &ConsumerGroupContext<'_>, &mut ClassicGroupContext<'_>) -> GroupResult<()>,
+        decide: impl FnOnce(&mut Groups, &GroupContext<'_>, &mut ClassicGroupContext<'_>) -> GroupResult<()>,
     ) -> Result<(), GroupError> {
         let slot = self.runtime.slot(group)?;
-        self.run(&slot, group, image, |shard, consumer_cx, cx| Ok(decide(shard, consumer_cx, cx)))?.value
+        self.run(&slot, group, image, |shard, cx, classic_cx| Ok(decide(shard, cx, classic_cx)))?.value
     }
 
     /// Handles Heartbeat: renews a member's session.
@@ -75,9 +75,9 @@ impl GroupCoordinator {
         }
         let slot = self.runtime.slot(group)?;
         let image = self.images.load();
+        let broker = self.runtime.partitions().config();
         let heartbeat = self.runtime.run(&slot, Some(group), |shard, _, now| {
-            let consumer_cx = ConsumerGroupContext { now, ..self.consumer_group_context(group, &image) };
-            shard.heartbeat(group, claim, &consumer_cx)
+            shard.heartbeat(group, claim, &GroupContext { now, image: &image, config: &self.config, broker: &broker })
         });
         match heartbeat {
             Ok(Done { value, .. }) => value,

@@ -5,6 +5,7 @@
 use super::classic_group::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
 use super::consumer_group::{ConsumerGroupContext, DescribedConsumerGroup, HeartbeatRequest};
 use super::expressions::resolve;
+use super::group::GroupContext;
 use super::group_shard::Groups;
 use super::modern_group::HeartbeatReply;
 use super::{DetailedGroupError, GroupCoordinator, GroupError};
@@ -35,9 +36,9 @@ impl GroupCoordinator {
                     "refused a subscription; correct its expression");
             })?
         };
-        let decide = |shard: &mut Groups, consumer_cx: &ConsumerGroupContext<'_>, cx: &mut ClassicGroupContext<'_>| {
-            let consumer_cx = ConsumerGroupContext { resolved: &resolved, ..*consumer_cx };
-            shard.consumer_group_heartbeat(group, &request, &consumer_cx, cx)
+        let decide = |shard: &mut Groups, cx: &GroupContext<'_>, classic_cx: &mut ClassicGroupContext<'_>| {
+            let consumer_cx = ConsumerGroupContext { resolved: &resolved, ..cx.consumer(group) };
+            shard.consumer_group_heartbeat(group, &request, &consumer_cx, classic_cx)
         };
         let reply = self.update(group, &image, decide).await;
         reply.map_err(|detailed| DetailedGroupError { error: self.unknown_group(detailed.error), ..detailed })
@@ -57,8 +58,8 @@ impl GroupCoordinator {
             return Some(JoinReply::refused(GroupError::MemberIdRequired, MemberId::random(&request.client_id)));
         }
         let image = self.images.load_full();
-        let decide = |shard: &mut Groups, consumer_cx: &ConsumerGroupContext<'_>, _: &mut ClassicGroupContext<'_>| {
-            shard.join_consumer_group(group, request, consumer_cx)
+        let decide = |shard: &mut Groups, cx: &GroupContext<'_>, _: &mut ClassicGroupContext<'_>| {
+            shard.join_consumer_group(group, request, &cx.consumer(group))
         };
         let joined: Result<JoinReply, DetailedGroupError> = self.update(group, &image, decide).await;
         Some(joined.unwrap_or_else(|detailed| JoinReply::refused(detailed.error, request.member_id.clone())))
@@ -79,8 +80,8 @@ impl GroupCoordinator {
             return None;
         }
         let image = self.images.load_full();
-        let decide = |shard: &mut Groups, consumer_cx: &ConsumerGroupContext<'_>, _: &mut ClassicGroupContext<'_>| {
-            shard.leave_consumer_group(group, leavers, consumer_cx)
+        let decide = |shard: &mut Groups, cx: &GroupContext<'_>, _: &mut ClassicGroupContext<'_>| {
+            shard.leave_consumer_group(group, leavers, &cx.consumer(group))
         };
         let left: Result<_, DetailedGroupError> = self.update(group, &image, decide).await;
         Some(left.map_err(|detailed| detailed.error))
@@ -91,7 +92,8 @@ impl GroupCoordinator {
     /// # Errors
     /// This broker is not the coordinator, or is loading the group.
     pub fn describe_consumer_group(&self, group: &GroupId) -> Result<Option<DescribedConsumerGroup>, GroupError> {
-        self.read(group, |shard, _| shard.describe_consumer_group(group, &self.config.consumer.assignors))
+        let assignors = &self.config.consumer.assignors;
+        self.read(group, |shard, _| shard.consumer_group(group).map(|found| found.describe(assignors)))
     }
 
     /// Checks whether a client that says it is a member of this epoch may fetch the group's offsets.

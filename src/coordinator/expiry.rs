@@ -27,13 +27,10 @@ impl GroupCoordinator {
                     continue;
                 }
             };
-            if self.expire_share_group(&group, grace.ends_after(Instant::now())) {
-                continue;
-            }
             let image = self.images.load_full();
             // If the append fails, the group is due again. If the broker is no longer the coordinator, the next one removes the members.
-            let _ = self.start(&group, &image, |shard, consumer_cx, cx| {
-                shard.expire(&group, grace.ends_after(cx.now.instant), consumer_cx, cx)
+            let _ = self.start(&group, &image, |shard, cx, classic_cx| {
+                shard.expire(&group, grace.ends_after(cx.now.instant), cx, classic_cx)
             });
         }
     }

@@ -3,26 +3,23 @@
 //! Invariants:
 //! * There is no I/O. An operation returns records, and [`apply`](Shard::apply) changes the state when they are in the log.
 //! * Replaying the log restores the state that wrote it.
+//! * Only `consumer_groups.rs` and `share_groups.rs`, which have the requests of one kind each, look inside a [`Group`].
 //! * Every group has a record or an offset. An empty group without offsets ends with a tombstone.
 //!
 //! Called by [`GroupCoordinator`](super::GroupCoordinator), under the shard's lock.
 //!
 //! Source: `GroupCoordinatorShard`.
 
-use super::classic_group::{ClassicGroup, ClassicGroupContext, DescribedMember};
+use super::classic_group::ClassicGroupContext;
 use super::completion::{GroupCompletion, GroupResult};
-use super::consumer_group::record::ConsumerGroupRecord;
-use super::consumer_group::{AssignmentAck, ConsumerGroup, ConsumerGroupContext, DescribedConsumerGroup};
 use super::error::GroupError;
 use super::fields::MalformedRecord;
-use super::group::Group;
+use super::group::{Group, GroupContext, RecordEffect};
 use super::offsets::{Offsets, tombstone};
 use super::pending::PendingOffsets;
 use super::result::CoordinatorResult;
 use super::schema::{CommittedOffset, Record};
 use super::shard::{JavaHash, Now, Shard, Unavailable};
-use super::share_group::SHARE_ASSIGNOR;
-use super::share_group::record::ShareGroupRecord;
 use super::unreplicated_offsets::UnreplicatedOffsets;
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -32,6 +29,7 @@ use std::collections::HashMap;
 use tokio::time::Instant;
 
 mod commits;
+mod consumer_groups;
 mod members;
 mod share_groups;
 
@@ -88,21 +86,6 @@ pub struct ListedGroup {
     pub state: &'static str,
 }
 
-/// A group as DescribeGroups shows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DescribedGroup {
-    /// The protocol of the group.
-    pub kind: GroupKind,
-    /// Kafka's name of the group's state.
-    pub state: &'static str,
-    /// The protocol type; empty for a group that only has offsets.
-    pub protocol_type: String,
-    /// The name of the assignor; empty unless the group is stable.
-    pub protocol: String,
-    /// All members, unless it is a share group.
-    pub members: Vec<DescribedMember>,
-}
-
 impl Entry {
     /// Ends the group's reminder if its time has come. Returns whether the group is due.
     fn take_reminder(&mut self, now: Instant) -> bool {
@@ -135,18 +118,7 @@ impl Shard for Groups {
             (Record::Offset { group, topic, partition, committed }, _) => {
                 self.apply_offset(group, topic, partition, committed, now);
             }
-            (Record::Group { group, stored: Some(stored) }, _) => {
-                self.put_classic_group(&group, now).apply(stored, now.instant);
-            }
-            (Record::Group { group, stored: None }, _) => self.remove_group(&group, GroupKind::Classic, now),
-            (Record::Consumer { group, record: ConsumerGroupRecord::Group(None) }, _) => {
-                self.remove_group(&group, GroupKind::Consumer, now);
-            }
-            (Record::Consumer { group, record }, _) => self.apply_to_consumer_group(group, record, now),
-            (Record::Share { group, record: ShareGroupRecord::Group(None) }, _) => {
-                self.remove_group(&group, GroupKind::Share, now);
-            }
-            (Record::Share { group, record }, _) => self.apply_to_share_group(&group, record, now),
+            (record, _) => self.apply_to_group(record, now),
         }
     }
 
@@ -203,37 +175,32 @@ impl Groups {
         self.unreplicated.push(group, key, before);
     }
 
+    /// The entry of a group. One that has no record of its own is a classic group.
     fn entry(&mut self, id: &GroupId, now: Now) -> &mut Entry {
         let new = || Entry {
-            group: Group::Classic(ClassicGroup::new(id.clone(), now.time)),
+            group: Group::new(GroupKind::Classic, id.clone(), now),
             offsets: Offsets::default(),
             reminder: None,
         };
         self.groups.entry(id.clone()).or_insert_with(new)
     }
 
-    /// The classic group with this id. Creates it, or replaces a group of another kind.
-    fn put_classic_group(&mut self, id: &GroupId, now: Now) -> &mut ClassicGroup {
-        let group = &mut self.entry(id, now).group;
-        if group.kind() != GroupKind::Classic {
-            *group = Group::Classic(ClassicGroup::new(id.clone(), now.time));
-        }
-        match group {
-            Group::Classic(group) => group,
-            Group::Consumer(_) | Group::Share(_) => unreachable!("it was just replaced"),
-        }
-    }
-
-    /// Applies a record of a consumer group. Unless it is a tombstone, it creates the group or replaces a classic one.
-    fn apply_to_consumer_group(&mut self, id: GroupId, record: ConsumerGroupRecord, now: Now) {
-        if !record.is_tombstone() {
-            let group = &mut self.entry(&id, now).group;
-            if group.kind() != GroupKind::Consumer {
-                *group = Group::Consumer(ConsumerGroup::new(id.clone()));
+    fn apply_to_group(&mut self, record: Record, now: Now) {
+        let Some((id, effect)) = RecordEffect::for_record(&record) else { return };
+        match effect {
+            RecordEffect::Write(kind) => {
+                let group = &mut self.entry(&id, now).group;
+                if group.kind() != kind {
+                    *group = Group::new(kind, id, now);
+                }
+                group.apply(record, now.instant);
             }
-        }
-        if let Some(Group::Consumer(group)) = self.groups.get_mut(&id).map(|entry| &mut entry.group) {
-            group.apply(record, now.instant);
+            RecordEffect::DeletePart => {
+                if let Some(group) = self.group_mut(&id) {
+                    group.apply(record, now.instant);
+                }
+            }
+            RecordEffect::Delete(kind) => self.remove_group(&id, kind, now),
         }
     }
 
@@ -253,6 +220,14 @@ impl Groups {
         self.groups.get(id).ok_or(GroupError::UnknownGroup)
     }
 
+    pub(super) fn group(&self, id: &GroupId) -> Option<&Group> {
+        self.groups.get(id).map(|entry| &entry.group)
+    }
+
+    fn group_mut(&mut self, id: &GroupId) -> Option<&mut Group> {
+        self.groups.get_mut(id).map(|entry| &mut entry.group)
+    }
+
     /// Ends an operation whose records have been applied, or could not be appended.
     ///
     /// # Errors
@@ -262,35 +237,12 @@ impl Groups {
         id: &GroupId,
         completion: GroupCompletion,
         appended: Result<(), Unavailable>,
-        consumer_cx: &ConsumerGroupContext<'_>,
-        cx: &mut ClassicGroupContext<'_>,
+        cx: &GroupContext<'_>,
+        classic_cx: &mut ClassicGroupContext<'_>,
     ) -> Result<(), Unavailable> {
-        match completion {
-            GroupCompletion::None => return appended,
-            GroupCompletion::Heartbeat { member, ack } => {
-                appended?;
-                if let Some(Group::Consumer(group)) = self.groups.get_mut(id).map(|entry| &mut entry.group) {
-                    group.renew_session(&member, ack, consumer_cx);
-                    group.follow_metadata(consumer_cx);
-                }
-            }
-            GroupCompletion::TemporaryLeave { member } => {
-                appended?;
-                if let Some(Group::Consumer(group)) = self.groups.get_mut(id).map(|entry| &mut entry.group) {
-                    group.renew_session(&member, AssignmentAck::default(), consumer_cx);
-                }
-            }
-            GroupCompletion::Downgrade => {
-                appended?;
-                if let Some(group) = self.classic_group_mut(id) {
-                    group.request_rejoin("the last member with the consumer protocol left", cx);
-                }
-            }
-            GroupCompletion::Classic(completion) => {
-                if let Some(group) = self.classic_group_mut(id) {
-                    group.complete(completion, appended.map_err(GroupError::from), cx);
-                }
-            }
+        completion.outcome(appended)?;
+        if let Some(group) = self.group_mut(id) {
+            group.complete(completion, appended, cx, classic_cx);
         }
         Ok(())
     }
@@ -300,41 +252,15 @@ impl Groups {
         &mut self,
         id: &GroupId,
         grace_ends_at: Option<Instant>,
-        consumer_cx: &ConsumerGroupContext<'_>,
-        cx: &mut ClassicGroupContext<'_>,
+        cx: &GroupContext<'_>,
+        classic_cx: &mut ClassicGroupContext<'_>,
     ) -> GroupResult<()> {
-        let Some(entry) = self.groups.get_mut(id) else { return cx.finish(()) };
-        if !entry.take_reminder(cx.now.instant) {
-            return cx.finish(());
+        if let Some(entry) = self.groups.get_mut(id)
+            && entry.take_reminder(cx.now.instant)
+        {
+            return entry.group.expire(id, grace_ends_at, cx, classic_cx);
         }
-        match &mut entry.group {
-            // It has just been created, and gets a new reminder.
-            Group::Share(_) => cx.finish(()),
-            Group::Classic(group) => {
-                group.expire(grace_ends_at, cx);
-                cx.finish(())
-            }
-            Group::Consumer(group) => {
-                let removed = group.expire(consumer_cx, grace_ends_at);
-                group.remove_members(&removed, (), consumer_cx)
-            }
-        }
-    }
-
-    /// The classic group with this id.
-    pub(super) fn classic_group_mut(&mut self, id: &GroupId) -> Option<&mut ClassicGroup> {
-        match &mut self.groups.get_mut(id)?.group {
-            Group::Classic(group) => Some(group),
-            Group::Consumer(_) | Group::Share(_) => None,
-        }
-    }
-
-    /// The consumer group with this id.
-    pub(super) fn consumer_group(&self, id: &GroupId) -> Option<&ConsumerGroup> {
-        match &self.groups.get(id)?.group {
-            Group::Classic(_) | Group::Share(_) => None,
-            Group::Consumer(group) => Some(group),
-        }
+        GroupResult::without_completion(Vec::new(), ())
     }
 
     /// Deletes a group and its offsets.
@@ -343,8 +269,8 @@ impl Groups {
     /// The group does not exist or has members.
     pub(super) fn delete_group(&self, id: &GroupId) -> Result<CoordinatorResult<Record, ()>, GroupError> {
         let entry = self.find(id)?;
-        // A share group was created since the caller checked the kind, and may have states.
-        if !entry.group.is_empty() || entry.group.kind() == GroupKind::Share {
+        // A group with states was created since the caller checked for them.
+        if !entry.group.is_empty() || entry.group.has_partition_states() {
             return Err(GroupError::NotEmpty);
         }
         let mut records = entry.offsets.tombstones(id, |_, _, _| true);
@@ -368,29 +294,5 @@ impl Groups {
 
     pub(super) fn member_count(&self, id: &GroupId) -> usize {
         self.groups.get(id).map_or(0, |entry| entry.group.member_count())
-    }
-
-    /// Describes a group of either protocol; `None` if it does not exist.
-    pub(super) fn describe(&self, id: &GroupId, cx: &ShardContext<'_>) -> Option<DescribedGroup> {
-        let group = &self.groups.get(id)?.group;
-        let (protocol, members) = match group {
-            Group::Classic(group) => (group.stable_protocol().unwrap_or_default(), group.described_members()),
-            Group::Consumer(group) => {
-                (group.assignor(&cx.config.consumer.assignors), group.described_members(cx.image))
-            }
-            Group::Share(_) => (SHARE_ASSIGNOR, Vec::new()),
-        };
-        Some(DescribedGroup {
-            kind: group.kind(),
-            state: group.state(),
-            protocol_type: group.protocol_type().to_owned(),
-            protocol: protocol.to_owned(),
-            members,
-        })
-    }
-
-    /// Describes a consumer group; `None` if there is none with this id.
-    pub(super) fn describe_consumer_group(&self, id: &GroupId, assignors: &[String]) -> Option<DescribedConsumerGroup> {
-        Some(self.consumer_group(id)?.describe(assignors))
     }
 }

@@ -8,7 +8,7 @@
 //! * Waiting requests are futures. A thousand waiting members need no thread and no polling.
 //!
 //! A group uses the classic protocol (`classic_group/`), the consumer protocol of KIP-848 (`consumer_group/`) or the share protocol of
-//! KIP-932 (`share_group/`). `group.rs` holds any of them.
+//! KIP-932 (`share_group/`). The last two are variants of `modern_group.rs`, and `group.rs` holds any of the three.
 //!
 //! Called by `handlers`, and by `broker`, which runs the tasks [`follow`](GroupCoordinator::follow),
 //! [`expire_groups`](GroupCoordinator::expire_groups) and [`expire_offsets`](GroupCoordinator::expire_offsets).
@@ -55,7 +55,8 @@ pub use classic_group::{
 };
 pub use consumer_group::{DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest};
 pub use error::{DetailedGroupError, GroupError};
-pub use group_shard::{Commit, DescribedGroup, ListedGroup, OFFSETS_TOPIC};
+pub use group::DescribedGroup;
+pub use group_shard::{Commit, ListedGroup, OFFSETS_TOPIC};
 pub use offset_requests::Stability;
 pub use offsets::TopicOffsets;
 pub use schema::CommittedOffset;
@@ -70,8 +71,8 @@ use crate::types::{GroupId, Offset, PartitionIndex, TopicId, TopicName, TopicPar
 use arc_swap::ArcSwap;
 use classic_group::{ClassicGroupContext, PendingReply};
 use completion::GroupResult;
-use consumer_group::ConsumerGroupContext;
-use group_shard::{Groups, ShardContext};
+use group::{Group, GroupContext};
+use group_shard::Groups;
 use journal::Writer;
 use result::CoordinatorResult;
 use runtime::{Done, Runtime, Slot};
@@ -96,7 +97,7 @@ pub struct GroupCoordinator {
     /// The end of the metadata that [`follow`](GroupCoordinator::follow) has processed.
     followed: watch::Sender<Offset>,
     /// Held while the states of a share group change; the hash of its id selects one.
-    share_turns: [tokio::sync::Mutex<()>; 32],
+    share_state_locks: [tokio::sync::Mutex<()>; 32],
 }
 
 impl GroupCoordinator {
@@ -107,17 +108,14 @@ impl GroupCoordinator {
         partitions: Arc<PartitionManager>,
         images: Arc<ArcSwap<ClusterImage>>,
     ) -> GroupCoordinator {
-        let runtime = Arc::new(Runtime::new(clock, partitions, config.commit_timeout));
-        let matching = BlockingPermits::new(1);
-        let (unknown_members_rejoin, followed) = (AtomicBool::new(false), watch::Sender::new(Offset::ZERO));
         GroupCoordinator {
+            runtime: Arc::new(Runtime::new(clock, partitions, config.commit_timeout)),
             config,
             images,
-            runtime,
-            matching,
-            unknown_members_rejoin,
-            followed,
-            share_turns: Default::default(),
+            matching: BlockingPermits::new(1),
+            unknown_members_rejoin: AtomicBool::new(false),
+            followed: watch::Sender::new(Offset::ZERO),
+            share_state_locks: Default::default(),
         }
     }
 
@@ -137,11 +135,6 @@ impl GroupCoordinator {
         }
     }
 
-    fn consumer_group_context<'a>(&'a self, group: &GroupId, image: &'a ClusterImage) -> ConsumerGroupContext<'a> {
-        let times = self.runtime.partitions().config().consumer_times(image.group_configs.get(group.as_str()));
-        ConsumerGroupContext { now: self.runtime.now(), config: &self.config.consumer, times, image, resolved: &[] }
-    }
-
     /// Starts to coordinate the partitions of `__consumer_offsets` that this broker leads now. Returns the tasks that load them.
     pub fn host(&self) -> Vec<JoinHandle<()>> {
         self.runtime.host().into_iter().map(|(_, loading)| loading).collect()
@@ -159,20 +152,17 @@ impl GroupCoordinator {
         slot: &Arc<Slot<Groups>>,
         group: &GroupId,
         image: &ClusterImage,
-        decide: impl FnOnce(
-            &mut Groups,
-            &ConsumerGroupContext<'_>,
-            &mut ClassicGroupContext<'_>,
-        ) -> Result<GroupResult<T>, E>,
+        decide: impl FnOnce(&mut Groups, &GroupContext<'_>, &mut ClassicGroupContext<'_>) -> Result<GroupResult<T>, E>,
     ) -> Result<Done<Result<T, E>>, Unavailable> {
         let mut replies = Vec::new();
+        let broker = self.runtime.partitions().config();
         let done = self.runtime.run(slot, Some(group), |shard, log, now| {
-            let consumer_cx = ConsumerGroupContext { now, ..self.consumer_group_context(group, image) };
-            let mut cx = ClassicGroupContext { now, config: &self.config, replies: &mut replies, append: None };
-            let CoordinatorResult { records, reply, completion } = decide(shard, &consumer_cx, &mut cx)?;
+            let cx = GroupContext { now, image, config: &self.config, broker: &broker };
+            let mut classic_cx = ClassicGroupContext { now, config: &self.config, replies: &mut replies, append: None };
+            let CoordinatorResult { records, reply, completion } = decide(shard, &cx, &mut classic_cx)?;
             let appended = log.append_and_apply(shard, records, Writer::Coordinator);
-            shard.complete(group, completion, appended, &consumer_cx, &mut cx)?;
-            debug_assert!(cx.append.is_none(), "completions append nothing");
+            shard.complete(group, completion, appended, &cx, &mut classic_cx)?;
+            debug_assert!(classic_cx.append.is_none(), "completions append nothing");
             Ok::<T, E>(reply)
         })?;
         self.send_when_replicated(slot, done.end, replies);
@@ -184,11 +174,7 @@ impl GroupCoordinator {
         &self,
         group: &GroupId,
         image: &ClusterImage,
-        decide: impl FnOnce(
-            &mut Groups,
-            &ConsumerGroupContext<'_>,
-            &mut ClassicGroupContext<'_>,
-        ) -> Result<GroupResult<T>, E>,
+        decide: impl FnOnce(&mut Groups, &GroupContext<'_>, &mut ClassicGroupContext<'_>) -> Result<GroupResult<T>, E>,
     ) -> Result<T, E> {
         let slot = self.runtime.slot(group)?;
         let Done { value, end } = self.run(&slot, group, image, decide)?;
@@ -202,7 +188,8 @@ impl GroupCoordinator {
             return replies.into_iter().for_each(PendingReply::send);
         }
         if !replies.is_empty() {
-            let (slot, runtime) = (slot.clone(), self.runtime.clone());
+            let slot = slot.clone();
+            let runtime = self.runtime.clone();
             tokio::spawn(async move {
                 match runtime.wait_until_replicated(&slot, end).await {
                     Ok(()) => replies.into_iter().for_each(PendingReply::send),
@@ -222,19 +209,19 @@ impl GroupCoordinator {
     /// # Errors
     /// The group does not exist or has members.
     pub async fn delete_group(&self, group: &GroupId, states: &StateStore) -> Result<(), GroupError> {
-        if self.read(group, |shard, _| shard.existing_share_group(group).is_ok())? {
+        if self.read(group, |shard, _| shard.group(group).is_some_and(Group::has_partition_states))? {
             return self.delete_share_group(group, states).await.map_err(|detailed| detailed.error);
         }
         self.runtime.update_and_replicate(group, |shard, _| shard.delete_group(group)).await
     }
 
-    /// Describes a group of either protocol; `None` if it does not exist.
+    /// Describes a group of any kind; `None` if it does not exist.
     ///
     /// # Errors
     /// This broker is not the coordinator, or is loading the group.
     pub fn describe(&self, group: &GroupId) -> Result<Option<DescribedGroup>, GroupError> {
-        let (image, now) = (self.images.load(), self.runtime.now());
-        self.read(group, |shard, _| shard.describe(group, &ShardContext { config: &self.config, image: &image, now }))
+        let image = self.images.load();
+        self.read(group, |shard, _| shard.group(group).map(|found| found.describe(&self.config, &image)))
     }
 
     /// The number of members of a group, and its offsets.

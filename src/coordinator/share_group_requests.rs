@@ -22,7 +22,6 @@ use futures_util::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::MutexGuard;
-use tokio::time::Instant;
 use tracing::warn;
 
 /// The heartbeat interval of a member that waits for the states of its partitions.
@@ -49,8 +48,8 @@ impl GroupCoordinator {
         if !missing.is_empty() && create_topic.await && self.initialize_missing(group, &request, states).await? {
             let again = ShareHeartbeat { epoch: reply.epoch, ..request };
             let (second, still_missing) = self.update_share_member(group, &again).await?;
-            (reply, missing) =
-                (HeartbeatReply { assignment: second.assignment.or(reply.assignment), ..second }, still_missing);
+            reply = HeartbeatReply { assignment: second.assignment.or(reply.assignment), ..second };
+            missing = still_missing;
         }
         if !missing.is_empty() {
             reply.interval = reply.interval.min(INTERVAL_WHILE_INITIALIZING);
@@ -92,7 +91,7 @@ impl GroupCoordinator {
         states: &StateStore,
     ) -> Result<bool, DetailedGroupError> {
         // The heartbeat must be answered even if another request waits for a share coordinator.
-        let Ok(_turn) = tokio::time::timeout(INTERVAL_WHILE_INITIALIZING, self.turn_of(group)).await else {
+        let Ok(_guard) = tokio::time::timeout(INTERVAL_WHILE_INITIALIZING, self.lock_share_states(group)).await else {
             return Ok(false);
         };
         let image = self.images.load_full();
@@ -127,8 +126,9 @@ impl GroupCoordinator {
         starts: &BTreeMap<(TopicId, PartitionIndex), Offset>,
         states: &StateStore,
     ) -> Result<StateOutcomes, DetailedGroupError> {
-        let _turn = self.turn_of(group).await;
-        let (image, partitions) = (self.images.load_full(), by_topic(starts.keys()));
+        let _guard = self.lock_share_states(group).await;
+        let image = self.images.load_full();
+        let partitions = by_topic(starts.keys());
         let begun = self.change_share_group(group, |shard| {
             let new = ShareGroup::new(group.clone());
             Ok(without_members(shard.share_group(group)?.unwrap_or(&new))?.begin_reset(&partitions, &image))
@@ -151,7 +151,7 @@ impl GroupCoordinator {
         is_chosen: impl Fn(TopicId) -> bool,
         states: &StateStore,
     ) -> Result<StateOutcomes, DetailedGroupError> {
-        let _turn = self.turn_of(group).await;
+        let _guard = self.lock_share_states(group).await;
         self.delete_states(group, is_chosen, states).await
     }
 
@@ -161,7 +161,7 @@ impl GroupCoordinator {
         group: &GroupId,
         states: &StateStore,
     ) -> Result<(), DetailedGroupError> {
-        let _turn = self.turn_of(group).await;
+        let _guard = self.lock_share_states(group).await;
         if let Some(error) = self.delete_states(group, |_| true, states).await?.into_values().find_map(Result::err) {
             warn!(%group, %error, "could not delete the state of a share group; delete the group again");
             return Err(Unavailable::NotAvailable.into());
@@ -181,26 +181,6 @@ impl GroupCoordinator {
         self.read(group, |shard, _| shard.existing_share_group(group).map(|found| found.describe(&image)))?
     }
 
-    /// Removes the expired members of a share group. Returns false if the group is of another kind.
-    pub(super) fn expire_share_group(&self, group: &GroupId, grace_ends_at: Option<Instant>) -> bool {
-        let Ok(slot) = self.runtime.slot(group) else { return false };
-        if !slot.read(|shard, _| shard.existing_share_group(group).is_ok()).unwrap_or(false) {
-            return false;
-        }
-        let image = self.images.load_full();
-        let settings = self.runtime.partitions().config().share_group(image.group_configs.get(group.as_str()));
-        // If the append fails, the group is due again.
-        let _ = self.runtime.update(&slot, Some(group), |shard, now| {
-            let cx =
-                ShareGroupContext { now, image: &image, settings: &settings, size_max: self.config.share.size_max };
-            Ok::<_, Unavailable>(CoordinatorResult::new(
-                shard.expire_share_group(group, grace_ends_at, &cx).unwrap_or_default(),
-                (),
-            ))
-        });
-        true
-    }
-
     /// Warns of the retention of their topics if groups of this coordinator have delayed records now, which they had not `before`.
     pub(super) fn report_new_delays(&self, before: &BTreeMap<String, BTreeMap<String, String>>, image: &ClusterImage) {
         let has_delays = |configs| RecordSelection::of(configs).time_header.is_some();
@@ -215,15 +195,15 @@ impl GroupCoordinator {
                 let config = LogConfig::resolve(&topic.configs, &self.runtime.partitions().config());
                 if let Some(retention) = config.ok().filter(|config| config.deletes).and_then(|config| config.retention)
                 {
-                    let (topic, seconds) = (&topic.name, retention.as_secs());
-                    warn!(%group, %topic, seconds, "records that are delayed for longer than retention.ms are deleted before their delivery");
+                    warn!(%group, topic = %topic.name, seconds = retention.as_secs(),
+                        "records that are delayed for longer than retention.ms are deleted before their delivery");
                 }
             }
         }
     }
 
-    async fn turn_of(&self, group: &GroupId) -> MutexGuard<'_, ()> {
-        self.share_turns[group.java_hash().unsigned_abs() as usize % self.share_turns.len()].lock().await
+    async fn lock_share_states(&self, group: &GroupId) -> MutexGuard<'_, ()> {
+        self.share_state_locks[group.java_hash().unsigned_abs() as usize % self.share_state_locks.len()].lock().await
     }
 
     /// Appends and applies the records that `decide` returns, and waits until they are replicated.
@@ -284,10 +264,10 @@ impl GroupCoordinator {
 }
 
 fn without_members(group: &ShareGroup) -> Result<&ShareGroup, DetailedGroupError> {
-    match group.is_empty() {
-        true => Ok(group),
-        false => Err(DetailedGroupError::new(GroupError::NotEmpty, "The group is not empty.".into())),
+    if !group.is_empty() {
+        return Err(DetailedGroupError::new(GroupError::NotEmpty, "The group is not empty.".into()));
     }
+    Ok(group)
 }
 
 fn by_topic<'a>(partitions: impl Iterator<Item = &'a (TopicId, PartitionIndex)>) -> Partitions {

@@ -218,10 +218,7 @@ fn groups_are_stored_in_the_same_partition_as_in_kafka() {
 
 #[test]
 fn a_new_group_has_the_same_record_as_in_kafka() {
-    let Record::Group { stored: Some(stored), .. } = ClassicGroup::new("g".into(), TimestampMs(7)).empty_record()
-    else {
-        panic!("a group has a record")
-    };
+    let stored = ClassicGroup::new("g".into(), TimestampMs(7)).empty_record();
     assert_eq!((stored.protocol_type, stored.generation, stored.members), (None, Generation(0), Vec::new()));
 }
 
@@ -323,16 +320,18 @@ fn with_two_consumers() -> (World, ClusterImage) {
         client_host: "/127.0.0.1".into(),
     };
     let (first, second) = (joining("a", "t"), joining("b", "u"));
+    let id = GroupId::from("g");
+    let broker = BrokerConfig::default();
     let mut epoch = MemberEpoch::FIRST;
     for request in [first.clone(), second.clone(), second, first] {
-        let (config, now, mut replies) = (world.config.clone(), world.now, Vec::new());
-        let (times, resolved) = (config.consumer.times, &[]);
-        let consumer_cx = ConsumerGroupContext { now, config: &config.consumer, times, image: &image, resolved };
-        let mut cx = ClassicGroupContext { now, config: &config, replies: &mut replies, append: None };
-        let decided = world.shard.consumer_group_heartbeat(&"g".into(), &request, &consumer_cx, &mut cx);
+        let config = world.config.clone();
+        let now = world.now;
+        let cx = GroupContext { now, image: &image, config: &config, broker: &broker };
+        let mut classic_cx = ClassicGroupContext { now, config: &config, replies: &mut Vec::new(), append: None };
+        let decided = world.shard.consumer_group_heartbeat(&id, &request, &cx.consumer(&id), &mut classic_cx);
         let CoordinatorResult { records, reply, completion } = decided.unwrap();
         records.into_iter().for_each(|record| world.shard.apply(record, None, now));
-        world.shard.complete(&"g".into(), completion, Ok(()), &consumer_cx, &mut cx).unwrap();
+        world.shard.complete(&id, completion, Ok(()), &cx, &mut classic_cx).unwrap();
         epoch = reply.epoch;
         world.pass(Duration::from_secs(2));
     }

@@ -175,7 +175,7 @@ impl ClassicGroup {
         }
         let (former, former_leader) = (former.clone(), self.leader.clone());
         let returning = Box::new(ReturningMember { former, former_leader, member, may_skip_assignment });
-        cx.append = Some((self.record(stored), ClassicGroupCompletion::StaticMember(returning)));
+        cx.append = Some((stored, ClassicGroupCompletion::StaticMember(returning)));
     }
 
     pub(super) fn complete_return(

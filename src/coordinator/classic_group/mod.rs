@@ -37,9 +37,7 @@ pub(super) use completion::ClassicGroupCompletion;
 pub(super) use message::{PendingReply, ReplySender};
 
 use super::GroupError;
-use super::completion::{GroupCompletion, GroupResult};
-use super::result::CoordinatorResult;
-use super::schema::{Record, StoredGroup, StoredMember};
+use super::schema::{StoredGroup, StoredMember};
 use super::shard::Now;
 use crate::config::GroupsConfig;
 use crate::types::{Generation, GroupId, MemberId, TimestampMs};
@@ -61,20 +59,10 @@ pub(super) struct ClassicGroupContext<'a> {
     /// Replies to waiting requests, including the current one.
     pub replies: &'a mut Vec<PendingReply>,
     /// The record to append at the end of the operation, and what follows.
-    pub append: Option<(Record, ClassicGroupCompletion)>,
+    pub append: Option<(StoredGroup, ClassicGroupCompletion)>,
 }
 
 impl ClassicGroupContext<'_> {
-    /// The result of the operation that ends here.
-    pub(super) fn finish<T>(&mut self, reply: T) -> GroupResult<T> {
-        match self.append.take() {
-            Some((record, completion)) => {
-                CoordinatorResult { records: vec![record], reply, completion: GroupCompletion::Classic(completion) }
-            }
-            None => CoordinatorResult { records: Vec::new(), reply, completion: GroupCompletion::None },
-        }
-    }
-
     fn reply_to_join(&mut self, sender: ReplySender<JoinReply>, reply: JoinReply) {
         self.replies.push(PendingReply::Join(sender, reply));
     }
@@ -361,13 +349,9 @@ impl ClassicGroup {
         }
     }
 
-    fn record(&self, stored: StoredGroup) -> Record {
-        Record::Group { group: self.id.clone(), stored: Some(stored) }
-    }
-
     /// The record of a new or empty group.
-    pub(super) fn empty_record(&self) -> Record {
-        self.record(self.stored(|_| Bytes::new()))
+    pub(super) fn empty_record(&self) -> StoredGroup {
+        self.stored(|_| Bytes::new())
     }
 
     pub(super) fn generation(&self) -> Generation {

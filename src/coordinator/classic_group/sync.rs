@@ -32,7 +32,7 @@ impl ClassicGroup {
         if self.is_leader(&id) {
             let assignments: HashMap<MemberId, Bytes> = request.assignments.into_iter().collect();
             let stored = self.stored(|member| assignments.get(&member.id).cloned().unwrap_or_default());
-            cx.append = Some((self.record(stored), ClassicGroupCompletion::Assignment));
+            cx.append = Some((stored, ClassicGroupCompletion::Assignment));
         }
     }
 

@@ -14,7 +14,7 @@ struct World {
     group: ClassicGroup,
     now: Now,
     config: GroupsConfig,
-    log: Vec<Record>,
+    log: Vec<StoredGroup>,
     refusal: Option<GroupError>,
     grace_ends_at: Option<Instant>,
 }
@@ -42,12 +42,11 @@ impl World {
         let mut replies = Vec::new();
         let mut cx = ClassicGroupContext { now: *now, config, replies: &mut replies, append: None };
         let value = operation(group, &mut cx);
-        if let Some((record, completion)) = cx.append.take() {
-            let Record::Group { stored: Some(stored), .. } = &record else { panic!("{record:?}") };
+        if let Some((stored, completion)) = cx.append.take() {
             let appended = refusal.map_or(Ok(()), Err);
             if appended.is_ok() {
                 group.apply(stored.clone(), now.instant);
-                log.push(record);
+                log.push(stored);
             }
             group.complete(completion, appended, &mut cx);
             assert!(cx.append.is_none(), "completions append nothing");
@@ -367,7 +366,7 @@ fn an_empty_group_is_written_when_the_last_member_leaves() {
     assert_eq!(joined(world.join(request("b", second.as_str()))).generation, Generation(2));
     world.leave(&second).unwrap();
     assert_eq!((world.group.state(), world.group.due()), (GroupState::Empty, world.group.due()));
-    let Some(Record::Group { stored: Some(stored), .. }) = world.log.last() else { panic!("{:?}", world.log) };
+    let Some(stored) = world.log.last() else { panic!("{:?}", world.log) };
     assert_eq!((stored.generation, &*stored.members, &stored.leader), (Generation(3), &[][..], &None));
     assert_eq!(stored.protocol_type.as_deref(), Some(CONSUMERS));
     assert_eq!(world.leave(&first), Err(GroupError::UnknownMember));
@@ -462,7 +461,7 @@ fn only_members_of_the_current_generation_may_commit() {
 #[test]
 fn sessions_begin_again_when_a_group_is_loaded() {
     let (mut world, first, second) = World::with_two_members();
-    let Some(Record::Group { stored: Some(stored), .. }) = world.log.last().cloned() else { panic!("{:?}", world.log) };
+    let Some(stored) = world.log.last().cloned() else { panic!("{:?}", world.log) };
     world.group = ClassicGroup::new("g".into(), world.now.time);
     world.group.apply(stored, world.now.instant);
     assert_eq!(world.group.state(), GroupState::Stable);
@@ -478,7 +477,7 @@ fn sessions_begin_again_when_a_group_is_loaded() {
 #[test]
 fn a_loaded_member_has_the_session_timeout_of_its_latest_record() {
     let (world, first, _) = World::with_two_members();
-    let Some(Record::Group { stored: Some(mut stored), .. }) = world.log.last().cloned() else { panic!() };
+    let Some(mut stored) = world.log.last().cloned() else { panic!() };
     let mut loaded = World::new();
     loaded.group.apply(stored.clone(), loaded.now.instant);
     stored.members.iter_mut().for_each(|member| member.session_timeout = 10 * SESSION);

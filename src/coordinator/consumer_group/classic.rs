@@ -6,13 +6,13 @@
 //! Source: `GroupMetadataManager`, `classicGroupJoinToConsumerGroup` and the methods after it.
 
 use super::assignment::MemberState;
+use super::completion::ConsumerGroupResult;
 use super::member::ConsumerMember;
 use super::record::ClassicMember;
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
 use crate::coordinator::classic_group::{
     CONSUMERS, Claim, JoinReply, JoinRequest, LeavingMember, Protocol, SyncReply, SyncRequest,
 };
-use crate::coordinator::completion::GroupResult;
 use crate::coordinator::consumer_protocol::{assignment, read_subscription};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::modern_group::Partitions;
@@ -31,7 +31,7 @@ impl ConsumerGroup {
         &self,
         request: &JoinRequest,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<JoinReply>, DetailedGroupError> {
+    ) -> Result<ConsumerGroupResult<JoinReply>, DetailedGroupError> {
         if !self.supports(&request.protocol_type, &request.protocols) {
             return Err(GroupError::InconsistentProtocol.into());
         }

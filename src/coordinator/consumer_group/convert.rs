@@ -9,13 +9,13 @@
 
 use super::assignment::{Assigned, CurrentAssignment, MemberState};
 use super::member::ConsumerMember;
-use super::record::{ClassicMember, ConsumerGroupRecord, SubscribedTopics, Subscription, member_tombstones};
+use super::record::{ClassicMember, ConsumerGroupRecord, SubscribedTopics, Subscription};
 use super::{ConsumerGroup, ConsumerGroupContext};
 use crate::coordinator::classic_group::{CONSUMERS, ClassicGroup};
 use crate::coordinator::consumer_protocol::{PartitionsByName, read_assignment, read_subscription};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::modern_group::{GroupMetadata, Partitions, TargetMetadata};
-use crate::coordinator::schema::{Record, StoredGroup, StoredMember};
+use crate::coordinator::schema::{StoredGroup, StoredMember};
 use crate::metadata::ClusterImage;
 use crate::types::{Generation, GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
 use std::collections::BTreeSet;
@@ -114,8 +114,8 @@ fn partitions_by_id(named: &PartitionsByName, image: &ClusterImage) -> Partition
 }
 
 impl ConsumerGroup {
-    /// The records that make the group a classic one without the members in `removed`; `None` if it stays a consumer group.
-    pub(super) fn downgrade(&self, removed: &[MemberId], cx: &ConsumerGroupContext<'_>) -> Option<Vec<Record>> {
+    /// The classic group that replaces this one without the members in `removed`; `None` if it stays a consumer group.
+    pub(super) fn downgrade(&self, removed: &[MemberId], cx: &ConsumerGroupContext<'_>) -> Option<StoredGroup> {
         let left: Vec<_> = self.members.iter().filter(|(id, _)| !removed.contains(id)).collect();
         let is_classic = !left.is_empty() && left.iter().all(|(_, member)| member.classic().is_some());
         if !is_classic || !cx.config.migration.allows_downgrade() {
@@ -141,17 +141,13 @@ impl ConsumerGroup {
                 subscription: metadata,
             })
         };
-        let group = StoredGroup {
+        Some(StoredGroup {
             protocol_type: Some(CONSUMERS.into()),
             generation: Generation(self.epoch.0),
             leader: Some(left[0].0.clone()),
             state_since: cx.now.time,
             members: left.iter().filter_map(stored).collect(),
             protocol: Some(protocol),
-        };
-        let tombstones = self.members.keys().flat_map(member_tombstones).chain(self.tombstones());
-        let mut records = Record::of_consumer_group(&self.id, tombstones);
-        records.push(Record::Group { group: self.id.clone(), stored: Some(group) });
-        Some(records)
+        })
     }
 }

@@ -6,17 +6,16 @@
 //! Source: `GroupMetadataManager.consumerGroupHeartbeat`.
 
 use super::assignment::{CurrentAssignment, MemberState, Reconciliation};
+use super::completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
 use super::draft::{Changed, Draft};
 use super::member::{AssignmentAck, ConsumerMember};
 use super::record::{
     ClassicMember, ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription, member_tombstones,
 };
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
-use crate::coordinator::completion::{GroupCompletion, GroupResult};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::modern_group::{GroupMetadata, HeartbeatReply, Partitions, hash_topics};
 use crate::coordinator::result::CoordinatorResult;
-use crate::coordinator::schema::Record;
 use crate::types::{MemberEpoch, MemberId, TopicId};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -45,7 +44,7 @@ impl ConsumerGroup {
         &self,
         request: &HeartbeatRequest,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
+    ) -> Result<ConsumerGroupResult<HeartbeatReply>, DetailedGroupError> {
         match request.action {
             HeartbeatAction::Join => {
                 self.update_member(request, MemberEpoch::FIRST, self.find_joining(request, None, cx)?, None, cx)
@@ -135,7 +134,7 @@ impl ConsumerGroup {
         from: Requester<'_>,
         classic: Option<ClassicMember>,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
+    ) -> Result<ConsumerGroupResult<HeartbeatReply>, DetailedGroupError> {
         let before = from.known.and_then(|known| known.subscription.as_ref());
         let subscription = self.subscription(request, before, classic);
         let is_new = from.known.is_none() || from.former.is_some();
@@ -203,11 +202,8 @@ impl ConsumerGroup {
             debug!(group = %self.id, member = %from.id, member_epoch = %next.epoch, state = ?next.state, "updated member assignment");
             records.push(ConsumerGroupRecord::Current(from.id.clone(), Some(next.into_owned())));
         }
-        Ok(CoordinatorResult {
-            records: Record::of_consumer_group(&self.id, records),
-            reply,
-            completion: GroupCompletion::Heartbeat { member: from.id, ack },
-        })
+        let renewal = SessionRenewal::Heartbeat { member: from.id, ack };
+        Ok(CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::Renewal(renewal) })
     }
 
     /// The subscription after a request.

@@ -1,14 +1,13 @@
 //! Removal of members: those that leave, whose sessions end, or that do not revoke partitions in time.
 
 use super::assignment::{Assigned, CurrentAssignment};
+use super::completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
 use super::draft::Draft;
 use super::record::{ConsumerGroupRecord, member_tombstones};
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
-use crate::coordinator::completion::{GroupCompletion, GroupResult};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::modern_group::{GroupMetadata, HeartbeatReply, TargetMetadata, hash_topics};
 use crate::coordinator::result::CoordinatorResult;
-use crate::coordinator::schema::Record;
 use crate::types::{MemberEpoch, MemberId};
 use tokio::time::Instant;
 use tracing::info;
@@ -18,7 +17,7 @@ impl ConsumerGroup {
         &self,
         request: &HeartbeatRequest,
         cx: &ConsumerGroupContext<'_>,
-    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
+    ) -> Result<ConsumerGroupResult<HeartbeatReply>, DetailedGroupError> {
         let id = &request.member_id;
         self.find(id, request.instance.as_ref())?;
         info!(group = %self.id, member = %id, "member left the group");
@@ -29,7 +28,7 @@ impl ConsumerGroup {
     pub(super) fn leave_for_now(
         &self,
         request: &HeartbeatRequest,
-    ) -> Result<GroupResult<HeartbeatReply>, DetailedGroupError> {
+    ) -> Result<ConsumerGroupResult<HeartbeatReply>, DetailedGroupError> {
         let id = &request.member_id;
         let member = self.find(id, request.instance.as_ref())?;
         if request.instance.is_none() {
@@ -41,9 +40,9 @@ impl ConsumerGroup {
         let has_changed = away != member.current;
         let record = has_changed.then(|| ConsumerGroupRecord::Current(id.clone(), Some(away)));
         Ok(CoordinatorResult {
-            records: Record::of_consumer_group(&self.id, record),
+            records: record.into_iter().collect(),
             reply: HeartbeatReply::left(id, epoch),
-            completion: GroupCompletion::TemporaryLeave { member: id.clone() },
+            completion: ConsumerGroupCompletion::Renewal(SessionRenewal::TemporaryLeave { member: id.clone() }),
         })
     }
 
@@ -53,18 +52,13 @@ impl ConsumerGroup {
         removed: &[MemberId],
         reply: T,
         cx: &ConsumerGroupContext<'_>,
-    ) -> GroupResult<T> {
-        match self.downgrade(removed, cx) {
-            Some(records) => CoordinatorResult { records, reply, completion: GroupCompletion::Downgrade },
-            None if removed.is_empty() => {
-                CoordinatorResult { records: Vec::new(), reply, completion: GroupCompletion::None }
-            }
-            None => CoordinatorResult {
-                records: Record::of_consumer_group(&self.id, self.removal(removed, cx)),
-                reply,
-                completion: GroupCompletion::None,
-            },
+    ) -> ConsumerGroupResult<T> {
+        if let Some(classic) = self.downgrade(removed, cx) {
+            let records = self.members.keys().flat_map(member_tombstones).chain(self.tombstones()).collect();
+            return CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::Downgrade(classic) };
         }
+        let records = if removed.is_empty() { Vec::new() } else { self.removal(removed, cx) };
+        CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::None }
     }
 
     pub(super) fn removal(&self, removed: &[MemberId], cx: &ConsumerGroupContext<'_>) -> Vec<ConsumerGroupRecord> {

@@ -16,6 +16,7 @@ mod assignment;
 mod assignor;
 mod classic;
 mod commit;
+mod completion;
 mod convert;
 mod describe;
 mod draft;
@@ -31,15 +32,15 @@ pub use describe::{DescribedConsumer, DescribedConsumerGroup};
 pub use message::{HeartbeatAction, HeartbeatRequest};
 
 pub(super) use commit::Admitted;
+pub(super) use completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
 pub(super) use convert::upgrade;
-pub(super) use member::AssignmentAck;
 pub(super) use message::ConsumerGroupContext;
 
 use super::modern_group::{ModernGroup, Variant};
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId, Offset, PartitionIndex, TopicId, TopicName};
 use assignment::CurrentAssignment;
-use member::ConsumerMember;
+use member::{AssignmentAck, ConsumerMember};
 use record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -169,8 +170,18 @@ impl ConsumerGroup {
         records
     }
 
-    /// Renews the session of a member, after the records of its request have been applied.
-    pub(super) fn renew_session(&mut self, id: &MemberId, ack: AssignmentAck, cx: &ConsumerGroupContext<'_>) {
+    /// Ends a member's request after its records have been applied.
+    pub(super) fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
+        match renewal {
+            SessionRenewal::Heartbeat { member, ack } => {
+                self.renew_session(&member, ack, cx);
+                self.follow_metadata(cx);
+            }
+            SessionRenewal::TemporaryLeave { member } => self.renew_session(&member, AssignmentAck::default(), cx),
+        }
+    }
+
+    fn renew_session(&mut self, id: &MemberId, ack: AssignmentAck, cx: &ConsumerGroupContext<'_>) {
         if let Some(member) = self.members.get_mut(id) {
             let expires_at = cx.now.instant + member.session_timeout(&cx.times);
             if member.current.revoking.is_empty() {
@@ -188,7 +199,7 @@ impl ConsumerGroup {
     }
 
     /// Records that an operation has compared the group's topics with the metadata. Later ones skip that until the metadata changes.
-    pub(super) fn follow_metadata(&mut self, cx: &ConsumerGroupContext<'_>) {
+    fn follow_metadata(&mut self, cx: &ConsumerGroupContext<'_>) {
         self.variant.seen_metadata = self.variant.seen_metadata.max(Some(cx.image.position.offset));
         let is_resolved = |expression| cx.resolved.iter().any(|(resolved, _)| resolved == expression);
         if !self.variant.expressions.is_empty() && self.variant.expressions.keys().all(is_resolved) {

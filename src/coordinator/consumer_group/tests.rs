@@ -5,12 +5,10 @@ mod model;
 use super::*;
 use crate::config::{BrokerConfig, ConsumerGroupsConfig};
 use crate::coordinator::classic_group::{Claim, JoinReply, JoinRequest, Protocol};
-use crate::coordinator::completion::{GroupCompletion, GroupResult};
 use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::expressions::resolve;
 use crate::coordinator::modern_group::{HeartbeatReply, Partitions};
 use crate::coordinator::result::CoordinatorResult;
-use crate::coordinator::schema;
 use crate::coordinator::shard::Now;
 use crate::metadata::records::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};
@@ -119,23 +117,13 @@ impl World {
         Ok(self.finish(result, &cx))
     }
 
-    fn finish<T>(&mut self, result: GroupResult<T>, cx: &ConsumerGroupContext<'_>) -> T {
+    fn finish<T>(&mut self, result: ConsumerGroupResult<T>, cx: &ConsumerGroupContext<'_>) -> T {
         let CoordinatorResult { records, reply, completion } = result;
-        self.apply(records.into_iter().map(|record| match record {
-            schema::Record::Consumer { record, .. } => record,
-            schema::Record::Offset { .. } | schema::Record::Share { .. } | schema::Record::Group { .. } => {
-                panic!("{record:?}")
-            }
-        }));
+        self.apply(records);
         match completion {
-            GroupCompletion::Heartbeat { member, ack } => {
-                self.group.renew_session(&member, ack, cx);
-                self.group.follow_metadata(cx);
-            }
-            GroupCompletion::TemporaryLeave { member } => {
-                self.group.renew_session(&member, AssignmentAck::default(), cx);
-            }
-            GroupCompletion::None | GroupCompletion::Downgrade | GroupCompletion::Classic(_) => {}
+            ConsumerGroupCompletion::None => {}
+            ConsumerGroupCompletion::Renewal(renewal) => self.group.complete(renewal, cx),
+            ConsumerGroupCompletion::Downgrade(classic) => panic!("{classic:?}"),
         }
         reply
     }

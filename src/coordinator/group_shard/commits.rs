@@ -4,7 +4,6 @@ use super::{Commit, Entry, Groups, Outcomes, ShardContext};
 use crate::coordinator::classic_group::Claim;
 use crate::coordinator::consumer_group::Admitted;
 use crate::coordinator::error::GroupError;
-use crate::coordinator::group::Group;
 use crate::coordinator::offsets::{Offsets, TopicOffsets, is_expired, tombstone};
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::schema::{CommittedOffset, Record};
@@ -25,16 +24,14 @@ impl Groups {
         commits: Vec<Commit>,
         cx: &ShardContext<'_>,
     ) -> Result<CoordinatorResult<Record, Outcomes>, GroupError> {
-        if let Some(group) = self.classic_group_mut(id) {
-            group.admit_commit(claim, cx.now)?;
+        if let Some(group) = self.group_mut(id) {
+            group.begin_commit(claim, cx.now)?;
         }
-        let admitted = match self.groups.get(id).map(|entry| &entry.group) {
-            Some(Group::Classic(_)) => Admitted::All,
-            Some(Group::Consumer(group)) => group.admit_commit(claim)?,
+        let admitted = match self.group(id) {
+            Some(group) => group.admit_commit(claim)?,
             // A consumer that assigns its partitions itself, or an administrator.
             None if claim.generation.0 < 0 => Admitted::All,
             None => return Err(GroupError::UnknownGroup),
-            Some(Group::Share(_)) => return Err(GroupError::ShareGroup),
         };
         Ok(self.commit_admitted(id, commits, &admitted, cx))
     }
@@ -54,15 +51,8 @@ impl Groups {
         if !self.groups.contains_key(id) && claim.generation.0 < 0 {
             self.entry(id, cx.now);
         }
-        let admitted = match self.groups.get(id).map(|entry| &entry.group) {
-            Some(Group::Classic(group)) => {
-                group.admit_commit_in_transaction(claim)?;
-                Admitted::All
-            }
-            Some(Group::Consumer(group)) => group.admit_commit_in_transaction(claim).map_err(for_producer)?,
-            Some(Group::Share(_)) => return Err(GroupError::UnknownGroup),
-            None => return Err(GroupError::IllegalGeneration),
-        };
+        let group = self.group(id).ok_or(GroupError::IllegalGeneration)?;
+        let admitted = group.admit_commit_in_transaction(claim).map_err(for_producer)?;
         let mut result = self.commit_admitted(id, commits, &admitted, cx);
         result.reply.iter_mut().for_each(|outcome| *outcome = outcome.map_err(for_producer));
         Ok(result)
@@ -77,16 +67,17 @@ impl Groups {
         cx: &ShardContext<'_>,
     ) -> CoordinatorResult<Record, Outcomes> {
         let metadata_max = cx.config.offset_metadata_length_max as usize;
-        let (mut records, mut reply) = (Vec::with_capacity(commits.len()), Vec::with_capacity(commits.len()));
+        let mut records = Vec::with_capacity(commits.len());
+        let mut reply = Vec::with_capacity(commits.len());
         for Commit { topic, partition, committed } in commits {
-            let outcome = match committed.metadata.encode_utf16().count() > metadata_max {
-                true => Err(GroupError::MetadataTooLarge),
-                false if matches!(admitted, Admitted::All) => Ok(()),
-                false => {
-                    let topic_id = cx.image.topic(topic.as_str()).map(|topic| topic.id);
-                    let moves_backwards = || self.moves_backwards(id, &topic, partition, committed.offset);
-                    admitted.check(topic_id, partition, moves_backwards)
-                }
+            let outcome = if committed.metadata.encode_utf16().count() > metadata_max {
+                Err(GroupError::MetadataTooLarge)
+            } else if matches!(admitted, Admitted::All) {
+                Ok(())
+            } else {
+                let topic_id = cx.image.topic(topic.as_str()).map(|topic| topic.id);
+                let moves_backwards = || self.moves_backwards(id, &topic, partition, committed.offset);
+                admitted.check(topic_id, partition, moves_backwards)
             };
             if outcome.is_ok() {
                 records.push(Record::Offset { group: id.clone(), topic, partition, committed: Some(committed) });
@@ -110,7 +101,7 @@ impl Groups {
         member: &MemberId,
         epoch: MemberEpoch,
     ) -> Result<(), GroupError> {
-        self.consumer_group(id).map_or(Ok(()), |group| group.admit_fetch(member, epoch))
+        self.group(id).map_or(Ok(()), |group| group.admit_fetch(member, epoch))
     }
 
     /// The latest committed offsets of these partitions.
@@ -219,8 +210,9 @@ impl Groups {
 
     /// Deletes the offsets of deleted topics in all groups.
     pub(in crate::coordinator) fn delete_topics(&self, topics: &HashSet<TopicName>) -> CoordinatorResult<Record, ()> {
-        let of = |(id, entry): (&GroupId, &Entry)| entry.offsets.tombstones(id, |topic, _, _| topics.contains(topic));
-        CoordinatorResult::new(self.groups.iter().flat_map(of).collect(), ())
+        let tombstones =
+            |(id, entry): (&GroupId, &Entry)| entry.offsets.tombstones(id, |topic, _, _| topics.contains(topic));
+        CoordinatorResult::new(self.groups.iter().flat_map(tombstones).collect(), ())
     }
 }
 

@@ -5,31 +5,18 @@ use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::Group;
 use crate::coordinator::modern_group::HeartbeatReply;
 use crate::coordinator::schema::Record;
-use crate::coordinator::shard::Now;
-use crate::coordinator::share_group::record::ShareGroupRecord;
 use crate::coordinator::share_group::{ShareGroup, ShareGroupContext, ShareHeartbeat};
 use crate::types::{GroupId, MemberEpoch};
-use tokio::time::Instant;
 
 impl Groups {
-    /// Applies a record of a share group. Unless it is a tombstone, it creates the group.
-    pub(super) fn apply_to_share_group(&mut self, id: &GroupId, record: ShareGroupRecord, now: Now) {
-        if !record.is_tombstone() && self.share_group_mut(id).is_none() {
-            self.entry(id, now).group = Group::Share(ShareGroup::new(id.clone()));
-        }
-        if let Some(group) = self.share_group_mut(id) {
-            group.apply(record, now.instant);
-        }
-    }
-
     /// The share group with this id; `None` if there is no group with it.
     ///
     /// # Errors
     /// It is a group of another kind.
     pub(in crate::coordinator) fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, DetailedGroupError> {
-        match self.groups.get(id).map(|entry| &entry.group) {
+        match self.group(id) {
             Some(Group::Share(group)) => Ok(Some(group)),
-            Some(Group::Classic(_) | Group::Consumer(_)) => Err(ShareGroup::other_kind_error(id)),
+            Some(_) => Err(ShareGroup::other_kind_error(id)),
             None => Ok(None),
         }
     }
@@ -44,10 +31,8 @@ impl Groups {
     }
 
     pub(in crate::coordinator) fn share_group_mut(&mut self, id: &GroupId) -> Option<&mut ShareGroup> {
-        match &mut self.groups.get_mut(id)?.group {
-            Group::Share(group) => Some(group),
-            Group::Classic(_) | Group::Consumer(_) => None,
-        }
+        let Group::Share(group) = self.group_mut(id)? else { return None };
+        Some(group)
     }
 
     /// Decides what a ShareGroupHeartbeat changes. The first member creates the group.
@@ -69,18 +54,5 @@ impl Groups {
             }
         };
         Ok((Record::of_share_group(id, records), reply))
-    }
-
-    /// Returns the records that remove expired members; `None` if the group is of another kind.
-    pub(in crate::coordinator) fn expire_share_group(
-        &mut self,
-        id: &GroupId,
-        grace_ends_at: Option<Instant>,
-        cx: &ShareGroupContext<'_>,
-    ) -> Option<Vec<Record>> {
-        self.share_group_mut(id)?;
-        let is_due = self.groups.get_mut(id)?.take_reminder(cx.now.instant);
-        let records = if is_due { self.share_group_mut(id)?.expire(grace_ends_at, cx) } else { Vec::new() };
-        Some(Record::of_share_group(id, records))
     }
 }

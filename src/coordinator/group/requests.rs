@@ -1,0 +1,142 @@
+//! How each kind of group handles the requests that clients may send to any group: those of the classic protocol, and those for offsets.
+
+use super::{Group, GroupContext};
+use crate::coordinator::classic_group::{
+    Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender, SyncReply,
+    SyncRequest,
+};
+use crate::coordinator::consumer_group::Admitted;
+use crate::coordinator::error::GroupError;
+use crate::coordinator::shard::Now;
+use crate::metadata::ClusterImage;
+use crate::types::{MemberEpoch, MemberId, TimestampMs};
+
+impl Group {
+    /// Whether JoinGroup replaces the group by a classic one.
+    pub(in crate::coordinator) fn becomes_classic_on_join(&self) -> bool {
+        match self {
+            Group::Classic(_) | Group::Share(_) => false,
+            Group::Consumer(group) => group.is_empty(),
+        }
+    }
+
+    /// Handles JoinGroup. A consumer group with members has handled it before, because it replies at once.
+    pub(in crate::coordinator) fn join(
+        &mut self,
+        request: JoinRequest,
+        sender: ReplySender<JoinReply>,
+        cx: &mut ClassicGroupContext<'_>,
+    ) {
+        match self {
+            Group::Classic(group) => group.join(request, sender, cx),
+            Group::Consumer(_) | Group::Share(_) => {
+                let reply = JoinReply::refused(GroupError::InconsistentProtocol, request.member_id);
+                cx.replies.push(PendingReply::Join(sender, reply));
+            }
+        }
+    }
+
+    /// Handles SyncGroup.
+    pub(in crate::coordinator) fn sync(
+        &mut self,
+        request: SyncRequest,
+        sender: ReplySender<SyncReply>,
+        image: &ClusterImage,
+        cx: &mut ClassicGroupContext<'_>,
+    ) {
+        let reply = match self {
+            Group::Classic(group) => return group.sync(request, sender, cx),
+            Group::Consumer(group) => group.sync_classic(&request, image),
+            Group::Share(_) => Err(GroupError::UnknownMember),
+        };
+        cx.replies.push(PendingReply::Sync(sender, reply.unwrap_or_else(SyncReply::refused)));
+    }
+
+    /// Handles Heartbeat.
+    pub(in crate::coordinator) fn heartbeat(&mut self, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
+        match self {
+            Group::Classic(group) => group.heartbeat(claim, cx.now),
+            Group::Consumer(group) => {
+                let cx = cx.consumer(&group.id);
+                group.heartbeat_classic(claim, &cx)
+            }
+            Group::Share(_) => Err(GroupError::UnknownMember),
+        }
+    }
+
+    /// Handles LeaveGroup; `None` if none of these members can be in the group. A consumer group with members has handled it before.
+    pub(in crate::coordinator) fn leave(
+        &mut self,
+        leavers: &[LeavingMember],
+        cx: &mut ClassicGroupContext<'_>,
+    ) -> Option<Vec<Result<(), GroupError>>> {
+        match self {
+            Group::Classic(group) => Some(group.leave(leavers, cx)),
+            Group::Consumer(_) | Group::Share(_) => None,
+        }
+    }
+
+    /// The part of a commit that changes the group: a classic one checks the member and renews its session.
+    pub(in crate::coordinator) fn begin_commit(&mut self, claim: &Claim, now: Now) -> Result<(), GroupError> {
+        match self {
+            Group::Classic(group) => group.admit_commit(claim, now),
+            Group::Consumer(_) | Group::Share(_) => Ok(()),
+        }
+    }
+
+    /// The partitions for which a client may commit offsets, after [`begin_commit`](Group::begin_commit).
+    pub(in crate::coordinator) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
+        match self {
+            Group::Classic(_) => Ok(Admitted::All),
+            Group::Consumer(group) => group.admit_commit(claim),
+            Group::Share(_) => Err(GroupError::ShareGroup),
+        }
+    }
+
+    /// The partitions for which a producer may commit offsets in its transaction.
+    pub(in crate::coordinator) fn admit_commit_in_transaction<'a>(
+        &'a self,
+        claim: &'a Claim,
+    ) -> Result<Admitted<'a>, GroupError> {
+        match self {
+            Group::Classic(group) => group.admit_commit_in_transaction(claim).map(|()| Admitted::All),
+            Group::Consumer(group) => group.admit_commit_in_transaction(claim),
+            Group::Share(_) => Err(GroupError::UnknownGroup),
+        }
+    }
+
+    /// Checks whether a client that says it is a member of this epoch may fetch the group's offsets.
+    pub(in crate::coordinator) fn admit_fetch(&self, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+        match self {
+            Group::Classic(_) | Group::Share(_) => Ok(()),
+            Group::Consumer(group) => group.admit_fetch(member, epoch),
+        }
+    }
+
+    /// Whether members subscribe to a topic, or may do so.
+    pub(in crate::coordinator) fn subscribes_to(&self, topic: &str) -> bool {
+        match self {
+            Group::Classic(group) => group.subscribes_to(topic),
+            Group::Consumer(group) => group.subscribes_to(topic),
+            Group::Share(_) => false,
+        }
+    }
+
+    /// Checks whether OffsetDelete is allowed for topics that no member subscribes to.
+    pub(in crate::coordinator) fn check_offsets_deletable(&self) -> Result<(), GroupError> {
+        match self {
+            Group::Classic(group) => group.check_offsets_deletable(),
+            Group::Consumer(_) => Ok(()),
+            Group::Share(_) => Err(GroupError::UnknownGroup),
+        }
+    }
+
+    /// The time from which the retention of an offset counts; `None` while offsets do not expire.
+    pub(in crate::coordinator) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
+        match self {
+            Group::Classic(group) => group.unused_since(committed_at),
+            Group::Consumer(_) => Some(committed_at),
+            Group::Share(_) => None,
+        }
+    }
+}
