@@ -1,6 +1,7 @@
 //! Finds import cycles inside a module: files that import each other, directly or through others.
 //!
-//! * `use` declarations and paths in code count. They are followed through re-exports to the file that defines the item.
+//! * `use` declarations and paths in code count. They are followed through imported modules, re-exports and the imports of other files
+//!   to the file that defines the item.
 //! * `mod`, `pub use` and everything under `#[cfg(test)]` do not count.
 //! * Imports from an ancestor do not count, so that siblings can share types there.
 
@@ -8,7 +9,7 @@ use super::{TEST_ATTRIBUTE, Token, end_of_item, is_test_attribute, rust_files, t
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// A path from the crate root: modules, and possibly an item.
+/// A path: modules, and possibly an item.
 type Names = Vec<String>;
 
 #[test]
@@ -20,6 +21,35 @@ fn no_files_of_a_module_import_each_other() {
     });
     let cycles = cycles(files);
     assert!(cycles.is_empty(), "import cycles:\n{}", cycles.join("\n"));
+}
+
+#[test]
+fn a_cycle_through_an_imported_module_is_found() {
+    for page in [
+        "use super::remote; fn f() { remote::list::all() }",
+        "use super::remote::{self as other}; fn f() { other::list::all() }",
+        "use super::remote; use remote::list::all;",
+        "use super::remote; struct Page { rows: remote::list::Rows }",
+        "use super::remote; fn f() -> impl Sized + use<> { remote::list::all() }",
+    ] {
+        let found = cycles_in(&[
+            ("web/mod.rs", "mod page; mod remote;"),
+            ("web/page.rs", page),
+            ("web/remote/mod.rs", "pub mod list;"),
+            ("web/remote/list.rs", "use crate::web::page::Row;"),
+        ]);
+        assert_eq!(found, ["web/page.rs, web/remote/list.rs"], "{page}");
+    }
+}
+
+#[test]
+fn a_cycle_through_a_private_import_of_the_parent_is_found() {
+    let found = cycles_in(&[
+        ("log/mod.rs", "mod a; mod b; use a::a; use b::Thing; use glob::glob;"),
+        ("log/a.rs", "use super::{Thing, glob};"),
+        ("log/b.rs", "use super::a;"),
+    ]);
+    assert_eq!(found, ["log/a.rs, log/b.rs"]);
 }
 
 #[test]
@@ -54,15 +84,14 @@ fn cycles_in(files: &[(&str, &str)]) -> Vec<String> {
 /// Returns the files of each cycle. Paths are relative to `src`.
 fn cycles(files: impl Iterator<Item = (String, String)>) -> Vec<String> {
     let mut paths = BTreeMap::new();
-    let mut sources = BTreeMap::new();
+    let mut tree = Tree::default();
     for (file, source) in files.filter(|(file, _)| !file.split(['/', '.']).any(|name| name == "tests")) {
         let module = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').map(str::to_owned);
         let module: Names = module.filter(|name| name != "lib" && name != "main").collect();
-        sources.insert(module.clone(), without_tests(&tokens(&source)));
+        tree.0.insert(module.clone(), Paths::read(&without_tests(&tokens(&source))));
         paths.insert(module, file);
     }
-    let tree = Tree::read(&sources);
-    let imports: BTreeMap<&Names, BTreeSet<&Names>> = sources.keys().map(|file| (file, tree.imports(file))).collect();
+    let imports: BTreeMap<&Names, BTreeSet<&Names>> = tree.0.keys().map(|file| (file, tree.imports(file))).collect();
     let reach: BTreeMap<&Names, BTreeSet<&Names>> =
         imports.keys().map(|file| (*file, reachable(file, &imports))).collect();
     let together = reach.iter().filter(|(file, reached)| reached.contains(*file)).map(|(file, reached)| {
@@ -97,59 +126,72 @@ fn without_tests(tokens: &[Token]) -> Vec<Token> {
     kept
 }
 
-/// The imports and re-exports of all files.
+/// How many imports of imports are followed. The limit ends the loop of `use glob::glob`.
+const FOLLOWED_MAX: usize = 9;
+
+/// The paths in a file, as they are written.
 #[derive(Default)]
-struct Tree {
-    used: BTreeMap<Names, Vec<Names>>,
-    exported: BTreeMap<Names, BTreeMap<String, Names>>,
+struct Paths {
+    /// The paths in code and in private `use` declarations.
+    used: Vec<Names>,
+    /// The path behind each name that a `use` declaration introduces, public or not.
+    imported: BTreeMap<String, Names>,
 }
 
-impl Tree {
-    fn read(sources: &BTreeMap<Names, Vec<Token>>) -> Tree {
-        let mut tree = Tree::default();
-        for (file, tokens) in sources {
-            let (mut used, mut exported) = (Vec::new(), BTreeMap::new());
-            let mut at = 0;
-            while at < tokens.len() {
-                let is_use = tokens[at] == "use";
-                let end = if is_use { end_of_item(tokens, at) } else { at + path_length(&tokens[at..]) };
-                if is_use {
-                    let is_exported = at > 0 && matches!(tokens[at - 1].as_str(), "pub" | ")");
-                    let mut leaves = Vec::new();
-                    read_tree(&mut tokens[at + 1..end - 1].iter(), &Vec::new(), &mut leaves);
-                    for (path, name) in leaves {
-                        let Some(path) = absolute(&path, file, sources) else { continue };
-                        if is_exported {
-                            exported.insert(name, path);
-                        } else {
-                            used.push(path);
-                        }
+impl Paths {
+    fn read(tokens: &[Token]) -> Paths {
+        let mut paths = Paths::default();
+        let mut at = 0;
+        while at < tokens.len() {
+            // `use<…>` is a bound of a return type.
+            let is_use = tokens[at] == "use" && tokens[at + 1] != "<";
+            let end = if is_use { end_of_item(tokens, at) } else { at + path_length(&tokens[at..]) };
+            if is_use {
+                let is_exported = at > 0 && matches!(tokens[at - 1].as_str(), "pub" | ")");
+                let mut leaves = Vec::new();
+                read_tree(&mut tokens[at + 1..end - 1].iter(), &Vec::new(), &mut leaves);
+                for (path, name) in leaves {
+                    if !is_exported {
+                        paths.used.push(path.clone());
                     }
-                } else if end > at + 1 && (at == 0 || tokens[at - 1] != ":") {
-                    let path: Names = tokens[at..end].iter().filter(|token| *token != ":").cloned().collect();
-                    used.extend(absolute(&path, file, sources));
+                    paths.imported.insert(name, path);
                 }
-                at = end.max(at + 1);
+            } else if end > at + 1 && !tokens[..at].ends_with(&[":".to_owned(), ":".to_owned()]) {
+                paths.used.push(tokens[at..end].iter().filter(|token| *token != ":").cloned().collect());
             }
-            tree.used.insert(file.clone(), used);
-            tree.exported.insert(file.clone(), exported);
+            at = end;
         }
-        tree
+        paths
     }
+}
 
+/// All files, by the paths of their modules.
+#[derive(Default)]
+struct Tree(BTreeMap<Names, Paths>);
+
+impl Tree {
     /// Files of the same module that `file` imports, except its ancestors.
     fn imports(&self, file: &Names) -> BTreeSet<&Names> {
-        let defined_in = self.used[file].iter().filter_map(|path| self.file_of(path, 0));
+        let defined_in = self.0[file].used.iter().filter_map(|path| self.resolve(file, path, 0));
         defined_in.filter(|other| other.first() == file.first() && !file.starts_with(other)).collect()
     }
 
-    /// The file that defines the item at a path.
-    fn file_of(&self, path: &Names, followed: usize) -> Option<&Names> {
-        let depth = (0..=path.len()).rev().find(|depth| self.used.contains_key(&path[..*depth]))?;
-        let (file, exported) = self.exported.get_key_value(&path[..depth])?;
-        match path.get(depth).and_then(|name| exported.get(name)) {
-            Some(target) if followed < 9 => self.file_of(&[target, &path[depth + 1..]].concat(), followed + 1),
-            _ => Some(file),
+    /// The file that defines the item at a path in `module`. For items of other crates, it is the last file that imports them.
+    fn resolve(&self, module: &[String], path: &[String], followed: usize) -> Option<&Names> {
+        let (file, paths) = self.0.get_key_value(module)?;
+        let Some((first, rest)) = path.split_first() else { return Some(file) };
+        let child = [module, &path[..1]].concat();
+        match first.as_str() {
+            "crate" => self.resolve(rest.get(..1)?, &rest[1..], followed),
+            "self" => self.resolve(module, rest, followed),
+            "super" => self.resolve(module.split_last()?.1, rest, followed),
+            _ if self.0.contains_key(&child) => self.resolve(&child, rest, followed),
+            name => match paths.imported.get(name) {
+                Some(target) if followed < FOLLOWED_MAX => {
+                    self.resolve(module, &[target.as_slice(), rest].concat(), followed + 1)
+                }
+                _ => Some(file),
+            },
         }
     }
 }
@@ -168,7 +210,8 @@ fn path_length(tokens: &[Token]) -> usize {
 
 /// Reads a `use` tree up to its end or closing brace. Each leaf is a path with the name that it gets in this file.
 fn read_tree<'a>(tokens: &mut impl Iterator<Item = &'a Token>, above: &Names, leaves: &mut Vec<(Names, String)>) {
-    let (mut path, mut name) = (above.clone(), None);
+    let mut path = above.clone();
+    let mut name = None;
     while let Some(token) = tokens.next() {
         match token.as_str() {
             ":" => {}
@@ -198,17 +241,4 @@ fn add_leaf(path: &Names, above: &Names, name: Option<String>, leaves: &mut Vec<
     let path = path[..path.len() - usize::from(is_itself)].to_vec();
     let name = name.or_else(|| path.last().cloned()).expect("a path has a name");
     leaves.push((path, name));
-}
-
-/// Converts a path to one from the crate root. Returns `None` for other crates and local names.
-fn absolute(path: &Names, file: &Names, sources: &BTreeMap<Names, Vec<Token>>) -> Option<Names> {
-    let climbed = path.iter().take_while(|name| *name == "super").count();
-    match path.first()?.as_str() {
-        "crate" => Some(path[1..].to_vec()),
-        "self" => Some([file, &path[1..]].concat()),
-        "super" => Some([&file[..file.len().saturating_sub(climbed)], &path[climbed..]].concat()),
-        child => sources
-            .contains_key(&[file.as_slice(), &[child.to_owned()]].concat())
-            .then(|| [file.as_slice(), path].concat()),
-    }
 }
