@@ -114,6 +114,9 @@ impl Schema {
         let mut compiler = Compiler::with_file_resolver(Imports { texts: files, limits: Limits::default() });
         compiler.open_file(ROOT).map_err(|error| error.to_string())?;
         let file = compiler.descriptor_pool().get_file_by_name(ROOT).ok_or("it is empty")?;
+        if let Some(entry) = file.parent_pool().all_messages().find(is_invalid_map_entry) {
+            return Err(format!("{} is not a valid entry of a map", entry.full_name()));
+        }
         let has_option = text.match_indices("map_entry").any(|(at, _)| text[..at].trim_end().ends_with("option"));
         let declares_map_entries = has_option || serialized(text).is_some();
         let schema = Schema { file, declares_map_entries, messages: Vec::new(), opaque: Arc::default() };
@@ -219,6 +222,16 @@ impl Message {
         out.extend(proto_zeros::encode(&message, &mut tree).map_err(|error| error.to_string())?);
         Ok(())
     }
+}
+
+/// The linker accepts any fields in the entry of a map, and `prost-reflect` panics when it uses one that lacks a usable key or value.
+fn is_invalid_map_entry(message: &MessageDescriptor) -> bool {
+    let kind = |number| {
+        message.get_field(number).filter(|field| field.cardinality() != Cardinality::Repeated).map(|field| field.kind())
+    };
+    let is_key =
+        |kind: Kind| !matches!(kind, Kind::Float | Kind::Double | Kind::Bytes | Kind::Message(_) | Kind::Enum(_));
+    message.is_map_entry() && !(kind(1).is_some_and(is_key) && kind(2).is_some())
 }
 
 /// A required field of proto2 that is not set. Parsers in Java and C++ refuse such a message.

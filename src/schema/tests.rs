@@ -180,6 +180,14 @@ fn maps_that_a_registry_spells_out_have_an_index() {
 }
 
 #[test]
+fn the_entry_of_a_map_needs_a_key_and_a_value() {
+    for fields in ["int32 value = 2;", "string key = 1;", "double key = 1; int32 value = 2;"] {
+        let text = format!(r#"syntax = "proto3"; message BEntry {{ option map_entry = true; {fields} }}"#);
+        assert!(protobuf::Schema::parse(&text, &[]).unwrap_err().contains("entry of a map"), "{fields}");
+    }
+}
+
+#[test]
 fn hostile_protobuf_is_refused_before_it_is_decoded() {
     let in_any = |inner: &[u8]| field(3, &[field(1, b"x/shop.Node"), field(2, inner)].concat());
     assert!(protobuf_schema().decode(&[&[0][..], &in_any(&field(4, &[5]))].concat()).unwrap().json.contains("[5]"));
