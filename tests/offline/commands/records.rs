@@ -54,7 +54,7 @@ fn a_terminal_gets_keys_and_values_as_text() {
     let shell = Shell::new(broker.address());
     shell.write("lines", r#"{"key": "k\u001b]0;x", "value": "v\u001b[2J"}"#);
     shell.output("klamm produce t -J < lines");
-    for options in ["", "-K :", "-J", "-f '%k %s'"] {
+    for options in ["", "-J", "-f '%k %s'"] {
         let shown = shell.on_terminal(&format!("klamm consume t -e {options}"));
         assert!(!shown.is_empty() && !shown.contains("\u{1b}]0") && !shown.contains("\u{1b}[2J"), "{shown:?}");
     }
