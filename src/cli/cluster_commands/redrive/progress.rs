@@ -1,6 +1,6 @@
 //! Loads and stores which dead letters `klamm redrive` has sent.
 
-use super::Failure;
+use crate::cli::cluster_commands::Failure;
 use crate::client::admin::{Commits, Committer};
 use crate::client::{Cluster, Error, Isolation, Partition, Refused};
 use crate::redrive::{GROUP, Progress};
