@@ -169,9 +169,6 @@ fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
         Some(ErrorCode::PolicyViolation) => {
             Problem::bad("what", "Records of a topic with cleanup.policy=compact cannot be deleted.")
         }
-        Some(ErrorCode::InvalidTopicException) => {
-            Problem::bad("what", "Records of an internal topic cannot be deleted.")
-        }
         Some(ErrorCode::RequestTimedOut) => Problem::refused(
             "Not all replicas have confirmed the deletion, so a failure may bring the records back. Try again.",
         ),
