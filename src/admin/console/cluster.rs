@@ -14,8 +14,7 @@ use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, PartitionIndex};
 use axum::http::StatusCode;
 use axum::response::Response;
-use futures_util::future::{join, join_all};
-use kafka_protocol::messages::DescribeLogDirsRequest;
+use futures_util::future::join;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::time::Duration;
@@ -66,12 +65,10 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     match services.controller.member() {
         Some(member) => {
             let others = Vec::from_iter(overview.brokers.keys().copied().filter(|id| *id != services.config.node_id.0));
-            let request = |_| DescribeLogDirsRequest::default().with_topics(None);
-            let sizes =
-                Vec::from_iter(others.iter().map(|id| member.send_to_broker(BrokerId(*id), RESPONSE_TIMEOUT, request)));
-            let (sizes, quorum) = join(join_all(sizes), member.describe_quorum(RESPONSE_TIMEOUT)).await;
-            for (id, response) in others.iter().zip(sizes) {
-                response.iter().for_each(|response| overview.add_sizes(*id, response));
+            let sizes = visit.admin.available_log_directories(others, RESPONSE_TIMEOUT);
+            let (sizes, quorum) = join(sizes, member.describe_quorum(RESPONSE_TIMEOUT)).await;
+            for (id, response) in sizes {
+                overview.add_sizes(id, &response);
             }
             overview.quorum = quorum;
         }

@@ -9,7 +9,7 @@ use super::{
 use crate::client::{Cluster, Destination, check, text};
 use crate::types::parse_duration;
 use clap::{Args, Subcommand};
-use kafka_protocol::messages::{ApiVersionsRequest, DescribeLogDirsRequest};
+use kafka_protocol::messages::ApiVersionsRequest;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -126,8 +126,7 @@ async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure
     for broker in found.brokers {
         let id = broker.node_id.0;
         let (address, rack) = (format!("{}:{}", broker.host, broker.port), broker.rack.map(|rack| rack.to_string()));
-        let request = DescribeLogDirsRequest::default().with_topics(None);
-        let directories = cluster.ask(Destination::Broker(id), |_| request).await?.results;
+        let directories = cluster.admin().log_directories(id).await?.results;
         for directory in directories {
             let partitions = directory.topics.iter().flat_map(|topic| &topic.partitions);
             let bytes: i64 = partitions.map(|partition| partition.partition_size).sum();

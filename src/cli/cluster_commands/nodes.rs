@@ -6,9 +6,9 @@ use super::{Failure, usage};
 use crate::balance::{BrokerState, Overview, PartitionState};
 use crate::cli::FAILED;
 use crate::client::{Cluster, Destination, Error, Partition, check, text};
+use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{DescribeConfigsRequest, DescribeLogDirsRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -26,15 +26,13 @@ pub(super) async fn partitions(cluster: &mut Cluster) -> Result<Overview, Failur
     let found = cluster.metadata(None).await?;
     let mut overview = Overview { partitions: partition_states(found.topics), ..Overview::default() };
     for broker in found.brokers {
-        let (id, rack) = (broker.node_id.0, broker.rack.map(|rack| rack.to_string()));
-        overview.brokers.insert(id, BrokerState { rack, free_bytes: None });
-        let request = |_| DescribeLogDirsRequest::default().with_topics(None);
-        if let Ok(Ok(sizes)) =
-            timeout(RESPONSE_TIMEOUT, async { cluster.take_connection(id).await?.ask(request).await }).await
-        {
-            check(sizes.error_code, None, "could not get the sizes of partitions")?;
-            overview.add_sizes(id, &sizes);
-        }
+        let rack = broker.rack.map(|rack| rack.to_string());
+        overview.brokers.insert(broker.node_id.0, BrokerState { rack, free_bytes: None });
+    }
+    let brokers = overview.brokers.keys().copied().collect();
+    for (id, sizes) in cluster.admin().available_log_directories(brokers, RESPONSE_TIMEOUT).await {
+        check(sizes.error_code, None, "could not get the sizes of partitions")?;
+        overview.add_sizes(id, &sizes);
     }
     Ok(overview)
 }

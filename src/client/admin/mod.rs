@@ -1,4 +1,4 @@
-//! The admin client: operations on groups, offsets, records and transactions, with typed results. The command line and the console
+//! The admin client: operations on groups, offsets, records, transactions and sizes, with typed results. The command line and the console
 //! render them.
 //!
 //! Invariants:
@@ -13,6 +13,7 @@ mod offsets;
 mod producers;
 mod records;
 mod share_groups;
+mod sizes;
 mod transactions;
 
 pub use committed::{Commits, Committer};
