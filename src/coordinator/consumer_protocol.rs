@@ -105,7 +105,7 @@ mod tests {
         let describe = |bytes: &[u8]| {
             format!("{:?}", read_subscription(bytes).ok().map(|read| (read.topics, read.owned, read.rack)))
         };
-        println!("CHECKSUM subscription {}", damage_checksum(&bytes, describe));
+        assert_eq!(damage_checksum(&bytes, describe), 945_279_755);
     }
 
     #[test]
@@ -117,6 +117,6 @@ mod tests {
             let names: Vec<String> = crate::wire::assigned_partitions(bytes).iter().map(ToString::to_string).collect();
             format!("{:?} {names:?}", read_assignment(bytes).ok())
         };
-        println!("CHECKSUM assignment {}", damage_checksum(&bytes, describe));
+        assert_eq!(damage_checksum(&bytes, describe), 2_210_187_939);
     }
 }

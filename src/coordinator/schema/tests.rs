@@ -97,7 +97,7 @@ fn offsets_have_their_golden_bytes() {
     golden.assert_read(offset_record(None), "0000 000567726f7570 0005746f706963 00000003", "");
     golden.assert_read(record(without_epoch), key, "0001 0000000000000007 00016d 0000000000000009 ffffffffffffffff");
     golden.assert_read(record(committed(None)), key, "0004 0000000000000007 00000002 026d 0000000000000009 00");
-    println!("CHECKSUM offsets {}", golden.checksum);
+    assert_eq!(golden.checksum, 356_793_969);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn classic_groups_have_their_golden_bytes() {
         key,
         &format!("0000 {head} 00000001 00016d 000163 000168 00000005 0000000101 0000000102"),
     );
-    println!("CHECKSUM classic {}", golden.checksum);
+    assert_eq!(golden.checksum, 4_134_435_323);
 }
 
 #[test]
@@ -193,5 +193,5 @@ fn share_groups_have_their_golden_bytes() {
     };
     let value = format!("0000 02 {id} 0261 01 00 02 {id} 0262 03 00000000 00000003 00 02 {id} 0263 00 00");
     assert_written(ShareGroupRecord::States(Some(states)), "000f 000167", &value);
-    println!("CHECKSUM share {}", golden.checksum);
+    assert_eq!(golden.checksum, 2_530_223_147);
 }

@@ -94,7 +94,7 @@ fn states_have_their_golden_bytes() {
     let change = ShareState { state_epoch: -1, start: None, finished: -1, ..change(4, 0, Vec::new()) };
     let update = StateContent::Update { snapshot_epoch: 2, change };
     golden.assert_written(record(update), update_key, "0000 00000002 00000004 ffffffffffffffff 01 00");
-    println!("CHECKSUM states {}", golden.checksum);
+    assert_eq!(golden.checksum, 2_047_507_789);
 }
 
 #[test]

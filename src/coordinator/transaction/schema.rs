@@ -204,7 +204,7 @@ mod tests {
         let topics = "03 0274 03 00000000 00000005 00 0275 02 00000001 00";
         let tags = "03 00 08 0000000000000007 01 08 0000000000000008 02 02 0002";
         golden.assert_written(record(Some(tagged)), key, &format!("0001 {head} 01 {topics} {times} {tags}"));
-        println!("CHECKSUM transactions {}", golden.checksum);
+        assert_eq!(golden.checksum, 3_052_342_295);
     }
 
     #[test]

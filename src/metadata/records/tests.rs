@@ -140,7 +140,7 @@ fn damaged_records_are_read_as_by_released_versions() {
         Err(error) => error.to_string(),
     };
     let checksums = kafka_samples().map(|(_, _, bytes)| damage_checksum(&bytes, describe));
-    println!("CHECKSUM metadata {}", checksums.fold(0, u32::wrapping_add));
+    assert_eq!(checksums.fold(0, u32::wrapping_add), 1_806_676_631);
 }
 
 fn any_record() -> impl Strategy<Value = MetadataRecord> {

@@ -139,7 +139,7 @@ fn damaged_responses_are_read_as_by_released_versions() {
             format!("{written:?} {unread:?}")
         })
     });
-    println!("CHECKSUM messages {checksums:?}");
+    assert_eq!(checksums, [3_026_862_222, 595_029_780]);
 }
 
 #[test]
