@@ -2,28 +2,22 @@
 //!
 //! Source: `ConsumerProtocolAssignment`. Its later versions add fields only at the end.
 
+use super::codec::{DecodeError, Dialect, Format, Reader};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
-use bytes::Buf;
 
 /// The partitions in an assignment. Empty if the group is not one of consumers.
 pub fn assigned_partitions(assignment: &[u8]) -> Vec<TopicPartition> {
     read(assignment).unwrap_or_default()
 }
 
-fn read(mut bytes: &[u8]) -> Option<Vec<TopicPartition>> {
-    let _version = bytes.try_get_i16().ok()?;
+fn read(assignment: &[u8]) -> Result<Vec<TopicPartition>, DecodeError> {
+    let mut reader = Reader::with_dialect(assignment, Format::CLASSIC, Dialect::Coordinator);
+    reader.int16("the version")?;
     let mut partitions = Vec::new();
-    for _ in 0..bytes.try_get_i32().ok()? {
-        let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
-        let (name, rest) = bytes.split_at_checked(length)?;
-        bytes = rest;
-        let topic = TopicName::new(std::str::from_utf8(name).ok()?).ok()?;
-        for _ in 0..bytes.try_get_i32().ok()? {
-            let partition = PartitionIndex(bytes.try_get_i32().ok()?);
-            partitions.push(TopicPartition { topic: topic.clone(), partition });
-        }
+    for (topic, indexes) in reader.read::<Vec<(TopicName, Vec<PartitionIndex>)>>()? {
+        partitions.extend(indexes.into_iter().map(|partition| TopicPartition { topic: topic.clone(), partition }));
     }
-    Some(partitions)
+    Ok(partitions)
 }
 
 #[cfg(test)]

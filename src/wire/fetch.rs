@@ -25,7 +25,7 @@
 //!
 //! Missing: the snapshot id of the response (tag 2), which only replicas of a Raft log use.
 
-use super::primitive::{Encoding, Reader, Writer, end_frame};
+use super::codec::{Format, Reader, Writer, end_frame};
 use super::{CurrentLeader, Malformed, NodeEndpoint, TopicRef};
 use crate::types::TopicId;
 use std::hash::{Hash, Hasher};
@@ -139,10 +139,6 @@ pub struct Partition {
     pub high_watermark: i64,
 }
 
-fn encoding(version: i16) -> Encoding {
-    if version >= VERSION_FLEXIBLE { Encoding::Flexible } else { Encoding::Classic }
-}
-
 impl Request {
     /// Parses the body of a request. Like Kafka, this skips bytes after the end.
     ///
@@ -152,7 +148,7 @@ impl Request {
         if !(4..=18).contains(&version) {
             return Err(Malformed::new("an unknown version", 0));
         }
-        let reader = &mut Reader::new(body, encoding(version));
+        let reader = &mut Reader::new(body, Format::new(version, VERSION_FLEXIBLE));
         let mut request = Request {
             version,
             replica_id: if version < 15 { reader.int32("the replica id")? } else { -1 },
@@ -212,7 +208,7 @@ fn parse_topics(reader: &mut Reader<'_>, version: i16) -> Result<Vec<Topic>, Mal
     for _ in 0..reader.count(topic_bytes_min(version), "the topics")? {
         let topic = parse_topic(reader, version)?;
         let count = reader.count(partition_bytes_min, "the partitions")?;
-        left = left.checked_sub(count).ok_or_else(|| reader.impossible("the number of partitions"))?;
+        left = left.checked_sub(count).ok_or_else(|| reader.invalid_length("the number of partitions"))?;
         let mut partitions = Vec::with_capacity(count);
         for _ in 0..count {
             partitions.push(parse_partition(reader, version)?);
@@ -252,7 +248,7 @@ fn parse_forgotten(reader: &mut Reader<'_>, version: i16) -> Result<Vec<Forgotte
     for _ in 0..reader.count(topic_bytes_min(version), "the forgotten topics")? {
         let topic = parse_topic(reader, version)?;
         let count = reader.count(4, "the forgotten partitions")?;
-        left = left.checked_sub(count).ok_or_else(|| reader.impossible("the number of forgotten partitions"))?;
+        left = left.checked_sub(count).ok_or_else(|| reader.invalid_length("the number of forgotten partitions"))?;
         let mut partitions = Vec::with_capacity(count);
         for _ in 0..count {
             partitions.push(reader.int32("a forgotten partition")?);
@@ -346,7 +342,7 @@ impl<'a> ResponseWriter<'a> {
     /// Begins a frame at the end of `out`.
     pub fn new(out: &'a mut Vec<u8>, head: &Head) -> ResponseWriter<'a> {
         let start = out.len();
-        let mut writer = Writer::begin_frame(out, head.correlation_id, encoding(head.version));
+        let mut writer = Writer::begin_frame(out, head.correlation_id, Format::new(head.version, VERSION_FLEXIBLE));
         writer.int32(head.throttle_ms);
         if head.version >= 7 {
             writer.int16(head.error_code);
@@ -437,7 +433,7 @@ impl<'a> ResponseWriter<'a> {
         let Some(trailer) = self.trailer.take() else {
             return;
         };
-        if encoding(self.version) == Encoding::Classic {
+        if self.version < VERSION_FLEXIBLE {
             return;
         }
         let count = u32::from(trailer.diverging_epoch.is_some()) + u32::from(trailer.current_leader.is_some());

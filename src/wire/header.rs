@@ -10,7 +10,7 @@
 //! `SocketServer.parseRequestHeader` of Kafka.
 
 use super::api::ApiKey;
-use super::cursor::Cursor;
+use super::codec::{Format, Reader};
 use super::malformed::Malformed;
 
 /// The size of the API key, API version and correlation id, which every header has.
@@ -74,8 +74,10 @@ pub fn parse_header(frame: &[u8]) -> Result<(RequestHeader<'_>, &[u8]), HeaderEr
     if frame.len() < FIXED_BYTES {
         return Err(Malformed::new("the frame ends", frame.len()).into());
     }
-    let mut cursor = Cursor::new(frame);
-    let (code, api_version, correlation_id) = (cursor.read_i16()?, cursor.read_i16()?, cursor.read_i32()?);
+    let mut reader = Reader::new(frame, Format::CLASSIC);
+    let code = reader.int16("the API key")?;
+    let api_version = reader.int16("the version")?;
+    let correlation_id = reader.int32("the correlation id")?;
     let Some(api_key) = ApiKey::from_code(code) else {
         return Err(HeaderError::UnknownApi { api_key: code, api_version, correlation_id });
     };
@@ -86,31 +88,13 @@ pub fn parse_header(frame: &[u8]) -> Result<(RequestHeader<'_>, &[u8]), HeaderEr
             _ => HeaderError::UnsupportedVersion { api_key, api_version, correlation_id },
         });
     }
-    let client_id = read_client_id(&mut cursor)?;
+    let client_id = reader.nullable_string("the client id")?;
     if api.request_header_version(api_version) >= 2 {
-        skip_tagged_fields(&mut cursor)?;
+        // Kafka defines no tagged fields for the header so far.
+        reader.set_format(Format::FLEXIBLE);
+        reader.skip_tagged_fields("the header")?;
     }
-    Ok((RequestHeader { api_key, api_version, correlation_id, client_id }, cursor.rest()))
-}
-
-fn read_client_id<'a>(cursor: &mut Cursor<'a>) -> Result<Option<&'a str>, Malformed> {
-    let length = match cursor.read_i16()? {
-        -1 => return Ok(None),
-        length => usize::try_from(length).map_err(|_| cursor.malformed("a negative length"))?,
-    };
-    let at = cursor.position();
-    let text = str::from_utf8(cursor.take(length)?).map_err(|_| Malformed::new("a client id not in UTF-8", at))?;
-    Ok(Some(text))
-}
-
-/// Skips the tagged fields of the header. Kafka defines none so far.
-fn skip_tagged_fields(cursor: &mut Cursor<'_>) -> Result<(), Malformed> {
-    for _ in 0..cursor.read_unsigned_varint()? {
-        let _tag = cursor.read_unsigned_varint()?;
-        let size = cursor.read_unsigned_varint()?;
-        cursor.take(size as usize)?;
-    }
-    Ok(())
+    Ok((RequestHeader { api_key, api_version, correlation_id, client_id }, reader.rest()))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! * [`guard`] checks every request body before the decoder of the `kafka-protocol` crate sees it, and [`decode`] is the only way to
 //!   decode one. The frequent requests [`produce`], [`fetch`] and [`offset_commit`] have their own codecs;
 //! * [`messages`] contains all messages. Where the crate lacks a version, a generated type replaces the crate's;
+//! * `codec` alone defines how fields are encoded, also for the records of the metadata log and of the coordinators;
 //! * bytes from the network never cause a panic, or an allocation of more than a documented multiple of their size.
 //!
 //! Called by `net` and `server` (headers, frames), `handlers` (bodies), and the clients in `cli` and `replication`.
@@ -13,7 +14,7 @@
 pub mod api;
 pub mod api_versions;
 mod assignment;
-mod cursor;
+pub(crate) mod codec;
 pub mod dead_letter_headers;
 mod definitions;
 pub mod error;
@@ -27,7 +28,7 @@ pub mod header;
 mod malformed;
 pub mod messages;
 pub mod offset_commit;
-mod primitive;
+mod partition_fields;
 pub mod produce;
 pub mod produce_one;
 pub mod replica_logs;
@@ -41,4 +42,4 @@ pub use error::{ErrorCode, NONE, name_of};
 pub use frame::{EncodeError, decode, encode_response};
 pub use header::{HeaderError, RequestHeader, parse_header};
 pub use malformed::Malformed;
-pub use primitive::{CurrentLeader, NodeEndpoint, TopicRef};
+pub use partition_fields::{CurrentLeader, NodeEndpoint, TopicRef};

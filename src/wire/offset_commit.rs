@@ -15,9 +15,9 @@
 //! * 8: flexible
 //! * 10: topic ids (KIP-848)
 
+use super::codec::{Format, Reader, Writer, end_frame};
 use super::error::code_of;
 use super::guard::decoded_bytes_max;
-use super::primitive::{Encoding, Reader, Writer, end_frame};
 use super::{ErrorCode, Malformed, TopicRef};
 
 const VERSION_THROTTLED: i16 = 3;
@@ -66,10 +66,6 @@ pub struct Partition<'a> {
     pub metadata: Option<&'a str>,
 }
 
-fn encoding(version: i16) -> Encoding {
-    if version >= VERSION_FLEXIBLE { Encoding::Flexible } else { Encoding::Classic }
-}
-
 impl<'a> Request<'a> {
     /// Parses the body of a request. Like Kafka, this skips bytes after the end.
     ///
@@ -79,7 +75,7 @@ impl<'a> Request<'a> {
         if !(2..=10).contains(&version) {
             return Err(Malformed::new("an unknown version", 0));
         }
-        let mut reader = Reader::new(body, encoding(version));
+        let mut reader = Reader::new(body, Format::new(version, VERSION_FLEXIBLE));
         let group = reader.string("the group")?;
         let generation = reader.int32("the generation")?;
         let member_id = reader.string("the member id")?;
@@ -101,7 +97,7 @@ impl<'a> Request<'a> {
             };
             let partition_count = reader.count(partition_bytes_min, "the partitions")?;
             if topics.len() + partitions.len() + partition_count >= partition_count_max {
-                return Err(reader.impossible("the number of partitions"));
+                return Err(reader.invalid_length("the number of partitions"));
             }
             topics.push(Topic { topic, partition_count });
             partitions.reserve(partition_count);
@@ -149,7 +145,7 @@ impl Response<'_> {
     /// If there are fewer outcomes than partitions.
     pub fn encode(&self, out: &mut Vec<u8>, correlation_id: i32, version: i16) {
         let start = out.len();
-        let mut writer = Writer::begin_frame(out, correlation_id, encoding(version));
+        let mut writer = Writer::begin_frame(out, correlation_id, Format::new(version, VERSION_FLEXIBLE));
         if version >= VERSION_THROTTLED {
             writer.int32(self.throttle_ms);
         }

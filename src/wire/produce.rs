@@ -19,8 +19,8 @@
 //! Versions 4, 6, 7, 11 and 12 have the same fields as those before them. They change error codes, throttling, zstd and transactions
 //! (KIP-890).
 
+use super::codec::{Format, Reader, Writer, end_frame};
 use super::guard::decoded_bytes_max;
-use super::primitive::{Encoding, Reader, Writer, end_frame};
 use super::{CurrentLeader, Malformed, NodeEndpoint, TopicRef};
 
 const VERSION_FLEXIBLE: i16 = 9;
@@ -107,10 +107,6 @@ impl PartitionResponse {
     }
 }
 
-fn encoding(version: i16) -> Encoding {
-    if version >= VERSION_FLEXIBLE { Encoding::Flexible } else { Encoding::Classic }
-}
-
 impl<'a> Request<'a> {
     /// Parses the body of a request and appends its partitions to `partitions`. A partition that the request contains twice is appended
     /// twice. Like Kafka, this skips bytes after the end.
@@ -122,7 +118,7 @@ impl<'a> Request<'a> {
         if !(3..=13).contains(&version) {
             return Err(Malformed::new("an unknown version", 0));
         }
-        let mut reader = Reader::new(body, encoding(version));
+        let mut reader = Reader::new(body, Format::new(version, VERSION_FLEXIBLE));
         let transactional_id = reader.nullable_string("the transactional id")?;
         let acks = reader.int16("acks")?;
         let timeout_ms = reader.int32("the timeout")?;
@@ -140,7 +136,7 @@ impl<'a> Request<'a> {
             };
             let count = reader.count(partition_bytes_min, "the partitions")?;
             partitions_left =
-                partitions_left.checked_sub(count).ok_or_else(|| reader.impossible("the number of partitions"))?;
+                partitions_left.checked_sub(count).ok_or_else(|| reader.invalid_length("the number of partitions"))?;
             partitions.reserve(count);
             for _ in 0..count {
                 let index = reader.int32("a partition index")?;
@@ -172,7 +168,7 @@ pub struct Head<'a> {
 /// `error_code_at` with the position of each partition's error code in `out`. The two bytes may be changed until the frame is sent.
 pub fn encode(out: &mut Vec<u8>, head: &Head<'_>, partitions: &[Partition<'_>], mut error_code_at: impl FnMut(usize)) {
     let start = out.len();
-    let mut writer = Writer::begin_frame(out, head.correlation_id, encoding(head.version));
+    let mut writer = Writer::begin_frame(out, head.correlation_id, Format::new(head.version, VERSION_FLEXIBLE));
     let topics = partitions.chunk_by(|a, b| a.topic == b.topic);
     writer.length(topics.clone().count());
     for partitions in topics {

@@ -6,6 +6,8 @@
 //! Notation: `STRING.since(3)`, `INT32.until(14)`, `INT64.since(18).tagged(1)`, `array(&STRING).nullable_since(1)`;
 //! `structure(&Kind::Struct(&[…]))` is one struct, `structures(…)` an array of structs.
 
+use super::codec::Format;
+
 /// The fields of a request, or of a struct in it, in the order of the wire.
 pub(super) type Shape = &'static [Field];
 
@@ -88,25 +90,18 @@ impl Field {
     }
 }
 
-/// The properties of a version that determine how fields are encoded.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Encoding {
-    pub(super) version: i16,
-    pub(super) is_flexible: bool,
-}
-
 impl Kind {
     /// The smallest size on the wire of a value that is not null. At least one, because the guard divides by it.
-    pub(super) fn wire_bytes_min(&self, encoding: Encoding) -> usize {
-        let length_bytes = |rigid| if encoding.is_flexible { 1 } else { rigid };
+    pub(super) fn wire_bytes_min(&self, format: Format) -> usize {
+        let length_bytes = |rigid| if format.is_flexible { 1 } else { rigid };
         match self {
             Kind::Fixed(bytes) => *bytes,
             Kind::String => length_bytes(2),
             Kind::Bytes | Kind::Array(_) => length_bytes(4),
             Kind::Struct(shape) => {
-                let here = shape.iter().filter(|field| field.tag.is_none() && field.is_in(encoding.version));
-                let fields: usize = here.map(|field| field.wire_bytes_min(encoding)).sum();
-                (fields + usize::from(encoding.is_flexible)).max(1)
+                let here = shape.iter().filter(|field| field.tag.is_none() && field.is_in(format.version));
+                let fields: usize = here.map(|field| field.wire_bytes_min(format)).sum();
+                (fields + usize::from(format.is_flexible)).max(1)
             }
         }
     }
@@ -130,11 +125,11 @@ impl Kind {
 const TAGGED_FIELDS_DECODED_BYTES: usize = 24;
 
 impl Field {
-    fn wire_bytes_min(&self, encoding: Encoding) -> usize {
+    fn wire_bytes_min(&self, format: Format) -> usize {
         match self.kind {
             // A null struct has one byte.
-            Kind::Struct(_) if self.is_nullable_in(encoding.version) => 1,
-            kind => kind.wire_bytes_min(encoding),
+            Kind::Struct(_) if self.is_nullable_in(format.version) => 1,
+            kind => kind.wire_bytes_min(format),
         }
     }
 }

@@ -18,9 +18,9 @@
 mod tests;
 
 use super::api::ApiKey;
-use super::cursor::Cursor;
+use super::codec::{Format, Reader};
 use super::malformed::Malformed;
-use super::shape::{Encoding, Field, Kind, Shape};
+use super::shape::{Field, Kind, Shape};
 
 /// The memory that any decoded request may take, however small its body is.
 const DECODED_BYTES_ALLOWANCE: usize = 1 << 20;
@@ -51,15 +51,15 @@ pub fn check(api: ApiKey, version: i16, body: &[u8]) -> Result<usize, Malformed>
     if !api.api().serves(version) {
         return Err(Malformed::new("unsupported version", 0));
     }
-    let encoding = Encoding { version, is_flexible: api.api().is_flexible(version) };
-    let mut walk = Walk { cursor: Cursor::new(body), encoding, budget: decoded_bytes_max(body.len()) };
+    let format = Format { version, is_flexible: api.api().is_flexible(version) };
+    let mut walk = Walk { reader: Reader::new(body, format), format, budget: decoded_bytes_max(body.len()) };
     walk.structure(api.api().request())?;
-    Ok(walk.cursor.position())
+    Ok(walk.reader.position())
 }
 
 struct Walk<'a> {
-    cursor: Cursor<'a>,
-    encoding: Encoding,
+    reader: Reader<'a>,
+    format: Format,
     /// How much memory the rest of the request may take once it is decoded.
     budget: usize,
 }
@@ -72,53 +72,47 @@ enum Nullability {
 
 impl Walk<'_> {
     fn structure(&mut self, shape: Shape) -> Result<(), Malformed> {
-        let version = self.encoding.version;
+        let version = self.format.version;
         for field in shape.iter().filter(|field| field.tag.is_none() && field.is_in(version)) {
             self.field(field)?;
         }
-        if self.encoding.is_flexible { self.tagged_fields(shape) } else { Ok(()) }
+        if self.format.is_flexible { self.tagged_fields(shape) } else { Ok(()) }
     }
 
     fn field(&mut self, field: &Field) -> Result<(), Malformed> {
         let nullability =
-            if field.is_nullable_in(self.encoding.version) { Nullability::Nullable } else { Nullability::Required };
+            if field.is_nullable_in(self.format.version) { Nullability::Nullable } else { Nullability::Required };
         self.value(&field.kind, nullability)
     }
 
     fn value(&mut self, kind: &Kind, nullability: Nullability) -> Result<(), Malformed> {
         match (kind, nullability) {
-            (Kind::Fixed(bytes), _) => self.skip(*bytes),
+            (Kind::Fixed(bytes), _) => self.reader.take(*bytes, "a number").map(drop),
             (Kind::String, _) => {
-                let length = if self.encoding.is_flexible { self.compact()? } else { self.cursor.read_i16()?.into() };
-                let length = self.length(length, nullability)?;
-                // As in Kafka, this limit also applies to compact lengths.
-                if length > i16::MAX as usize {
-                    return Err(self.cursor.malformed("a string that is too long"));
-                }
-                self.skip(length)
+                let string = self.reader.nullable_string_bytes("a string")?;
+                self.check_null(string, nullability)
             }
             (Kind::Bytes, _) => {
-                let length = self.wide()?;
-                let length = self.length(length, nullability)?;
-                self.skip(length)
+                let bytes = self.reader.nullable_bytes("bytes")?;
+                self.check_null(bytes, nullability)
             }
             (Kind::Array(element), _) => {
-                let count = self.wide()?;
-                let count = self.length(count, nullability)?;
-                self.elements(element, count)
+                let count = self.reader.nullable_length("an array")?;
+                self.check_null(count, nullability)?;
+                self.elements(element, count.unwrap_or(0))
             }
             (Kind::Struct(shape), Nullability::Required) => self.structure(shape),
-            (Kind::Struct(shape), Nullability::Nullable) => match self.cursor.read_i8()? {
+            (Kind::Struct(shape), Nullability::Nullable) => match self.reader.int8("a struct")? {
                 1 => self.structure(shape),
                 -1 => Ok(()),
-                _ => Err(self.cursor.malformed("neither a struct nor null")),
+                _ => Err(self.reader.malformed("neither a struct nor null")),
             },
         }
     }
 
     fn elements(&mut self, element: &Kind, count: usize) -> Result<(), Malformed> {
-        if count > self.cursor.remaining() / element.wire_bytes_min(self.encoding) {
-            return Err(self.cursor.malformed("an array has more elements than the frame can hold"));
+        if count > self.reader.remaining() / element.wire_bytes_min(self.format) {
+            return Err(self.reader.malformed("an array has more elements than the frame can hold"));
         }
         self.spend(count.saturating_mul(element.decoded_bytes()))?;
         for _ in 0..count {
@@ -129,46 +123,30 @@ impl Walk<'_> {
 
     fn tagged_fields(&mut self, shape: Shape) -> Result<(), Malformed> {
         let mut price_of_unknown = FIRST_UNKNOWN_TAG_DECODED_BYTES;
-        for _ in 0..self.cursor.read_unsigned_varint()? {
-            let tag = self.cursor.read_unsigned_varint()?;
-            let size = self.cursor.read_unsigned_varint()? as usize;
-            let start = self.cursor.position();
-            match shape.iter().find(|field| field.tag == Some(tag) && field.is_in(self.encoding.version)) {
+        for _ in 0..self.reader.unsigned_varint("a tagged field")? {
+            let tag = self.reader.unsigned_varint("a tagged field")?;
+            let size = self.reader.unsigned_varint("a tagged field")? as usize;
+            let start = self.reader.position();
+            match shape.iter().find(|field| field.tag == Some(tag) && field.is_in(self.format.version)) {
                 Some(field) => self.field(field)?,
                 None => {
                     self.spend(price_of_unknown)?;
                     price_of_unknown = NEXT_UNKNOWN_TAG_DECODED_BYTES;
-                    self.skip(size)?;
+                    self.reader.take(size, "a tagged field")?;
                 }
             }
-            if self.cursor.position() - start != size {
-                return Err(self.cursor.malformed("a tagged field does not fill its size"));
+            if self.reader.position() - start != size {
+                return Err(self.reader.malformed("a tagged field does not fill its size"));
             }
         }
         Ok(())
     }
 
-    /// Reads the length of bytes or an array: compact, or four bytes. That of a string has two bytes.
-    fn wide(&mut self) -> Result<i64, Malformed> {
-        if self.encoding.is_flexible { self.compact() } else { Ok(self.cursor.read_i32()?.into()) }
-    }
-
-    /// Reads a compact length, which is encoded as one more than the length; −1 is null.
-    fn compact(&mut self) -> Result<i64, Malformed> {
-        Ok(i64::from(self.cursor.read_unsigned_varint()?) - 1)
-    }
-
-    /// Checks a length. Null counts as 0, if it is allowed.
-    fn length(&self, length: i64, nullability: Nullability) -> Result<usize, Malformed> {
-        match (length, nullability) {
-            (-1, Nullability::Nullable) => Ok(0),
-            (-1, Nullability::Required) => Err(self.cursor.malformed("a required field is null")),
-            (length, _) => usize::try_from(length).map_err(|_| self.cursor.malformed("a negative length")),
+    fn check_null<T>(&self, value: Option<T>, nullability: Nullability) -> Result<(), Malformed> {
+        match (value, nullability) {
+            (None, Nullability::Required) => Err(self.reader.malformed("a required field is null")),
+            (Some(_), _) | (None, Nullability::Nullable) => Ok(()),
         }
-    }
-
-    fn skip(&mut self, bytes: usize) -> Result<(), Malformed> {
-        self.cursor.take(bytes).map(drop)
     }
 
     fn spend(&mut self, bytes: usize) -> Result<(), Malformed> {
@@ -177,7 +155,7 @@ impl Walk<'_> {
                 self.budget = left;
                 Ok(())
             }
-            None => Err(self.cursor.malformed("the request would take too much memory")),
+            None => Err(self.reader.malformed("the request would take too much memory")),
         }
     }
 }

@@ -45,55 +45,21 @@ macro_rules! structure {
             }
         }
 
-        impl $crate::wire::messages::field::Field for $name {
-            fn read<B: kafka_protocol::protocol::buf::ByteBuf>(
-                from: &mut B,
-                form: $crate::wire::messages::field::Form,
-            ) -> anyhow::Result<Self> {
-                let mut read = Self::default();
-                $(if structure!(@is_in form $(, since $since)? $(, until $until)?) {
-                    read.$field = $crate::wire::messages::field::Field::read(from, form)?;
-                })*
-                read.unknown_tagged_fields = $crate::wire::messages::field::read_unknown(from, form)?;
-                Ok(read)
-            }
+        const _: () = {
+            use $crate::wire::codec::{Nullable, RawTags, layouts};
 
-            fn write<B: bytes::BufMut>(&self, to: &mut B, form: $crate::wire::messages::field::Form) {
-                $(if structure!(@is_in form $(, since $since)? $(, until $until)?) {
-                    $crate::wire::messages::field::Field::write(&self.$field, to, form);
-                })*
-                $crate::wire::messages::field::write_unknown(&self.unknown_tagged_fields, to, form);
-            }
-        }
-
-        impl $crate::wire::messages::field::Field for Option<$name> {
-            fn read<B: kafka_protocol::protocol::buf::ByteBuf>(
-                from: &mut B,
-                form: $crate::wire::messages::field::Form,
-            ) -> anyhow::Result<Self> {
-                match i8::read(from, form)? {
-                    1 => $name::read(from, form).map(Some),
-                    -1 => Ok(None),
-                    _ => anyhow::bail!("neither a structure nor null"),
+            layouts! {
+                struct $name {
+                    $($field $(, since $since)? $(, until $until)? $(= $default)?;)*
+                    unknown_tagged_fields as RawTags;
                 }
             }
 
-            fn write<B: bytes::BufMut>(&self, to: &mut B, form: $crate::wire::messages::field::Form) {
-                if let Some(structure) = self {
-                    1i8.write(to, form);
-                    structure.write(to, form);
-                } else {
-                    (-1i8).write(to, form);
-                }
-            }
-        }
+            impl Nullable for $name {}
+        };
     };
     (@or_default) => { Default::default() };
     (@or_default $default:expr) => { $default };
-    (@is_in $form:ident) => { true };
-    (@is_in $form:ident, since $since:literal) => { $form.version >= $since };
-    (@is_in $form:ident, since $since:literal, until $until:literal) => { ($since..=$until).contains(&$form.version) };
-    (@is_in $form:ident, until $until:literal) => { $form.version <= $until };
 }
 
 macro_rules! message {
@@ -112,15 +78,13 @@ macro_rules! message {
 
         impl kafka_protocol::protocol::Decodable for $name {
             fn decode<B: kafka_protocol::protocol::buf::ByteBuf>(from: &mut B, version: i16) -> anyhow::Result<Self> {
-                let form = $crate::wire::messages::field::Form { version, is_flexible: version >= $flexible };
-                $crate::wire::messages::field::Field::read(from, form)
+                $crate::wire::messages::field::decode(from, $crate::wire::codec::Format::new(version, $flexible))
             }
         }
 
         impl kafka_protocol::protocol::Encodable for $name {
             fn encode<B: kafka_protocol::protocol::buf::ByteBufMut>(&self, to: &mut B, version: i16) -> anyhow::Result<()> {
-                let form = $crate::wire::messages::field::Form { version, is_flexible: version >= $flexible };
-                $crate::wire::messages::field::Field::write(self, to, form);
+                $crate::wire::codec::Writer::new(to, $crate::wire::codec::Format::new(version, $flexible)).write(self);
                 Ok(())
             }
 

@@ -1,6 +1,7 @@
 //! Compares the generated messages with the `kafka-protocol` crate, in the versions that both support.
 
-use super::field::{Field, Form};
+use super::field::decode;
+use crate::wire::codec::{Format, Writer};
 use crate::wire::golden::{damage_checksum, hex};
 use kafka_protocol::messages as of_crate;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, StrBytes};
@@ -145,22 +146,22 @@ fn damaged_responses_are_read_as_by_released_versions() {
 #[test]
 fn lengths_have_two_encodings_and_null_is_rejected_for_required_fields() {
     for is_flexible in [false, true] {
-        let form = Form { version: 0, is_flexible };
+        let format = Format { version: 0, is_flexible };
         let long = StrBytes::from_string("x".repeat(300));
         for text in [None, Some(text("")), Some(long)] {
             let mut written = Vec::new();
-            text.write(&mut written, form);
-            assert_eq!(Option::<StrBytes>::read(&mut &written[..], form).unwrap(), text);
-            assert_eq!(StrBytes::read(&mut &written[..], form).ok(), text);
+            Writer::new(&mut written, format).write(&text);
+            assert_eq!(decode::<Option<StrBytes>>(&mut &written[..], format).unwrap(), text);
+            assert_eq!(decode::<StrBytes>(&mut &written[..], format).ok(), text);
         }
         for array in [None, Some(vec![]), Some(vec![7; 200])] {
             let mut written = Vec::new();
-            array.write(&mut written, form);
-            assert_eq!(Option::<Vec<i32>>::read(&mut &written[..], form).unwrap(), array);
-            assert_eq!(Vec::<i32>::read(&mut &written[..], form).ok(), array);
+            Writer::new(&mut written, format).write(&array);
+            assert_eq!(decode::<Option<Vec<i32>>>(&mut &written[..], format).unwrap(), array);
+            assert_eq!(decode::<Vec<i32>>(&mut &written[..], format).ok(), array);
         }
     }
-    let classic = Form { version: 0, is_flexible: false };
-    assert!(Option::<Vec<i32>>::read(&mut &[0xff, 0xff, 0xff, 0xfe][..], classic).is_err(), "a negative length");
-    assert!(Vec::<i32>::read(&mut &[0x7f, 0xff, 0xff, 0xff][..], classic).is_err(), "more than there is");
+    let classic = Format { version: 0, is_flexible: false };
+    assert!(decode::<Option<Vec<i32>>>(&mut &[0xff, 0xff, 0xff, 0xfe][..], classic).is_err(), "a negative length");
+    assert!(decode::<Vec<i32>>(&mut &[0x7f, 0xff, 0xff, 0xff][..], classic).is_err(), "more than there is");
 }

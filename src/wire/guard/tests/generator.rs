@@ -1,7 +1,8 @@
 //! Generates requests from the table of shapes, encoded like those of the crate.
 
 use crate::wire::api::Api;
-use crate::wire::shape::{Encoding, Field, Kind, Shape};
+use crate::wire::codec::Format;
+use crate::wire::shape::{Field, Kind, Shape};
 
 /// A SplitMix64 generator.
 pub(super) struct Random(u64);
@@ -41,26 +42,26 @@ pub(super) enum Size {
 struct Generator<'a> {
     random: &'a mut Random,
     size: Size,
-    encoding: Encoding,
+    format: Format,
     /// How many arrays enclose the current position.
     depth: usize,
     body: Vec<u8>,
 }
 
 pub(super) fn generate(random: &mut Random, size: Size, api: &Api, version: i16) -> Vec<u8> {
-    let encoding = Encoding { version, is_flexible: api.is_flexible(version) };
-    let mut generator = Generator { random, size, encoding, depth: 0, body: Vec::new() };
+    let format = Format { version, is_flexible: api.is_flexible(version) };
+    let mut generator = Generator { random, size, format, depth: 0, body: Vec::new() };
     generator.structure(api.request());
     generator.body
 }
 
 impl Generator<'_> {
     fn structure(&mut self, shape: Shape) {
-        let version = self.encoding.version;
+        let version = self.format.version;
         for field in shape.iter().filter(|field| field.tag.is_none() && field.is_in(version)) {
             self.field(field);
         }
-        if self.encoding.is_flexible {
+        if self.format.is_flexible {
             self.tagged_fields(shape);
         }
     }
@@ -68,7 +69,7 @@ impl Generator<'_> {
     /// Writes known and unknown tagged fields, in the order of the crate. The three bytes of an unknown field are invalid for any type, so
     /// that the test fails once the crate supports its tag.
     fn tagged_fields(&mut self, shape: Shape) {
-        let version = self.encoding.version;
+        let version = self.format.version;
         let here = shape.iter().filter(|field| field.tag.is_some() && field.is_in(version));
         let known: Vec<&Field> = here.filter(|_| self.random.one_in(2)).collect();
         let contents = known.into_iter().map(|field| {
@@ -96,13 +97,13 @@ impl Generator<'_> {
     }
 
     fn field(&mut self, field: &Field) {
-        let is_nullable = field.is_nullable_in(self.encoding.version);
+        let is_nullable = field.is_nullable_in(self.format.version);
         // A request of a given size has all arrays.
         let may_be_null = matches!((self.size, field.kind), (Size::Any, _) | (_, Kind::String | Kind::Bytes));
         if is_nullable && may_be_null && self.random.one_in(4) {
             return match field.kind {
                 Kind::Struct(_) => self.body.push(0xff),
-                _ if self.encoding.is_flexible => self.body.push(0),
+                _ if self.format.is_flexible => self.body.push(0),
                 Kind::String => self.body.extend([0xff; 2]),
                 Kind::Bytes | Kind::Array(_) => self.body.extend([0xff; 4]),
                 Kind::Fixed(_) => unreachable!("numbers are not nullable"),
@@ -153,7 +154,7 @@ impl Generator<'_> {
 
     fn length(&mut self, kind: &Kind, length: usize) {
         match kind {
-            _ if self.encoding.is_flexible => self.unsigned_varint(length + 1),
+            _ if self.format.is_flexible => self.unsigned_varint(length + 1),
             Kind::String => self.body.extend((length as u16).to_be_bytes()),
             _ => self.body.extend((length as u32).to_be_bytes()),
         }
