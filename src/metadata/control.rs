@@ -4,8 +4,8 @@
 //!
 //! Source: `ControlRecordType`, `ControlRecordUtils`.
 
-use super::records::InvalidRecord;
-use super::records::fields::{read_length, read_tagged_fields, take};
+use crate::wire::Malformed;
+use crate::wire::codec::{Dialect, Format, Reader};
 use bytes::Bytes;
 use kafka_protocol::messages::{
     KRaftVersionRecord, LeaderChangeMessage, SnapshotFooterRecord, SnapshotHeaderRecord, VotersRecord,
@@ -28,7 +28,7 @@ macro_rules! control_records {
                 let code = i16::from_be_bytes(*key.last_chunk()?);
                 match code {
                     $($code => {
-                        $($check(&mut &value[..]).ok()?;)?
+                        $($check(&mut Reader::with_dialect(value, Format::FLEXIBLE, Dialect::Metadata)).ok()?;)?
                         <$message>::decode(&mut Bytes::copy_from_slice(value), 0).ok().map(ControlRecord::$variant)
                     })+
                     _ => None,
@@ -61,25 +61,25 @@ control_records! {
     6 Voters(VotersRecord) after skip_voters,
 }
 
-const UUID_BYTES: u32 = 16;
+const UUID_BYTES: usize = 16;
 
 /// Checks that the lists have their elements. The decoder allocates memory for any count that a record claims.
-fn skip_leader_change(input: &mut &[u8]) -> Result<(), InvalidRecord> {
-    let has_directories = take(input, 2)? != [0, 0];
-    take(input, 4)?;
-    let skip_voter = |input: &mut &[u8]| skip_last_fields(input, if has_directories { 4 + UUID_BYTES } else { 4 });
-    skip_list(input, skip_voter)?;
-    skip_list(input, skip_voter)
+fn skip_leader_change(reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    let has_directories = reader.int16("the version")? != 0;
+    reader.int32("the leader")?;
+    let skip_voter = |voter: &mut Reader<'_>| skip_last_fields(voter, if has_directories { 4 + UUID_BYTES } else { 4 });
+    skip_list(reader, skip_voter)?;
+    skip_list(reader, skip_voter)
 }
 
 /// As [`skip_leader_change`].
-fn skip_voters(input: &mut &[u8]) -> Result<(), InvalidRecord> {
-    take(input, 2)?;
-    skip_list(input, |voter| {
-        take(voter, 4 + UUID_BYTES)?;
+fn skip_voters(reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    reader.int16("the version")?;
+    skip_list(reader, |voter| {
+        voter.take(4 + UUID_BYTES, "a voter")?;
         skip_list(voter, |endpoint| {
-            skip_string(endpoint)?;
-            skip_string(endpoint)?;
+            endpoint.nullable_string_bytes("a listener")?;
+            endpoint.nullable_string_bytes("a host")?;
             skip_last_fields(endpoint, 2)
         })?;
         // The supported versions are a struct of their own.
@@ -88,19 +88,17 @@ fn skip_voters(input: &mut &[u8]) -> Result<(), InvalidRecord> {
     })
 }
 
-fn skip_list(input: &mut &[u8], skip: impl Fn(&mut &[u8]) -> Result<(), InvalidRecord>) -> Result<(), InvalidRecord> {
-    (0..read_length(input)?.unwrap_or(0)).try_for_each(|_| skip(input))
-}
-
-fn skip_string(input: &mut &[u8]) -> Result<(), InvalidRecord> {
-    let length = read_length(input)?.unwrap_or(0);
-    take(input, length).map(drop)
+fn skip_list(
+    reader: &mut Reader<'_>,
+    skip: impl Fn(&mut Reader<'_>) -> Result<(), Malformed>,
+) -> Result<(), Malformed> {
+    (0..reader.nullable_length("a list")?.unwrap_or(0)).try_for_each(|_| skip(reader))
 }
 
 /// Skips the end of a struct: this many bytes, and the tagged fields.
-fn skip_last_fields(input: &mut &[u8], bytes: u32) -> Result<(), InvalidRecord> {
-    take(input, bytes)?;
-    read_tagged_fields(input, |_, _| Ok(()))
+fn skip_last_fields(reader: &mut Reader<'_>, bytes: usize) -> Result<(), Malformed> {
+    reader.take(bytes, "a struct")?;
+    reader.skip_tagged_fields("a struct")
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@
 
 #[macro_use]
 mod definition;
-pub(super) mod fields;
+mod fields;
 #[cfg(test)]
 mod tests;
 
@@ -20,7 +20,8 @@ use crate::types::{
     BrokerEpoch, BrokerId, InvalidTopicName, LeaderEpoch, PartitionEpoch, PartitionIndex, ProducerId, TimestampMs,
     TopicId, TopicName,
 };
-use fields::{Field, TaggedFields, read_tagged_fields, read_unsigned, write_unsigned};
+use crate::wire::Malformed;
+use crate::wire::codec::{DecodeError, Dialect, Entries, Format, Reader, Writer, layouts};
 use uuid::Uuid;
 
 const FRAME_VERSION: u32 = 1;
@@ -58,19 +59,38 @@ pub enum InvalidRecord {
     TopicName(#[from] InvalidTopicName),
 }
 
+impl From<Malformed> for InvalidRecord {
+    fn from(_: Malformed) -> InvalidRecord {
+        InvalidRecord::Malformed
+    }
+}
+
+impl From<DecodeError> for InvalidRecord {
+    fn from(error: DecodeError) -> InvalidRecord {
+        match error {
+            DecodeError::Malformed(_) | DecodeError::Negative(_) => InvalidRecord::Malformed,
+            DecodeError::UnknownCode { name, code } => InvalidRecord::UnknownCode { name, code },
+            DecodeError::TopicName(error) => InvalidRecord::TopicName(error),
+        }
+    }
+}
+
 impl MetadataRecord {
     /// Decodes the value of a record.
     ///
     /// # Errors
     /// The record is damaged, or was written by a newer Kafka.
-    pub fn decode(mut value: &[u8]) -> Result<MetadataRecord, InvalidRecord> {
-        let frame_version = read_unsigned(&mut value)?;
+    pub fn decode(value: &[u8]) -> Result<MetadataRecord, InvalidRecord> {
+        let mut reader = Reader::with_dialect(value, Format::FLEXIBLE, Dialect::Metadata);
+        let frame_version = reader.unsigned_varint("the frame version")?;
         if frame_version != FRAME_VERSION {
             return Err(InvalidRecord::UnknownFrameVersion(frame_version));
         }
-        let (key, version) = (read_unsigned(&mut value)?, read_unsigned(&mut value)?);
-        let record = MetadataRecord::read(key, version, &mut value)?;
-        if value.is_empty() { Ok(record) } else { Err(InvalidRecord::Malformed) }
+        let key = reader.unsigned_varint("the type")?;
+        let version = reader.unsigned_varint("the version")?;
+        let record = MetadataRecord::read(key, version, &mut reader)?;
+        reader.end()?;
+        Ok(record)
     }
 
     /// Encodes the record as the controllers of a cluster with this `metadata.version` do. Fields that they do not support are left out.
@@ -83,10 +103,11 @@ impl MetadataRecord {
             _ => newest,
         };
         let mut value = Vec::new();
+        let mut writer = Writer::new(&mut value, Format::new(version as i16, 0));
         for number in [FRAME_VERSION, key, version] {
-            write_unsigned(number, &mut value);
+            writer.unsigned_varint(number);
         }
-        self.write(version, &mut value);
+        self.write(&mut writer);
         value
     }
 }
@@ -276,7 +297,7 @@ records! {
     /// Sets a client quota, or removes it if there is no value.
     14 ClientQuota(ClientQuotaRecord) since [] {
         /// The parts of the [`QuotaEntity`](super::QuotaEntity).
-        entity: Vec<(String, EntityName)>;
+        entity: Vec<(String, EntityName)> as Entries;
         key: String;
         value: Option<QuotaValue>;
     }
@@ -378,9 +399,4 @@ pub mod resource_type {
     pub const CLIENT_METRICS: i8 = 16;
     /// A group.
     pub const GROUP: i8 = 32;
-}
-
-/// Whether a version has a field: it is not older than the version, if any, that added the field.
-fn has_field(version: u32, since: &[u32]) -> bool {
-    since.iter().all(|since| version >= *since)
 }
