@@ -1,16 +1,12 @@
 //! The subscriptions and assignments of classic consumers, which the group protocol carries as bytes.
 //!
-//! | message | fields |
-//! |---|---|
-//! | subscription | version (2), topics (4, then each), user data; from version 1 owned partitions: topics, each with partitions (4, then 4 each); from 2 generation (4); from 3 rack |
-//! | assignment | version (2), topics, each with partitions, user data |
-//!
 //! Invariant: no input panics or allocates more than its own size.
 //!
 //! Source: `ConsumerProtocolSubscription.json`, `ConsumerProtocolAssignment.json`.
 
-use super::fields::{Fields, MalformedRecord, length, put_text};
-use bytes::{Buf, BufMut, Bytes};
+use super::record_table::reader;
+use crate::wire::codec::{DecodeError, Format, Writer};
+use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -31,62 +27,50 @@ pub(super) struct ClassicSubscription {
     pub(super) rack: Option<Arc<str>>,
 }
 
-pub(super) fn read_subscription(mut metadata: &[u8]) -> Result<ClassicSubscription, MalformedRecord> {
-    let version = metadata.try_get_i16()?;
+pub(super) fn read_subscription(metadata: &[u8]) -> Result<ClassicSubscription, DecodeError> {
+    let mut reader = reader(metadata);
+    let version = reader.int16("the version")?;
     if version < 0 {
-        return Err(MalformedRecord("a subscription has an unknown version"));
+        return Err(DecodeError::Negative("the version"));
     }
-    let mut fields = Fields { bytes: metadata, is_flexible: false };
-    let mut read = ClassicSubscription::default();
-    for _ in 0..fields.count()? {
-        read.topics.insert(fields.text()?.into());
-    }
-    fields.sized()?;
+    let mut read = ClassicSubscription { topics: reader.read()?, ..ClassicSubscription::default() };
+    reader.nullable_bytes("the user data")?;
     if version >= VERSION_OWNED {
-        read.owned = read_partitions(&mut fields)?;
+        read.owned = reader.read()?;
     }
     if version >= VERSION_GENERATION {
-        fields.bytes.try_get_i32()?;
+        reader.int32("the generation")?;
     }
     if version >= VERSION_RACK {
-        read.rack = fields.nullable_text()?.filter(|rack| !rack.is_empty()).map(Arc::from);
+        read.rack = reader.nullable_string("the rack")?.filter(|rack| !rack.is_empty()).map(Arc::from);
     }
     Ok(read)
 }
 
-fn read_partitions(fields: &mut Fields<'_>) -> Result<PartitionsByName, MalformedRecord> {
-    let mut partitions = Vec::new();
-    for _ in 0..fields.count()? {
-        partitions.push((fields.text()?.into(), fields.numbers()?));
-    }
-    Ok(partitions)
-}
-
 /// Reads the partitions of an assignment, and whether the assignor has added user data.
-pub(super) fn read_assignment(mut assignment: &[u8]) -> Result<(PartitionsByName, bool), MalformedRecord> {
+pub(super) fn read_assignment(assignment: &[u8]) -> Result<(PartitionsByName, bool), DecodeError> {
     if assignment.is_empty() {
         return Ok((Vec::new(), false));
     }
-    assignment.try_get_i16()?;
-    let mut fields = Fields { bytes: assignment, is_flexible: false };
-    let partitions = read_partitions(&mut fields)?;
-    Ok((partitions, !fields.sized()?.is_empty()))
+    let mut reader = reader(assignment);
+    reader.int16("the version")?;
+    let partitions = reader.read()?;
+    let user_data = reader.nullable_bytes("the user data")?;
+    Ok((partitions, user_data.is_some_and(|data| !data.is_empty())))
 }
 
 /// Writes an assignment in the version of a client's subscription.
-pub(super) fn assignment<'a>(
-    mut subscription: &[u8],
-    topics: impl ExactSizeIterator<Item = (&'a str, Vec<i32>)>,
-) -> Bytes {
-    let version = subscription.try_get_i16().unwrap_or(0).clamp(0, VERSION_MAX);
-    let mut bytes = version.to_be_bytes().to_vec();
-    bytes.put_i32(length(topics.len()));
+pub(super) fn assignment<'a>(subscription: &[u8], topics: impl ExactSizeIterator<Item = (&'a str, Vec<i32>)>) -> Bytes {
+    let version = reader(subscription).int16("the version").unwrap_or(0).clamp(0, VERSION_MAX);
+    let mut bytes = Vec::new();
+    let mut writer = Writer::new(&mut bytes, Format::CLASSIC);
+    writer.int16(version);
+    writer.length(topics.len());
     for (topic, partitions) in topics {
-        put_text(&mut bytes, topic);
-        bytes.put_i32(length(partitions.len()));
-        partitions.into_iter().for_each(|index| bytes.put_i32(index));
+        writer.whole_string(topic);
+        writer.write(&partitions);
     }
-    bytes.put_i32(-1);
+    writer.write(&None::<Bytes>);
     bytes.into()
 }
 

@@ -13,7 +13,6 @@
 use super::classic_group::ClassicGroupContext;
 use super::completion::{GroupCompletion, GroupResult};
 use super::error::GroupError;
-use super::fields::MalformedRecord;
 use super::group::{Group, GroupContext, RecordEffect};
 use super::offsets::{Offsets, tombstone};
 use super::pending::PendingOffsets;
@@ -104,10 +103,6 @@ impl Shard for Groups {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     type Id = GroupId;
     type Record = Record;
-
-    fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, MalformedRecord> {
-        Record::read(key, value)
-    }
 
     fn apply(&mut self, record: Record, producer: Option<ProducerId>, now: Now) {
         match (record, producer) {

@@ -4,7 +4,6 @@
 //! * The records of one call are appended together, all or none of them.
 //! * Replay skips a record that cannot be read, with a warning. A batch that cannot be read makes it fail.
 
-use super::fields::MalformedRecord;
 use super::shard::{LogRecord, Now, Shard, Unavailable};
 use crate::partition::{
     Acks, AppendError, Bound, LeaderBatch, Outcome, Partition, Read, ReadError, ReadOutcome, TransactionRole,
@@ -153,11 +152,10 @@ fn replay<S: Shard>(shard: &mut S, batch: &BatchView<'_>, now: Now) -> Result<()
     let mut records = batch.records(DECOMPRESSED_BYTES_MAX)?;
     while let Some(record) = records.next_record() {
         let record = record?;
-        match S::read(record.key.unwrap_or_default(), record.value) {
+        match S::Record::read(record.key.unwrap_or_default(), record.value) {
             Ok(Some(read)) => shard.apply(read, producer, now),
             Ok(None) => {}
             Err(error) => {
-                let error: MalformedRecord = error;
                 let offset = info.base_offset.plus(record.offset_delta.into());
                 warn!(topic = S::TOPIC, %offset, %error, "skipped a coordinator record that could not be read");
             }

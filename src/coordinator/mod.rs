@@ -24,7 +24,6 @@ mod consumer_protocol;
 mod error;
 mod expiry;
 mod expressions;
-mod fields;
 #[cfg(test)]
 mod golden;
 mod grace;
@@ -36,6 +35,7 @@ mod offset_requests;
 mod offsets;
 mod pending;
 pub mod re2j;
+mod record_table;
 mod reminders;
 mod result;
 mod runtime;

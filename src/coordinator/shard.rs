@@ -1,8 +1,8 @@
 //! The state of one partition of an internal topic, as the [runtime](super::runtime) sees it.
 
-use super::fields::MalformedRecord;
 use crate::record::EndMarker;
 use crate::types::{Offset, ProducerId, TimestampMs};
+use crate::wire::codec::DecodeError;
 use std::fmt;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -49,9 +49,6 @@ pub(super) trait Shard: fmt::Debug + Default + Send + 'static {
     type Id: Clone + fmt::Debug + Ord + Send + Sync + JavaHash;
     type Record: LogRecord;
 
-    /// Reads a record. Returns `None` if its key is of an unknown type.
-    fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self::Record>, MalformedRecord>;
-
     /// Applies a record after the append or at replay. `producer` is set if the record belongs to a transaction.
     fn apply(&mut self, record: Self::Record, producer: Option<ProducerId>, now: Now);
 
@@ -76,6 +73,8 @@ pub(super) trait JavaHash {
 
 /// A record of an internal topic.
 pub(super) trait LogRecord: Clone {
+    /// Reads a record. Returns `None` if its key is of an unknown type.
+    fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, DecodeError>;
     fn key(&self) -> Vec<u8>;
     /// `None` for a tombstone.
     fn value(&self) -> Option<Vec<u8>>;

@@ -9,7 +9,8 @@ use crate::coordinator::error::{DetailedGroupError, GroupError};
 use crate::coordinator::expressions::resolve;
 use crate::coordinator::modern_group::{HeartbeatReply, Partitions};
 use crate::coordinator::result::CoordinatorResult;
-use crate::coordinator::shard::Now;
+use crate::coordinator::schema::Record;
+use crate::coordinator::shard::{LogRecord, Now};
 use crate::metadata::records::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::types::{BrokerId, ClusterId, Generation, TimestampMs};
@@ -159,13 +160,9 @@ impl World {
     fn reload(&mut self) {
         self.group = ConsumerGroup::new("g".into());
         for record in &self.log {
-            let mut key = Vec::new();
-            record.key(&"g".into(), &mut key);
-            let read =
-                ConsumerGroupRecord::read(i16::from_be_bytes([key[0], key[1]]), &key[2..], record.value().as_deref());
-            let (_, read) = read.unwrap().unwrap();
-            assert_eq!(&read, record);
-            self.group.apply(read, self.now.instant);
+            let stored = Record::Consumer { group: "g".into(), record: record.clone() };
+            assert_eq!(Record::read(&stored.key(), stored.value().as_deref()), Ok(Some(stored)));
+            self.group.apply(record.clone(), self.now.instant);
         }
     }
 }

@@ -4,9 +4,10 @@ use super::*;
 use crate::config::BrokerConfig;
 use crate::coordinator::error::GroupError;
 use crate::coordinator::modern_group::HeartbeatReply;
+use crate::coordinator::schema::Record;
+use crate::coordinator::shard::LogRecord;
 use crate::metadata::{PartitionRegistration, Topic, topic_records};
 use crate::types::{BrokerId, ClusterId, PartitionIndex, TimestampMs, TopicId, TopicName};
-use bytes::Buf;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -35,12 +36,9 @@ impl World {
     /// Applies records as they are read from the log.
     fn apply(&mut self, records: Vec<ShareGroupRecord>) {
         for record in records {
-            let mut key = Vec::new();
-            record.key(&"g".into(), &mut key);
-            let mut key = &key[..];
-            let (_, read) = ShareGroupRecord::read(key.get_i16(), key, record.value().as_deref()).unwrap().unwrap();
-            assert_eq!(read, record);
-            self.group.apply(read, self.now.instant);
+            let stored = Record::Share { group: "g".into(), record: record.clone() };
+            assert_eq!(Record::read(&stored.key(), stored.value().as_deref()), Ok(Some(stored)));
+            self.group.apply(record, self.now.instant);
         }
     }
 

@@ -10,7 +10,6 @@
 use super::error::StateError;
 use super::schema::{StateContent, StateRecord};
 use super::state::{Delivery, ShareKey, ShareState, combine, joined};
-use crate::coordinator::fields::MalformedRecord;
 use crate::coordinator::result::CoordinatorResult;
 use crate::coordinator::shard::{Now, Shard};
 use crate::metadata::ClusterImage;
@@ -50,10 +49,6 @@ impl Shard for ShareStates {
     const TOPIC: &'static str = SHARE_STATE_TOPIC;
     type Id = ShareKey;
     type Record = StateRecord;
-
-    fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<StateRecord>, MalformedRecord> {
-        StateRecord::read(key, value)
-    }
 
     fn apply(&mut self, StateRecord { key, content }: StateRecord, _: Option<ProducerId>, _: Now) {
         self.has_history = true;

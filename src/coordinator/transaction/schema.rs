@@ -1,30 +1,16 @@
 //! The records of `__transaction_state`, byte by byte as Kafka writes them.
 //!
-//! | part | fields |
-//! |---|---|
-//! | key | version 0 (2), transactional id |
-//! | value | version 1 (2), producer id (8), epoch (2), timeout in milliseconds (4), state (1), topics with their partitions or null, time of the last change (8), start time (8) |
-//! | tagged fields | 0: previous producer id (8), 1: next producer id (8), 2: the client's protocol (2) |
-//!
-//! Lengths are compact. Value version 0 lacks the tagged fields and has lengths of two and four bytes; it is only read. A record without a
-//! value is a tombstone.
-//!
 //! Source: `TransactionLogKey.json`, `TransactionLogValue.json`, `TransactionLog`.
 
 use super::state::{ProducerIdAndEpoch, Transaction, TransactionProtocol, TransactionState};
-use crate::coordinator::fields::{Fields, MalformedRecord, put_text};
+use crate::coordinator::record_table::{Versions, record_table};
 use crate::coordinator::shard::LogRecord;
-use crate::types::{
-    PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicName, TopicPartition, TransactionalId,
-};
-use bytes::{Buf, BufMut};
+use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionalId};
+use crate::wire::codec::{DecodeError, Field, Reader, Writer, conversions, layouts};
+use bytes::BufMut;
 use std::collections::BTreeSet;
 
-const KEY: i16 = 0;
-const VALUE: i16 = 1;
-const TAG_PREVIOUS_ID: i64 = 0;
-const TAG_NEXT_ID: i64 = 1;
-const TAG_PROTOCOL: i64 = 2;
+const VERSIONS: Versions = Versions { newest: 1, flexible_since: 1 };
 
 /// A record of `__transaction_state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,121 +20,85 @@ pub(in crate::coordinator) struct TransactionRecord {
     pub transaction: Option<Transaction>,
 }
 
-impl LogRecord for TransactionRecord {
-    fn key(&self) -> Vec<u8> {
-        let mut key = Vec::with_capacity(4 + self.id.as_str().len());
-        key.put_i16(KEY);
-        put_text(&mut key, self.id.as_str());
-        key
-    }
-
-    fn value(&self) -> Option<Vec<u8>> {
-        self.transaction.as_ref().map(value)
+record_table! {
+    impl LogRecord for TransactionRecord {
+        0: key(id), value(transaction, VERSIONS, written in 1) => TransactionRecord { id, transaction };
     }
 }
 
-impl TransactionRecord {
-    /// Reads a record. Returns `None` if its key has an unknown version.
-    pub(super) fn read(mut key: &[u8], value: Option<&[u8]>) -> Result<Option<TransactionRecord>, MalformedRecord> {
-        if key.try_get_i16()? != KEY {
-            return Ok(None);
+layouts! {
+    struct Transaction {
+        producer;
+        last_epoch as NotStored;
+        timeout_ms;
+        state;
+        partitions as ByTopic, null if is_empty_state;
+        updated_at;
+        started_at;
+    } tagged {
+        0 => previous_id = ProducerId::NONE;
+        1 => next_id = ProducerId::NONE;
+        2 => protocol = TransactionProtocol::V1;
+    }
+
+    struct ProducerIdAndEpoch { id; epoch; }
+}
+
+conversions! {
+    TransactionState => i8 {
+        read(code) => TransactionState::from_code(code)
+            .ok_or(DecodeError::UnknownCode { name: "transaction state", code: code.into() })?;
+        write(state) => *state as i8;
+    }
+    TransactionProtocol => i16 {
+        read(level) => TransactionProtocol::from_level(level);
+        write(protocol) => protocol.level();
+    }
+}
+
+/// Kafka writes null for the partitions in the state that has none.
+fn is_empty_state(transaction: &Transaction) -> bool {
+    transaction.state == TransactionState::Empty
+}
+
+/// An epoch that exists only in memory.
+enum NotStored {}
+
+impl Field<NotStored> for ProducerEpoch {
+    fn read(_: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(ProducerEpoch::NONE)
+    }
+
+    fn write(&self, _: &mut Writer<'_, impl BufMut>) {}
+}
+
+/// An array of topics, each with its name and partitions.
+enum ByTopic {}
+
+impl Field<ByTopic> for BTreeSet<TopicPartition> {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut partitions = BTreeSet::new();
+        for _ in 0..reader.length("the topics")? {
+            let topic: TopicName = reader.read()?;
+            for _ in 0..reader.length("the partitions")? {
+                let partition: PartitionIndex = reader.read()?;
+                partitions.insert(TopicPartition { topic: topic.clone(), partition });
+            }
+            reader.skip_tagged_fields("a topic")?;
         }
-        let id = TransactionalId::from(Fields { bytes: key, is_flexible: false }.text()?);
-        Ok(Some(TransactionRecord { id, transaction: value.map(read_value).transpose()? }))
+        Ok(partitions)
     }
-}
 
-fn value(transaction: &Transaction) -> Vec<u8> {
-    let mut value = Vec::with_capacity(64);
-    value.put_i16(VALUE);
-    value.put_i64(transaction.producer.id.0);
-    value.put_i16(transaction.producer.epoch.0);
-    value.put_i32(transaction.timeout_ms);
-    value.put_i8(transaction.state as i8);
-    let sorted: Vec<&TopicPartition> = transaction.partitions.iter().collect();
-    let topics: Vec<_> = sorted.chunk_by(|one, two| one.topic == two.topic).collect();
-    // Like Kafka, write null in the state that has no partitions.
-    match transaction.state {
-        TransactionState::Empty => value.put_u8(0),
-        _ => put_varint(&mut value, topics.len() + 1),
-    }
-    for partitions in topics {
-        let topic = &partitions[0].topic;
-        put_varint(&mut value, topic.as_str().len() + 1);
-        value.put_slice(topic.as_str().as_bytes());
-        put_varint(&mut value, partitions.len() + 1);
-        partitions.iter().for_each(|partition| value.put_i32(partition.partition.0));
-        value.put_u8(0);
-    }
-    value.put_i64(transaction.updated_at.0);
-    value.put_i64(transaction.started_at.0);
-    let ids = [(TAG_PREVIOUS_ID, transaction.previous_id), (TAG_NEXT_ID, transaction.next_id)];
-    let ids: Vec<_> = ids.into_iter().filter(|(_, id)| *id != ProducerId::NONE).collect();
-    let protocol = transaction.protocol.level();
-    put_varint(&mut value, ids.len() + usize::from(protocol != 0));
-    for (tag, id) in ids {
-        value.put_slice(&[tag as u8, 8]);
-        value.put_i64(id.0);
-    }
-    if protocol != 0 {
-        value.put_slice(&[TAG_PROTOCOL as u8, 2]);
-        value.put_i16(protocol);
-    }
-    value
-}
-
-fn put_varint(out: &mut Vec<u8>, mut number: usize) {
-    while number >= 0x80 {
-        out.put_u8(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.put_u8(number as u8);
-}
-
-fn read_value(mut value: &[u8]) -> Result<Transaction, MalformedRecord> {
-    let version = value.try_get_i16()?;
-    let mut fields = Fields::of(value, version, VALUE, VALUE)?;
-    let producer = ProducerIdAndEpoch {
-        id: ProducerId(fields.bytes.try_get_i64()?),
-        epoch: ProducerEpoch(fields.bytes.try_get_i16()?),
-    };
-    let timeout_ms = fields.bytes.try_get_i32()?;
-    let state =
-        TransactionState::from_code(fields.bytes.try_get_i8()?).ok_or(MalformedRecord("the state is unknown"))?;
-    let mut partitions = BTreeSet::new();
-    for _ in 0..fields.count()? {
-        let topic = TopicName::new(fields.text()?).map_err(|_| MalformedRecord("a topic name is not valid"))?;
-        for _ in 0..fields.count()? {
-            let partition = PartitionIndex(fields.bytes.try_get_i32()?);
-            partitions.insert(TopicPartition { topic: topic.clone(), partition });
+    fn write(&self, writer: &mut Writer<'_, impl BufMut>) {
+        let sorted: Vec<&TopicPartition> = self.iter().collect();
+        let topics = || sorted.chunk_by(|one, two| one.topic == two.topic);
+        writer.length(topics().count());
+        for partitions in topics() {
+            writer.write(&partitions[0].topic);
+            writer.array(partitions.iter().map(|partition| &partition.partition));
+            writer.no_tagged_fields();
         }
-        fields.skip_tagged_fields()?;
     }
-    let updated_at = TimestampMs(fields.bytes.try_get_i64()?);
-    let started_at = TimestampMs(fields.bytes.try_get_i64()?);
-    let (mut previous_id, mut next_id, mut protocol) = (ProducerId::NONE, ProducerId::NONE, TransactionProtocol::V1);
-    fields.tagged_fields(|tag, mut content| {
-        match tag {
-            TAG_PREVIOUS_ID => previous_id = ProducerId(content.try_get_i64()?),
-            TAG_NEXT_ID => next_id = ProducerId(content.try_get_i64()?),
-            TAG_PROTOCOL => protocol = TransactionProtocol::from_level(content.try_get_i16()?),
-            _ => {}
-        }
-        Ok(())
-    })?;
-    let last_epoch = ProducerEpoch::NONE;
-    Ok(Transaction {
-        producer,
-        last_epoch,
-        previous_id,
-        next_id,
-        timeout_ms,
-        state,
-        partitions,
-        started_at,
-        updated_at,
-        protocol,
-    })
 }
 
 #[cfg(test)]
@@ -156,6 +106,7 @@ mod tests {
     use super::*;
     use crate::coordinator::golden::Golden;
     use crate::runtime::thread_time;
+    use crate::types::TimestampMs;
 
     #[test]
     fn transactions_have_their_golden_bytes() {
@@ -236,10 +187,11 @@ mod tests {
 
         let many = (0..5000).map(|number| of(&format!("t{number}"), 0));
         let transaction = Transaction { partitions: many.collect(), ..transaction };
+        let record = TransactionRecord { id: "mover".into(), transaction: Some(transaction) };
         let start = thread_time();
-        let written = super::value(&transaction);
+        let written = record.value();
         let writing = thread_time() - start;
-        assert_eq!(read_value(&written), Ok(transaction));
+        assert_eq!(TransactionRecord::read(&key, written.as_deref()), Ok(Some(record)));
         assert!(writing < 3 * (thread_time() - start - writing), "many topics are not slower to write than to read");
     }
 }

@@ -2,7 +2,6 @@
 
 use super::schema::TransactionRecord;
 use super::state::{ProducerIdAndEpoch, Transaction, TransactionState};
-use crate::coordinator::fields::MalformedRecord;
 use crate::coordinator::shard::{JavaHash, Now, Shard};
 use crate::record::EndMarker;
 use crate::types::{Offset, ProducerId, TimestampMs, TopicPartition, TransactionalId};
@@ -63,10 +62,6 @@ impl Shard for Transactions {
     const TOPIC: &'static str = TRANSACTIONS_TOPIC;
     type Id = TransactionalId;
     type Record = TransactionRecord;
-
-    fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<TransactionRecord>, MalformedRecord> {
-        TransactionRecord::read(key, value)
-    }
 
     fn apply(&mut self, record: TransactionRecord, _producer: Option<ProducerId>, now: Now) {
         let TransactionRecord { id, transaction } = record;
