@@ -18,6 +18,8 @@ pub struct Survey {
     pub quorum: QuorumAnswer,
     /// The addresses of controllers that belong to another cluster with the same ID.
     pub namesakes: Vec<String>,
+    /// The partitions whose leaders serve nothing, because the logs have later leader epochs than the metadata.
+    pub refused: BTreeSet<(String, i32)>,
 }
 
 /// The answer to a request for the active controller.
@@ -68,6 +70,8 @@ pub enum Cause {
     Voter(i32),
     /// The controller at this address belongs to another cluster with the same ID.
     SecondCluster(String),
+    /// Logs have later leader epochs than the metadata.
+    OlderMetadata,
 }
 
 /// What clients notice of a partition's problem.
@@ -77,6 +81,8 @@ pub enum Impact {
     NoLeader,
     /// Its leader does not serve clients, and has not been replaced.
     LeaderDown,
+    /// Its leader runs, but serves nothing because of [`Cause::OlderMetadata`].
+    LeaderRefuses,
     /// It rejects writes, at least those with `acks=all`.
     NoWrites,
     /// None, but it has fewer copies than it should.
@@ -99,7 +105,7 @@ pub struct IllPartition {
 /// Everything that is wrong with a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnosis {
-    /// A second cluster, the faults of brokers by id, then those of controllers.
+    /// A second cluster or older metadata, the faults of brokers by id, then those of controllers.
     pub causes: Vec<Cause>,
     /// The partitions with problems, by topic and number.
     pub partitions: Vec<IllPartition>,
@@ -123,7 +129,7 @@ impl Survey {
             for id in &ill.missing {
                 if !self.brokers.contains_key(id) {
                     faults.entry(*id).or_insert_with(|| BrokerFault::Down("the cluster does not list it".into()));
-                } else if self.is_serving(state.leader) {
+                } else if self.is_serving(state.leader) && ill.impact != Impact::LeaderRefuses {
                     // Without a leader, a follower cannot catch up, and is not to blame.
                     faults.entry(*id).or_insert(BrokerFault::Behind);
                 }
@@ -131,6 +137,9 @@ impl Survey {
             partitions.push(ill);
         }
         let mut causes: Vec<Cause> = self.namesakes.iter().cloned().map(Cause::SecondCluster).collect();
+        if partitions.iter().any(|ill| ill.impact == Impact::LeaderRefuses) {
+            causes.push(Cause::OlderMetadata);
+        }
         causes.extend(faults.into_iter().map(|(id, fault)| Cause::Broker(id, fault)));
         causes.extend(self.quorum_causes());
         Diagnosis { causes, partitions }
@@ -148,6 +157,8 @@ impl Survey {
             Impact::NoLeader
         } else if !self.is_serving(state.leader) {
             Impact::LeaderDown
+        } else if self.refused.contains(name) {
+            Impact::LeaderRefuses
         } else if is_full || is_blocked || has_too_few {
             Impact::NoWrites
         } else if !missing.is_empty() {
@@ -158,6 +169,7 @@ impl Survey {
         let is_suspect = |id: &i32| match impact {
             Impact::NoLeader => self.brokers.get(id) != Some(&None),
             Impact::LeaderDown => !self.is_serving(*id),
+            Impact::LeaderRefuses => false,
             Impact::NoWrites | Impact::UnderReplicated => missing.contains(id) || (is_full && *id == state.leader),
         };
         let suspects = state.replicas.iter().copied().filter(is_suspect).collect();
@@ -201,7 +213,7 @@ mod tests {
             (("t".into(), index), state)
         });
         let brokers = (1..=3).map(|id| (id, None)).collect();
-        Survey { brokers, partitions: partitions.collect(), quorum: QuorumAnswer::Hidden, namesakes: Vec::new() }
+        Survey { brokers, partitions: partitions.collect(), quorum: QuorumAnswer::Hidden, ..Survey::default() }
     }
 
     fn impacts(survey: &Survey) -> Vec<Impact> {
@@ -248,6 +260,14 @@ mod tests {
         assert!(matches!(diagnosis.causes[..], [Cause::Broker(1, BrokerFault::Down(_))]), "{diagnosis:?}");
         let ill = &diagnosis.partitions[0];
         assert_eq!((ill.impact, &ill.missing[..], &ill.suspects[..]), (Impact::NoLeader, &[1, 2, 3][..], &[1][..]));
+    }
+
+    #[test]
+    fn a_leader_that_refuses_to_lead_is_offline_with_any_isr_and_its_followers_are_not_blamed() {
+        let mut survey = survey(&[(1, &[1]), (1, &[1, 2, 3]), (1, &[1, 2, 3])]);
+        survey.refused.extend([0, 1].map(|index| ("t".to_owned(), index)));
+        assert_eq!(survey.diagnose().causes, [Cause::OlderMetadata]);
+        assert_eq!(impacts(&survey), [Impact::LeaderRefuses; 2]);
     }
 
     #[test]

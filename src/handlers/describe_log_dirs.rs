@@ -11,6 +11,8 @@
 //! Kafka, a failed log takes its whole directory offline, which is then KAFKA_STORAGE_ERROR without partitions and sizes. Klamm returns
 //! this error only if the file system cannot be queried.
 //!
+//! The response to a request for no topics has the field of [`refused_leads`], for `klamm cluster health`.
+//!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
 use super::names::wire_name;
@@ -18,11 +20,11 @@ use super::{Call, Services};
 use crate::partition::{HostedTopic, Partition};
 use crate::security::{Operation, Resource};
 use crate::types::PartitionIndex;
-use crate::wire::ErrorCode;
 use crate::wire::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,
     describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
 };
+use crate::wire::{ErrorCode, refused_leads};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,7 +42,13 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: DescribeLogD
             .with_topics(topics(services, &request)),
         Err(_) => directory.with_error_code(ErrorCode::KafkaStorageError.code()),
     };
-    DescribeLogDirsResponse::default().with_results(vec![directory])
+    let mut response = DescribeLogDirsResponse::default().with_results(vec![directory]);
+    if request.topics.as_ref().is_some_and(Vec::is_empty) {
+        let online = services.partitions.online();
+        let refused = online.iter().filter(|partition| partition.refuses_to_lead());
+        response.unknown_tagged_fields = refused_leads::encode(refused.map(|partition| partition.topic_partition()));
+    }
+    response
 }
 
 fn topics(services: &Services, request: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {

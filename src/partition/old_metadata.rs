@@ -13,6 +13,11 @@ use crate::types::{BrokerId, LeaderEpoch, TopicPartition};
 use tracing::error;
 
 impl Partition {
+    /// Whether the metadata makes this broker the leader, but it serves nothing because a replica has records of a later epoch.
+    pub fn refuses_to_lead(&self) -> bool {
+        self.leadership().is_behind_logs
+    }
+
     /// Whether this broker is to lead in an earlier epoch than that of its last record. If so, this is logged.
     pub(super) fn is_behind_own_log(&self, leadership: &Leadership) -> bool {
         let Some(local) = leadership.leader.filter(|_| leadership.is_local && !leadership.is_alone()) else {

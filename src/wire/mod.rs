@@ -31,6 +31,7 @@ pub mod offset_commit;
 mod partition_fields;
 pub mod produce;
 pub mod produce_one;
+pub mod refused_leads;
 pub mod replica_logs;
 mod shape;
 pub mod share_status;

@@ -103,6 +103,34 @@ fn health_names_a_damaged_replica_and_a_broker_that_may_wait_for_a_controller() 
 }
 
 #[test]
+fn health_names_a_leader_whose_log_has_a_later_epoch_than_the_metadata() {
+    let [_controller, mut one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    create(&one, "a-1", &[&[1, 2]], &[]);
+    let mut produce = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    run(produce.args(["produce", "a-1", "-b", one.address()]), b"x\n", Duration::from_secs(30))
+        .expect_success("produce");
+    expect_healthy(&one);
+    for broker in [&mut one, &mut two] {
+        broker.stop();
+        let folder = broker.data().join("a-1-0");
+        let segment = folder.join("00000000000000000000.log");
+        let mut batch = std::fs::read(&segment).unwrap();
+        // The leader epoch, which the checksum does not cover.
+        batch[12..16].copy_from_slice(&1000_i32.to_be_bytes());
+        std::fs::write(segment, batch).unwrap();
+        std::fs::write(folder.join("leader-epoch-checkpoint"), "0\n1\n1000 0\n").unwrap();
+    }
+    two.restart();
+    one.restart();
+    let texts = ["1 partition offline, because the leader refuses to lead: a-1-0", "older metadata log"];
+    let output = expect_ill(one.address(), &texts);
+    assert!(!output.contains("working") && !output.contains("Wait for"), "{output}");
+    let rows: Value = serde_json::from_str(&cluster(&one, "health -o json").output).unwrap();
+    assert_eq!((&rows[0]["topic"], &rows[0]["state"]), (&json!("a-1"), &json!("offline")));
+    assert!(rows[0]["causes"][0].as_str().unwrap().starts_with("the metadata is older"), "{rows}");
+}
+
+#[test]
 fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered() {
     let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
     create(&one, "a", &[&[1], &[1], &[1]], &[("leader.replication.throttled.replicas", "*")]);

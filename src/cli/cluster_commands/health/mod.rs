@@ -56,15 +56,20 @@ fn table(diagnosis: &Diagnosis) -> Table {
         let problem = match impact {
             Impact::NoLeader => "nobody leads it",
             Impact::LeaderDown => "its leader is down",
+            Impact::LeaderRefuses => "its leader refuses to lead",
             Impact::NoWrites if missing.is_empty() => "the disk of its leader is full",
             Impact::NoWrites | Impact::UnderReplicated => "replicas are behind",
         };
         let state = match impact {
-            Impact::NoLeader | Impact::LeaderDown => "offline",
+            Impact::NoLeader | Impact::LeaderDown | Impact::LeaderRefuses => "offline",
             Impact::NoWrites => "no writes",
             Impact::UnderReplicated => "under-replicated",
         };
-        let causes: Value = diagnosis.causes.iter().filter(|cause| is_among(cause, suspects)).map(describe).collect();
+        let explains = |cause: &&Cause| match cause {
+            Cause::OlderMetadata => *impact == Impact::LeaderRefuses,
+            _ => is_among(cause, suspects),
+        };
+        let causes: Value = diagnosis.causes.iter().filter(explains).map(describe).collect();
         table.row([
             topic.clone().into(),
             (*index).into(),
@@ -76,7 +81,8 @@ fn table(diagnosis: &Diagnosis) -> Table {
     }
     let suspects: BTreeSet<i32> = diagnosis.partitions.iter().flat_map(|ill| &ill.suspects).copied().collect();
     let suspects = Vec::from_iter(suspects);
-    for cause in diagnosis.causes.iter().filter(|cause| !is_among(cause, &suspects)) {
+    for cause in diagnosis.causes.iter().filter(|cause| **cause != Cause::OlderMetadata && !is_among(cause, &suspects))
+    {
         let problem = describe(cause);
         let no_replicas = Value::Array(Vec::new());
         table.row([Value::Null, Value::Null, problem.clone().into(), no_replicas, Value::Null, vec![problem].into()]);
@@ -97,6 +103,7 @@ fn text(diagnosis: &Diagnosis, output: Output) -> String {
     for (impact, heading) in [
         (Impact::NoLeader, "offline, without a leader"),
         (Impact::LeaderDown, "offline, because the leader is down"),
+        (Impact::LeaderRefuses, "offline, because the leader refuses to lead"),
         (Impact::NoWrites, "taking no writes with acks=all"),
     ] {
         let affected = with(impact);
@@ -150,6 +157,9 @@ fn describe(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
         Cause::NoController => "no controller is active, so no leader is elected and topics cannot change".into(),
         Cause::Voter(id) => format!("controller {id} is down or behind"),
+        Cause::OlderMetadata => {
+            "the metadata is older than the partitions: their records have later leader epochs".into()
+        }
         Cause::SecondCluster(address) => {
             format!("two clusters have this ID: the controller at {address} belongs to the other one")
         }
@@ -183,6 +193,11 @@ fn advice(cause: &Cause) -> String {
         Cause::SecondCluster(_) => {
             "A node with an empty disk has founded the cluster again, and clients may write to either. Stop that node, and follow \
              \"A cluster was founded twice\" in docs/recovery.md before any other step."
+                .into()
+        }
+        Cause::OlderMetadata => {
+            "If this lasts, follow \"Controllers with an older metadata log\" in docs/cluster.md before any other step. Do not just \
+             restart brokers or elect leaders: that can hide the fault, and lose records."
                 .into()
         }
         Cause::NoController => {

@@ -7,7 +7,7 @@
 use crate::balance::{BrokerFault, PartitionState, QuorumAnswer, Survey};
 use crate::cli::cluster_commands::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
-use crate::wire::{ErrorCode, founding};
+use crate::wire::{ErrorCode, founding, refused_leads};
 use futures_util::future::{join, join_all, select_ok};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
@@ -51,6 +51,8 @@ struct Report {
     fault: Option<BrokerFault>,
     /// The partitions whose logs it cannot use.
     offline: Vec<(String, i32)>,
+    /// The partitions that it refuses to lead.
+    refused: Vec<(String, i32)>,
 }
 
 /// Asks all nodes, each within the timeout of `settings`.
@@ -112,7 +114,7 @@ async fn ask_nodes(view: &View, settings: &Settings) -> (Survey, Option<String>)
     });
     let (answers, quorum) = join(join_all(of_brokers), ask_quorum(&view.address, view, settings)).await;
     let mut survey =
-        Survey { brokers: BTreeMap::new(), partitions: view.partitions.clone(), quorum, namesakes: Vec::new() };
+        Survey { brokers: BTreeMap::new(), partitions: view.partitions.clone(), quorum, ..Survey::default() };
     let in_contact = answers.iter().find(|(.., report, quorum)| {
         *quorum != QuorumAnswer::Missing && !matches!(report.fault, Some(BrokerFault::OtherCluster(_)))
     });
@@ -124,6 +126,9 @@ async fn ask_nodes(view: &View, settings: &Settings) -> (Survey, Option<String>)
     for (id, _, report, quorum) in answers {
         let is_cut_off = quorum == QuorumAnswer::Missing && survey.quorum != QuorumAnswer::Missing;
         survey.brokers.insert(id, report.fault.or(is_cut_off.then_some(BrokerFault::CutOff)));
+        // The broker's own metadata may be older than the view.
+        let leads = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader == id);
+        survey.refused.extend(report.refused.into_iter().filter(leads));
         for name in report.offline {
             if let Some(partition) = survey.partitions.get_mut(&name).filter(|partition| partition.leader == id) {
                 partition.leader = -1;
@@ -174,7 +179,8 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
         MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(version < 4)
     };
     let metadata = converse(&listed.address, settings, async |connection| connection.ask(request).await);
-    let (metadata, disk_fault) = join(metadata, ask_disk(&listed.address, settings)).await;
+    let (metadata, Report { fault: disk_fault, refused, .. }) =
+        join(metadata, ask_disk(&listed.address, settings)).await;
     let failed = |fault| Report { fault: Some(fault), ..Report::default() };
     let metadata = match metadata {
         Ok(metadata) => metadata,
@@ -199,7 +205,7 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
                 let leads = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader == id);
                 offline.retain(|name| leads(name) || !working.contains(name));
             }
-            Report { fault: disk_fault.or((!offline.is_empty()).then_some(BrokerFault::LogFailed)), offline }
+            Report { fault: disk_fault.or((!offline.is_empty()).then_some(BrokerFault::LogFailed)), offline, refused }
         }
     }
 }
@@ -234,13 +240,20 @@ async fn working_logs(
     Ok(working)
 }
 
-async fn ask_disk(address: &str, settings: &Settings) -> Option<BrokerFault> {
+async fn ask_disk(address: &str, settings: &Settings) -> Report {
     let request = |_| DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
-    let directories = match converse(address, settings, async |connection| connection.ask(request).await).await {
-        Ok(described) => described.results,
-        Err(Error::Unsupported { .. }) => return None,
-        Err(_) => return Some(BrokerFault::DiskFailed),
-    };
+    match converse(address, settings, async |connection| connection.ask(request).await).await {
+        Ok(described) => Report {
+            fault: fault_of(&described.results),
+            refused: refused_leads::decode(&described.unknown_tagged_fields),
+            ..Report::default()
+        },
+        Err(Error::Unsupported { .. }) => Report::default(),
+        Err(_) => Report { fault: Some(BrokerFault::DiskFailed), ..Report::default() },
+    }
+}
+
+fn fault_of(directories: &[DescribeLogDirsResult]) -> Option<BrokerFault> {
     let failed = directories.iter().filter(|directory| directory.error_code != 0).count();
     if failed > 0 {
         // Apache Kafka continues with its other directories.
