@@ -9,7 +9,9 @@
 //!   leader's own epoch. A response that changes to any other epoch is appended only if the leader still leads after it has arrived;
 //! * outside the ISR, a log whose records were all deleted names its last epoch too. So the leader finds a divergence before it counts the
 //!   fetch, and the follower does not start again at a lower offset while it joins the ISR. If it knows no epoch, it first asks for the
-//!   leader's log start (`matching`).
+//!   leader's log start (`matching`);
+//! * an eligible leader replica does neither. It can be elected at any time, so it must keep its end. No unclean election has happened
+//!   since it was in the ISR, so its leader has the same history.
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
@@ -33,7 +35,7 @@ pub struct FetchState {
     pub epoch: LeaderEpoch,
     /// The log end offset, where the fetch starts.
     pub end: Offset,
-    /// The leader epoch of the last record, if there is one. Outside the ISR, a deleted record counts.
+    /// The leader epoch of the last record, if there is one. A deleted record counts if this replica cannot be elected.
     pub last_epoch: Option<LeaderEpoch>,
     /// The log start offset that survives a crash.
     pub log_start: Offset,
@@ -130,7 +132,7 @@ impl Partition {
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
         let last_epoch = match last {
             Some(last) => self.log().epoch_at(Offset(last)),
-            None if leadership.isr.contains(&local) => None,
+            None if leadership.isr.contains(&local) || leadership.is_eligible => None,
             None => self.last_deleted_epoch(leadership.epoch),
         };
         Some(FetchState {

@@ -23,6 +23,8 @@ pub struct Leadership {
     pub(super) adding: Vec<BrokerId>,
     /// Whether this broker is the leader.
     pub is_local: bool,
+    /// Whether this broker is an eligible leader replica: outside the ISR, but trusted to have all committed records (KIP-966).
+    pub(super) is_eligible: bool,
     /// This broker is the leader, but a replica has records of a later epoch. It serves nothing (`old_metadata`).
     pub(super) is_behind_logs: bool,
 }
@@ -39,6 +41,7 @@ impl Leadership {
             replicas: Arc::default(),
             adding: Vec::new(),
             is_local: false,
+            is_eligible: false,
             is_behind_logs: false,
         }
     }
@@ -58,6 +61,7 @@ impl Leadership {
             replicas: partition.replicas.clone(),
             adding: partition.placement.adding.to_vec(),
             is_local: partition.leader == Some(local),
+            is_eligible: partition.placement.eligible.contains(&local),
             is_behind_logs: false,
         }
     }
@@ -73,10 +77,11 @@ impl Leadership {
             replicas,
             adding,
             is_local,
+            is_eligible,
             is_behind_logs: _,
         } = self;
         (leader, epoch, partition_epoch, is_local)
             == (&other.leader, &other.epoch, &other.partition_epoch, &other.is_local)
-            && (isr, replicas, adding) == (&other.isr, &other.replicas, &other.adding)
+            && (isr, replicas, adding, is_eligible) == (&other.isr, &other.replicas, &other.adding, &other.is_eligible)
     }
 }

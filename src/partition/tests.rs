@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::BrokerConfig;
-use crate::metadata::PartitionRegistration;
+use crate::metadata::{PartitionRegistration, Placement};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::Clock;
 use crate::storage::DataDirectory;
@@ -74,6 +74,24 @@ fn a_leader_deletes_by_age_unless_it_was_replaced() {
         partition.delete_old_segments(NEXT_YEAR).unwrap();
         assert_eq!(partition.log_start(), Offset(log_start));
     }
+}
+
+#[test]
+fn an_eligible_replica_whose_records_have_all_expired_keeps_its_end() {
+    let (_root, partition) = follower();
+    partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
+    partition.delete_old_segments(NEXT_YEAR).unwrap();
+    let outside_isr = |epoch, eligible| PartitionRegistration {
+        isr: state(epoch, &[2]).isr,
+        placement: Arc::new(Placement { eligible, ..Placement::default() }),
+        ..state(epoch, &[2, 1])
+    };
+    let last_epoch = || partition.fetch_state(LOCAL).unwrap().last_epoch;
+    partition.apply_metadata(&outside_isr(7, vec![LOCAL]), LOCAL).unwrap();
+    assert_eq!(last_epoch(), None, "the leader lacks epoch 5, and would report a divergence");
+    assert!(!partition.needs_leader_start());
+    partition.apply_metadata(&outside_isr(9, Vec::new()), LOCAL).unwrap();
+    assert_eq!(last_epoch(), Some(LeaderEpoch(5)), "the election may have been unclean");
 }
 
 fn append(partition: &Arc<Partition>) -> Result<(), AppendError> {
