@@ -9,7 +9,9 @@
 //! | only some, and the topic allows unclean elections | the best of those |
 //! | only some | none; the operator starts the others or runs `klamm cluster elect` |
 //!
-//! Invariant: a report counts only in its leader epoch, and only while the same process of its broker is registered.
+//! Invariants:
+//! * a report counts only in its leader epoch, and only while the same process of its broker is registered;
+//! * the report of an earlier process still shows which records were committed, so that a restart does not get a short log elected.
 //!
 //! Source: KIP-966, "balanced" recovery.
 
@@ -34,6 +36,8 @@ pub(super) struct ReportedLogs(BTreeMap<(TopicId, PartitionIndex), Reports>);
 #[derive(Debug)]
 struct Reports {
     logs: Vec<ReplicaLog>,
+    /// The last report of each broker that has registered again since.
+    earlier: BTreeMap<BrokerId, ReplicaLog>,
     /// When the last replica was added.
     changed_at: TimestampMs,
     /// Whether the log says why these reports are not enough.
@@ -63,7 +67,7 @@ impl ReportedLogs {
     pub(super) fn add(&mut self, image: &ClusterImage, logs: &[ReplicaLog], now: TimestampMs) {
         self.remove_outdated(image);
         for log in logs.iter().filter(|log| is_current(image, log)) {
-            let new = || Reports { logs: Vec::new(), changed_at: now, is_logged: false };
+            let new = || Reports { logs: Vec::new(), earlier: BTreeMap::new(), changed_at: now, is_logged: false };
             let reports = self.0.entry((log.topic, log.index)).or_insert_with(new);
             match reports.logs.iter_mut().find(|known| known.broker == log.broker) {
                 Some(known) => *known = *log,
@@ -84,8 +88,10 @@ impl ReportedLogs {
 
     fn remove_outdated(&mut self, image: &ClusterImage) {
         self.0.retain(|_, reports| {
-            reports.logs.retain(|log| is_current(image, log));
-            !reports.logs.is_empty()
+            let outdated = reports.logs.extract_if(.., |log| !is_current(image, log));
+            reports.earlier.extend(outdated.map(|log| (log.broker, log)));
+            reports.earlier.retain(|id, log| image.brokers.contains_key(id) && is_of_this_outage(image, log));
+            !reports.logs.is_empty() || !reports.earlier.is_empty()
         });
     }
 
@@ -167,9 +173,10 @@ impl Reports {
         (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
     }
 
-    /// Whether another replica has committed records after this end.
+    /// Whether another replica has, or had, committed records after this end.
     fn is_refuted(&self, end: LogEnd) -> bool {
-        self.logs.iter().any(|log| log.end.epoch >= end.epoch && log.high_watermark > end.offset)
+        let mut logs = self.logs.iter().chain(self.earlier.values());
+        logs.any(|log| log.end.epoch >= end.epoch && log.high_watermark > end.offset)
     }
 }
 
@@ -190,12 +197,16 @@ pub(super) fn best_electable<'a>(
 
 fn is_current(image: &ClusterImage, log: &ReplicaLog) -> bool {
     let is_same_process = image.brokers.get(&log.broker).is_some_and(|broker| broker.epoch == log.broker_epoch);
-    is_same_process
-        && find(image, log.topic, log.index).is_some_and(|(_, partition)| {
-            partition.leader.is_none()
-                && partition.leader_epoch == log.leader_epoch
-                && partition.replicas.contains(&log.broker)
-        })
+    is_same_process && is_of_this_outage(image, log)
+}
+
+/// Whether the report is from a replica of a partition that has had no leader since.
+fn is_of_this_outage(image: &ClusterImage, log: &ReplicaLog) -> bool {
+    find(image, log.topic, log.index).is_some_and(|(_, partition)| {
+        partition.leader.is_none()
+            && partition.leader_epoch == log.leader_epoch
+            && partition.replicas.contains(&log.broker)
+    })
 }
 
 fn find(image: &ClusterImage, id: TopicId, index: PartitionIndex) -> Option<(&Topic, &PartitionRegistration)> {

@@ -206,6 +206,22 @@ fn a_replica_that_ends_below_the_high_watermark_of_another_is_not_complete() {
 }
 
 #[test]
+fn the_restart_of_the_replica_with_more_committed_records_does_not_get_the_short_one_elected() {
+    for (end_after_restart, leader) in [(90, 3), (0, 2)] {
+        let mut outage = Outage::new();
+        outage.restart(1, None);
+        (2..=3).for_each(|id| outage.restart(id, Some(RetainedTopics::All)));
+        outage.cluster.fence(3);
+        let ahead = ReplicaLog { high_watermark: Offset(90), ..outage.log(3, 1, 90) };
+        assert_eq!(outage.report_only(&[outage.log(1, 1, 5), outage.log(2, 1, 9), ahead]), NO_LEADER);
+        outage.restart(3, Some(RetainedTopics::All));
+        assert_eq!(outage.report(&[]), NO_LEADER);
+        assert_eq!(outage.report(&[outage.log(3, 1, end_after_restart)]), leader);
+        assert_eq!(outage.is_unclean(), leader == 2);
+    }
+}
+
+#[test]
 fn the_report_of_an_earlier_process_does_not_count() {
     let mut outage = Outage::new();
     (1..=3).for_each(|id| outage.restart(id, None));
