@@ -1,4 +1,4 @@
-//! The codecs, without a registry. `tests/schemas.rs` has the registries and a real client.
+//! The codecs, without a registry. `offline` and `interop` have the registries and a real client, in `commands/`.
 
 mod caps;
 mod round_trips;
