@@ -19,7 +19,9 @@ fn a_python_test_suite_can_start_its_own_brokers() {
     let programs = environment_folder("package").join("bin");
     let folder = tempfile::tempdir().unwrap();
     let wheel = build_wheel(&programs, folder.path());
-    let mut install = Command::new(programs.join("pip"));
+    let mut install = Command::new(programs.join("python"));
+    // The script `pip` has the path of the environment in it, and fails after the repository has moved.
+    install.args(["-m", "pip"]);
     install.args(["install", "--quiet", "--disable-pip-version-check", "--no-deps", "--force-reinstall"]).arg(wheel);
     run(&mut install, b"", TIMEOUT).expect_success("pip install");
     let version = run(Command::new(programs.join("klamm")).arg("--version"), b"", TIMEOUT).expect_success("klamm");
