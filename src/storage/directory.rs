@@ -507,8 +507,9 @@ impl DataDirectory {
     }
 }
 
+/// Takes the first file that exists, not the newest: one that is rarely replaced may have its time from a clock that was ahead.
 fn last_written(directory: &Path) -> Option<TimestampMs> {
     let names = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
-    let modified = names.iter().filter_map(|name| directory.join(name).metadata().ok()?.modified().ok()).max()?;
+    let modified = names.iter().find_map(|name| directory.join(name).metadata().ok()?.modified().ok())?;
     Some(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).ok()?)))
 }

@@ -49,6 +49,11 @@ async fn a_start_long_after_the_last_stop_deletes_nothing_for_an_hour_or_the_ret
     }
     drop(stream);
     broker.shutdown().await.unwrap();
+    // These files are replaced only if they change, so they can keep the time of a clock that was wrong before.
+    for name in ["klamm.boot", "replication-offset-checkpoint"] {
+        let future = std::time::SystemTime::now() + 2 * Duration::from_millis(YEAR_MS.unsigned_abs());
+        std::fs::File::open(data.path().join(name)).unwrap().set_modified(future).unwrap();
+    }
 
     let clock = Clock::manual(TimestampMs(Clock::system().now().0 + YEAR_MS));
     let broker = Broker::start_with(config(&data), clock.clone(), Disk::system()).await.unwrap();
