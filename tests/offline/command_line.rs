@@ -207,6 +207,18 @@ fn in_json_each_line_of_the_log_is_an_object_and_so_is_the_reason_for_the_exit()
 }
 
 #[test]
+fn tests_do_not_depend_on_the_environment_of_their_caller() {
+    let mut tests = Command::new(std::env::current_exe().unwrap());
+    tests.args([
+        "--exact",
+        "command_line::a_configuration_file_without_a_command_is_used_or_its_missing_flag_is_reported",
+    ]);
+    tests.envs([("KLAMM_LOG_FORMAT", "json"), ("TMPDIR", "/no such directory")]);
+    let report = String::from_utf8(tests.output().unwrap().stdout).unwrap();
+    assert!(report.contains(" 1 passed"), "{report}");
+}
+
+#[test]
 fn a_low_descriptor_limit_is_logged_at_startup() {
     let mut program = Command::new("sh");
     program.args(["-c", "ulimit -n 1000 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_klamm")]);

@@ -14,6 +14,7 @@ pub mod console;
 pub mod controller;
 pub mod damage;
 pub mod directory;
+mod environment;
 pub mod first_day;
 pub mod group_member;
 pub mod handover;
