@@ -9,7 +9,13 @@ use std::process::Command;
 
 fn main() {
     println!("cargo::rerun-if-env-changed=KLAMM_COMMIT");
-    let given = env::var("KLAMM_COMMIT").ok().filter(|commit| !commit.is_empty());
+    let given =
+        env::var("KLAMM_COMMIT").ok().map(|commit| commit.trim().to_owned()).filter(|commit| !commit.is_empty());
+    // Cargo would read the text after a line break as another instruction.
+    assert!(
+        !given.as_ref().is_some_and(|commit| commit.contains(char::is_control)),
+        "KLAMM_COMMIT must be one line without control characters"
+    );
     let suffix = given.or_else(checked_out_commit).map(|commit| format!(" ({commit})")).unwrap_or_default();
     println!("cargo::rustc-env=KLAMM_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
 }
@@ -23,10 +29,11 @@ fn checked_out_commit() -> Option<String> {
     for input in ["src", "Cargo.toml", "Cargo.lock"] {
         println!("cargo::rerun-if-changed={input}");
     }
-    for file in ["HEAD", "logs/HEAD"] {
-        if let Some(path) = git(&["rev-parse", "--git-path", file]).filter(|path| Path::new(path).exists()) {
-            println!("cargo::rerun-if-changed={path}");
-        }
+    let existing = |file: &str| git(&["rev-parse", "--git-path", file]).filter(|path| Path::new(path).exists());
+    // A commit changes the log of HEAD. In a repository without that file, only the references change.
+    let history = ["logs/HEAD", "reftable", "refs/heads"].into_iter().find_map(existing);
+    for path in existing("HEAD").into_iter().chain(history) {
+        println!("cargo::rerun-if-changed={path}");
     }
     git(&["describe", "--always", "--dirty", "--exclude=*"])
 }
