@@ -5,16 +5,16 @@
 //! * If the test fails, the process's log is printed.
 //! * An external broker (`KLAMM_TEST_BOOTSTRAP`) ignores the settings that tests pass here.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
+use super::cluster::{Process, open_log};
 use super::raw::Client;
 
 /// The time a broker has to print its ready line.
@@ -35,7 +35,7 @@ pub struct Broker {
 
 /// A process that the test started.
 struct Ours {
-    process: Child,
+    process: Process,
     directory: TempDir,
     /// The command of the first start.
     command: Command,
@@ -166,9 +166,7 @@ impl Broker {
 
     /// Kills the process (SIGKILL). Only for a process started here.
     pub fn kill(&mut self) {
-        let ours = self.ours_mut();
-        ours.process.kill().expect("the broker can be killed");
-        ours.process.wait().expect("the broker can be awaited");
+        self.ours_mut().process.kill();
     }
 
     /// Stops the process (SIGTERM). Returns its exit status and the time it took. Only for a process started here.
@@ -177,7 +175,7 @@ impl Broker {
         let since = Instant::now();
         let process = &mut self.ours_mut().process;
         loop {
-            if let Some(status) = process.try_wait().expect("the broker can be awaited") {
+            if let Some(status) = process.exit_status() {
                 return (status, since.elapsed());
             }
             assert!(since.elapsed() < STOP_TIMEOUT, "the broker did not stop within {STOP_TIMEOUT:?}");
@@ -188,14 +186,13 @@ impl Broker {
     /// Kills the process if it still runs, and returns its directory. Only for a process started here.
     pub fn into_directory(mut self) -> TempDir {
         let mut ours = self.ours.take().expect("the test started this broker");
-        let _ = ours.process.kill();
-        ours.process.wait().expect("the broker can be awaited");
+        ours.process.end(|| {}).expect("the broker can be awaited");
         ours.directory
     }
 
     /// Sends a signal to the process. Only for a process started here.
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.ours().process), signal).expect("the broker can be signalled");
+        self.ours().process.signal(signal);
     }
 
     /// Runs the command of the first start again, after the process has ended.
@@ -267,7 +264,7 @@ impl Broker {
 
     /// Whether the process is running. Only for a process started here.
     pub fn is_running(&mut self) -> bool {
-        self.ours_mut().process.try_wait().expect("the broker can be awaited").is_none()
+        self.ours_mut().process.exit_status().is_none()
     }
 
     fn ours(&self) -> &Ours {
@@ -282,8 +279,7 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         if let Some(ours) = &mut self.ours {
-            let _ = ours.process.kill();
-            let _ = ours.process.wait();
+            let _ = ours.process.end(|| {});
             if std::thread::panicking() {
                 let log = std::fs::read_to_string(log_path(&ours.directory)).unwrap_or_default();
                 // Some tests cause long logs; the end is enough.
@@ -300,7 +296,7 @@ fn log_path(directory: &TempDir) -> PathBuf {
 }
 
 /// Runs the command and waits for the ready line. Returns the process, its address and the line.
-fn launch(directory: &TempDir, command: &mut Command) -> (Child, String, String) {
+fn launch(directory: &TempDir, command: &mut Command) -> (Process, String, String) {
     try_launch(directory, command).unwrap_or_else(|reason| {
         let log = std::fs::read_to_string(log_path(directory)).unwrap_or_default();
         panic!("the broker printed no ready line ({reason}); its log:\n{log}");
@@ -308,9 +304,9 @@ fn launch(directory: &TempDir, command: &mut Command) -> (Child, String, String)
 }
 
 /// Like [`launch`], but returns the exit status if the process ends without a ready line.
-fn try_launch(directory: &TempDir, command: &mut Command) -> Result<(Child, String, String), String> {
+fn try_launch(directory: &TempDir, command: &mut Command) -> Result<(Process, String, String), String> {
     let mut process = spawn(directory, command.stdout(Stdio::piped()));
-    let output = process.stdout.take().expect("standard output is piped");
+    let output = process.take_output();
     let (sender, receiver) = mpsc::channel();
     // Continue reading after the ready line: the broker must not write to a closed pipe.
     std::thread::spawn(move || {
@@ -325,18 +321,14 @@ fn try_launch(directory: &TempDir, command: &mut Command) -> Result<(Child, Stri
                     return Ok((process, address, line));
                 }
             }
-            Err(reason) => {
-                let _ = process.kill();
-                return Err(format!("{reason}, {:?}", process.wait()));
-            }
+            Err(reason) => return Err(format!("{reason}, {:?}", process.end(|| {}))),
         }
     }
 }
 
-fn spawn(directory: &TempDir, command: &mut Command) -> Child {
-    let log = File::options().create(true).append(true).open(log_path(directory)).expect("the log can be opened");
+fn spawn(directory: &TempDir, command: &mut Command) -> Process {
     avoid_default_console(command);
-    command.stdin(Stdio::null()).stderr(log).spawn().expect("the broker can be started")
+    Process::start(command, open_log(&log_path(directory)))
 }
 
 /// Moves the console to a free port, unless the command sets its variable. The default port may belong to any other process.

@@ -1,4 +1,4 @@
-//! Builds clusters of Klamm on loopback.
+//! Builds clusters of Klamm, on loopback or at other places.
 //!
 //! ```ignore
 //! let cluster = Cluster::separate().on_brokers(["num.partitions=3"]);
@@ -12,13 +12,19 @@
 //!   [`Broker`] is its process, whichever roles it has.
 //! * Controllers and combined nodes keep their addresses across restarts. Other brokers get a new port at each start.
 //! * [`Node::broker`] joins any other cluster, such as one of Apache Kafka.
+//! * [`Cluster::at`] and [`Node::at`] take each node's [`Place`], and [`Node::command_under`] a wrapper, such as one that enters a network
+//!   namespace. Every node runs as a [`Process`].
 
 mod node;
+mod place;
 mod ports;
+mod process;
 mod role;
 
 pub use node::Node;
+pub use place::{Place, under};
 pub use ports::reserve_port;
+pub use process::{Process, open_log};
 pub use role::Role;
 
 use super::broker::Broker;
@@ -44,8 +50,7 @@ enum Quorum {
 
 struct Voter {
     id: i32,
-    client_address: String,
-    controller_address: String,
+    place: Place,
 }
 
 impl Cluster {
@@ -64,10 +69,17 @@ impl Cluster {
         Cluster::new(Quorum::Dynamic, &[1, 2, 3])
     }
 
+    /// Like [`Cluster::combined`], with these voters at these places.
+    pub fn at(voters: impl IntoIterator<Item = (i32, Place)>) -> Cluster {
+        Cluster::with_voters(Quorum::Static, voters)
+    }
+
     fn new(quorum: Quorum, ids: &[i32]) -> Cluster {
-        let voter =
-            |id: &i32| Voter { id: *id, client_address: reserve_address(), controller_address: reserve_address() };
-        let voters = ids.iter().map(voter).collect();
+        Cluster::with_voters(quorum, ids.iter().map(|id| (*id, Place::on_loopback())))
+    }
+
+    fn with_voters(quorum: Quorum, voters: impl IntoIterator<Item = (i32, Place)>) -> Cluster {
+        let voters = voters.into_iter().map(|(id, place)| Voter { id, place }).collect();
         Cluster { quorum, voters, controller_settings: Vec::new(), broker_settings: Vec::new() }
     }
 
@@ -90,19 +102,19 @@ impl Cluster {
 
     /// The node with this ID and an empty directory.
     pub fn node(&self, id: i32) -> Node {
-        let Some(voter) = self.voters.iter().find(|voter| voter.id == id) else {
+        let Some(Voter { place, .. }) = self.voters.iter().find(|voter| voter.id == id) else {
             return Node::broker(id, &self.bootstrap_servers()).set(&self.broker_settings);
         };
         let node = match self.quorum {
-            Quorum::Separate => Node::controller(id, &voter.controller_address),
+            Quorum::Separate => Node::controller(id, &place.controller_address),
             Quorum::Static => {
                 let voters = format!("controller.quorum.voters={}", self.voters());
-                Node::new(id).listen(&voter.client_address).set([voters])
+                Node::new(id).listen(&place.client_address).set([voters])
             }
             Quorum::Dynamic => {
                 let servers = format!("controller.quorum.bootstrap.servers={}", self.bootstrap_servers());
                 let node =
-                    Node::new(id).listen(&Role::Both.listeners(&voter.client_address, &voter.controller_address));
+                    Node::new(id).listen(&Role::Both.listeners(&place.client_address, &place.controller_address));
                 node.set([Role::Both.setting(), "controller.listener.names=CONTROLLER", &servers])
             }
         };
@@ -120,18 +132,18 @@ impl Cluster {
 
     /// `host:port` of a node's controller listener.
     pub fn controller_address(&self, id: i32) -> &str {
-        &self.voters.iter().find(|voter| voter.id == id).expect("the node is a controller").controller_address
+        &self.voters.iter().find(|voter| voter.id == id).expect("the node is a controller").place.controller_address
     }
 
     /// The value of `controller.quorum.voters`.
     pub fn voters(&self) -> String {
-        let voters = self.voters.iter().map(|voter| format!("{}@{}", voter.id, voter.controller_address));
+        let voters = self.voters.iter().map(|voter| format!("{}@{}", voter.id, voter.place.controller_address));
         voters.collect::<Vec<_>>().join(",")
     }
 
     /// The value of `controller.quorum.bootstrap.servers`.
     pub fn bootstrap_servers(&self) -> String {
-        self.voters.iter().map(|voter| voter.controller_address.as_str()).collect::<Vec<_>>().join(",")
+        self.voters.iter().map(|voter| voter.place.controller_address.as_str()).collect::<Vec<_>>().join(",")
     }
 }
 

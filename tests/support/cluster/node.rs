@@ -7,18 +7,22 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::role::Role;
+use super::{Place, Role, under};
 use crate::support::broker::{Broker, DATA, program};
+use crate::support::directory;
 use crate::support::process::run;
 
-pub struct Node {
+/// It owns a temporary directory, unless it comes from [`Node::at`].
+pub struct Node<D = TempDir> {
     id: i32,
     listeners: String,
     settings: Vec<String>,
     environment: Vec<(String, OsString)>,
     /// The node's `server.properties`. Without one, the settings are options of the command.
     file: Option<PathBuf>,
-    directory: TempDir,
+    directory: D,
+    /// The data directory, relative to `directory`.
+    data: &'static str,
 }
 
 impl Node {
@@ -26,8 +30,7 @@ impl Node {
     pub fn new(id: i32) -> Node {
         let directory = tempfile::tempdir().expect("a temporary directory can be made");
         let listeners = "PLAINTEXT://127.0.0.1:0".into();
-        let node = Node { id, listeners, settings: Vec::new(), environment: Vec::new(), file: None, directory };
-        node.env("KLAMM_ADMIN_LISTEN", "")
+        Node::plain(id, listeners, directory, DATA).env("KLAMM_ADMIN_LISTEN", "")
     }
 
     /// A broker that joins the controllers at these addresses.
@@ -41,40 +44,54 @@ impl Node {
         node.set([Role::Controller.setting(), "controller.listener.names=CONTROLLER"])
     }
 
+    /// Uses the directory of an earlier process, from [`Broker::into_directory`].
+    pub fn in_directory(self, directory: TempDir) -> Node {
+        Node { directory, ..self }
+    }
+}
+
+impl Node<PathBuf> {
+    /// A node with the listeners of its role at this place, and the default console. Its data is in `data` below the directory.
+    pub fn at(id: i32, role: Role, place: &Place, directory: PathBuf, data: &'static str) -> Self {
+        let listeners = role.listeners(&place.client_address, &place.controller_address);
+        Node::plain(id, listeners, directory, data).set([role.setting()])
+    }
+}
+
+impl<D: AsRef<Path>> Node<D> {
+    fn plain(id: i32, listeners: String, directory: D, data: &'static str) -> Self {
+        Node { id, listeners, settings: Vec::new(), environment: Vec::new(), file: None, directory, data }
+    }
+
     /// Adds settings, each as `name=value`. The last value of a name applies.
-    pub fn set(mut self, settings: impl IntoIterator<Item = impl ToString>) -> Node {
+    pub fn set(mut self, settings: impl IntoIterator<Item = impl ToString>) -> Self {
         self.settings.extend(settings.into_iter().map(|setting| setting.to_string()));
         self
     }
 
     /// Replaces the listeners.
-    pub fn listen(self, listeners: &str) -> Node {
+    pub fn listen(self, listeners: &str) -> Self {
         Node { listeners: listeners.into(), ..self }
     }
 
     /// Adds a listener with this name on a free port.
-    pub fn with_listener(mut self, name: &str) -> Node {
+    pub fn with_listener(mut self, name: &str) -> Self {
         self.listeners += &format!(",{name}://127.0.0.1:0");
         self
     }
 
     /// Serves the console, metrics and health on a free port.
-    pub fn with_console(self) -> Node {
+    pub fn with_console(self) -> Self {
         self.env("KLAMM_ADMIN_LISTEN", "127.0.0.1:0")
     }
 
-    pub fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Node {
+    pub fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {
         self.environment.push((name.into(), value.as_ref().into()));
         self
     }
 
-    /// Uses the directory of an earlier process, from [`Broker::into_directory`].
-    pub fn in_directory(self, directory: TempDir) -> Node {
-        Node { directory, ..self }
-    }
-
     /// Moves the settings so far to `server.properties` in the node's directory.
-    pub fn with_file(mut self) -> Node {
+    pub fn with_file(mut self) -> Self {
         let file = self.directory().join("server.properties");
         let own = format!("listeners={}\nlog.dirs={}\n", self.listeners, self.data().display());
         std::fs::write(&file, own + &self.settings().join("\n")).expect("the settings can be written");
@@ -83,12 +100,33 @@ impl Node {
     }
 
     /// Like [`Node::with_file`], and runs `klamm format` with that file and these options.
-    pub fn format(self, options: &[&str]) -> Node {
+    pub fn format(self, options: &[&str]) -> Self {
         let node = self.with_file();
-        let mut format = program();
-        format.arg("format").args(options).arg("--config").args(&node.file);
-        run(&mut format, b"", Duration::from_secs(30)).expect_success("klamm format");
+        node.format_within(Duration::from_secs(30), options);
         node
+    }
+
+    /// Runs `klamm format` with the node's file and these options.
+    pub fn format_within(&self, timeout: Duration, options: &[&str]) {
+        let mut format = program();
+        format.arg("format").args(options).arg("--config").arg(self.file());
+        run(&mut format, b"", timeout).expect_success("klamm format");
+    }
+
+    /// Copies the formatted data directory of another node, which is faster than running `kafka-storage format` for each node.
+    pub fn copy_format(&self, from: &Path) {
+        directory::copy(from, &self.data());
+        let file = self.data().join("meta.properties");
+        let properties = std::fs::read_to_string(&file).expect("the directory is formatted");
+        let lines =
+            properties.lines().filter(|line| !line.starts_with("directory.id=") && !line.starts_with("node.id="));
+        let text: String = lines.map(|line| format!("{line}\n")).collect();
+        std::fs::write(file, format!("{text}node.id={}\n", self.id)).expect("the file can be written");
+    }
+
+    /// The file that [`Node::with_file`] has written.
+    pub fn file(&self) -> &Path {
+        self.file.as_deref().expect("the node has a file")
     }
 
     /// The settings including the ID, for a node that runs in the test's process.
@@ -98,11 +136,11 @@ impl Node {
 
     /// The directory with the node's data, its log and files of the test.
     pub fn directory(&self) -> &Path {
-        self.directory.path()
+        self.directory.as_ref()
     }
 
     pub fn data(&self) -> PathBuf {
-        self.directory().join(DATA)
+        self.directory().join(self.data)
     }
 
     /// The command that runs the node.
@@ -125,6 +163,15 @@ impl Node {
         command
     }
 
+    /// The node's command as the last arguments of another one.
+    pub fn command_under(&self, wrapper: Command) -> Command {
+        let mut command = under(wrapper, &self.command());
+        command.envs(self.environment.iter().cloned());
+        command
+    }
+}
+
+impl Node {
     /// Starts the node, and waits until it is ready.
     pub fn start(self) -> Broker {
         let command = self.command();
@@ -132,10 +179,9 @@ impl Node {
     }
 
     /// Like [`Node::start`], with the node's command as the last arguments of another one.
-    pub fn start_under(self, mut wrapper: Command) -> Broker {
-        let command = self.command();
-        wrapper.arg(command.get_program()).args(command.get_args()).envs(self.environment);
-        Broker::start_by(self.directory, wrapper).0
+    pub fn start_under(self, wrapper: Command) -> Broker {
+        let command = self.command_under(wrapper);
+        Broker::start_by(self.directory, command).0
     }
 
     /// Starts a node that is not expected to become ready.

@@ -1,4 +1,4 @@
-//! A cluster of simulated hosts, with a replicated topic.
+//! A cluster of simulated hosts, with a replicated topic and the waits for it. `support::cluster` builds its nodes and its quorum.
 
 use std::time::{Duration, Instant};
 
@@ -9,9 +9,9 @@ use kafka_protocol::protocol::Request;
 use tempfile::TempDir;
 
 use crate::external::java::Tools;
-use crate::failover::network::{Network, address};
+use crate::failover::network::{Network, address, place};
 use crate::failover::nodes::{Node, Program, klamm};
-use crate::support::cluster::Role;
+use crate::support::cluster::{self as builder, Role};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, metadata_request, new_name};
 use crate::support::{memory_directory, wait_until_within};
@@ -89,14 +89,19 @@ impl Drop for Cluster {
     }
 }
 
+/// These voters, each on the host with its ID.
+fn quorum_of(ids: &[u8]) -> builder::Cluster {
+    builder::Cluster::at(ids.iter().map(|id| (i32::from(*id), place(*id))))
+}
+
 /// The value of `controller.quorum.voters`.
 pub fn voters(ids: &[u8]) -> String {
-    ids.iter().map(|id| format!("{id}@{}", controllers(&[*id]))).collect::<Vec<_>>().join(",")
+    quorum_of(ids).voters()
 }
 
 /// The value of `controller.quorum.bootstrap.servers`.
 pub fn controllers(ids: &[u8]) -> String {
-    ids.iter().map(|id| format!("{}:9093", address(*id))).collect::<Vec<_>>().join(",")
+    quorum_of(ids).bootstrap_servers()
 }
 
 /// Sends a request to a broker. `None` if it is down.
@@ -137,7 +142,7 @@ impl Cluster {
             // Only the directory of a controller has the features of the cluster.
             match (&tools, cluster.nodes.iter().find(|node| node.program == Program::Kafka && node.role == role)) {
                 (Some(_), _) if program == Program::Klamm => node.set_cluster_id(),
-                (Some(_), Some(formatted)) => node.copy_format(formatted),
+                (Some(_), Some(formatted)) => node.built.copy_format(&formatted.data()),
                 (Some(tools), None) => node.format(tools, &[]),
                 (None, _) => {}
             }

@@ -45,9 +45,8 @@ fn convert(verb: &str, node: &Node) -> Finished {
 fn start_klamms(cluster: &mut Cluster, predecessors: &[u8], settings: &str) {
     for id in OF_KLAMM {
         let node = cluster.add_node(id, Role::Controller, None, &(with_voters(&OF_KLAMM) + settings));
-        let mut format = broker::program();
-        format.args(["format", "--cluster-id", CLUSTER_ID, "--take-over-from", &controllers(predecessors), "--config"]);
-        run(format.arg(node.settings_file()), b"", TIMEOUT).expect_success("klamm format");
+        node.built
+            .format_within(TIMEOUT, &["--cluster-id", CLUSTER_ID, "--take-over-from", &controllers(predecessors)]);
         node.start();
     }
 }
@@ -227,7 +226,7 @@ fn a_takeover_with_tls_is_undone_halfway_and_then_completed() {
     assert_eq!(voter_ids(), Some(vec![OF_KLAMM[0], active]));
 
     for id in removed {
-        let (server, file) = (format!("{}:9092", address(1)), cluster.node(id).settings_file().display().to_string());
+        let (server, file) = (format!("{}:9092", address(1)), cluster.node(id).built.file().display().to_string());
         let add = ["--bootstrap-server", &server, "--command-config", &file, "add-controller"];
         tools.run(METADATA_QUORUM, &add, "").expect_success("add-controller");
     }

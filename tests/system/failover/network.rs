@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::external::require;
+use crate::support::cluster::{Place, under};
 use crate::support::process::works;
 
 /// A MAC address that no host has. Packets sent there are lost.
@@ -61,12 +62,14 @@ impl Network {
 
     /// The same command, run on a host.
     pub fn on(&self, host: u8, command: &Command) -> Command {
+        under(self.wrapper(host), command)
+    }
+
+    /// A command that runs its further arguments on a host.
+    pub fn wrapper(&self, host: u8) -> Command {
         let mut there = Command::new("nsenter");
         // `ip netns exec` would copy all mounts, so that no disk could be mounted again.
-        there
-            .arg(format!("--net=/run/netns/{}", self.namespace(host)))
-            .arg(command.get_program())
-            .args(command.get_args());
+        there.arg(format!("--net=/run/netns/{}", self.namespace(host)));
         there
     }
 
@@ -114,6 +117,11 @@ impl Drop for Network {
 
 pub fn address(host: u8) -> String {
     format!("10.77.0.{host}")
+}
+
+/// The place of the node on this host.
+pub fn place(host: u8) -> Place {
+    Place::on_host(&address(host))
 }
 
 fn ip(arguments: &[&str]) {

@@ -1,9 +1,9 @@
-//! A node of Klamm or Apache Kafka on a simulated host.
+//! A node of `support::cluster` on a simulated host: the faults of its disk and its clock, and Apache Kafka in place of Klamm.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -12,10 +12,9 @@ use crate::external::apache_kafka::{CLUSTER_ID, FEATURES};
 use crate::external::java::Tools;
 use crate::external::require;
 use crate::failover::disk::Disk;
-use crate::failover::network::{Network, address};
+use crate::failover::network::{Network, address, place};
 use crate::support::broker::program;
-use crate::support::cluster::Role;
-use crate::support::directory;
+use crate::support::cluster::{self as builder, Process, Role, open_log};
 use crate::support::process::{Finished, run};
 use crate::support::wait_until;
 
@@ -31,9 +30,11 @@ pub struct Node {
     pub host: u8,
     pub role: Role,
     pub program: Program,
+    /// The settings and the files for the next start.
+    pub built: builder::Node<PathBuf>,
     directory: PathBuf,
     command: Command,
-    process: Option<Child>,
+    process: Option<Process>,
     disk: Option<Disk>,
 }
 
@@ -43,45 +44,43 @@ pub fn klamm(broker: u8, arguments: &[&str]) -> Finished {
     run(program().args(arguments).args(["-b", &server]), b"", Duration::from_secs(180))
 }
 
+/// Builds a node on this host, and writes its `server.properties`.
+fn build(id: u8, role: Role, host: u8, directory: &Path, settings: &str) -> builder::Node<PathBuf> {
+    builder::Node::at(id.into(), role, &place(host), directory.to_owned(), "disk/data")
+        .set(settings.lines())
+        .with_file()
+}
+
 impl Node {
     /// Prepares a node with these lines of `server.properties`, in a new folder below `parent`.
     pub fn new(host: u8, role: Role, parent: &Path, settings: &str) -> Node {
         let directory = parent.join(host.to_string());
         fs::create_dir_all(directory.join("disk")).expect("a folder can be made");
-        let node = Node {
+        Node {
             id: host,
             host,
             role,
             program: Program::Klamm,
+            built: build(host, role, host, &directory, settings),
             directory,
             command: program(),
             process: None,
             disk: None,
-        };
-        node.configure(settings);
-        node
+        }
     }
 
     /// Writes the settings for the next start. They take precedence over those that follow from the role.
-    pub fn configure(&self, settings: &str) {
-        let host = address(self.host);
-        let listeners = self.role.listeners(&format!("{host}:9092"), &format!("{host}:9093"));
-        let own = self.role.properties(self.id.into(), &listeners, &self.data());
-        fs::write(self.settings_file(), own + settings).expect("settings can be written");
-    }
-
-    pub fn settings_file(&self) -> PathBuf {
-        self.directory.join("server.properties")
+    pub fn configure(&mut self, settings: &str) {
+        self.built = build(self.id, self.role, self.host, &self.directory, settings);
     }
 
     /// Selects this release of Apache Kafka for the next start, or else Klamm.
     pub fn set_program(&mut self, network: &Network, kafka: Option<&Tools>) {
         self.program = kafka.map_or(Program::Klamm, |_| Program::Kafka);
-        let mut command = kafka.map_or_else(program, |tools| tools.command("kafka.Kafka"));
-        if kafka.is_none() {
-            command.args(["serve", "--config"]);
-        }
-        self.command = network.on(self.host, command.arg(self.settings_file()));
+        self.command = match kafka {
+            Some(tools) => network.on(self.host, tools.command("kafka.Kafka").arg(self.built.file())),
+            None => self.built.command_under(network.wrapper(self.host)),
+        };
     }
 
     /// Gives the node a disk of its own.
@@ -116,27 +115,16 @@ impl Node {
 
     pub fn format(&self, tools: &Tools, options: &[&str]) {
         let mut command = tools.command("kafka.tools.StorageTool");
-        command.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(self.settings_file()).args(options);
+        command.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(self.built.file()).args(options);
         command.args(FEATURES.iter().flat_map(|feature| ["--feature", feature]));
         run(&mut command, b"", Duration::from_secs(60)).expect_success("kafka-storage format");
-    }
-
-    /// Copies a formatted directory, which is faster than running `kafka-storage format` for each node.
-    pub fn copy_format(&self, from: &Node) {
-        directory::copy(&from.data(), &self.data());
-        let file = self.data().join("meta.properties");
-        let properties = fs::read_to_string(&file).expect("the directory is formatted");
-        let lines =
-            properties.lines().filter(|line| !line.starts_with("directory.id=") && !line.starts_with("node.id="));
-        let text: String = lines.map(|line| format!("{line}\n")).collect();
-        fs::write(file, format!("{text}node.id={}\n", self.host)).expect("the file can be written");
     }
 
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} is already running", self.host);
         let log = self.open_log();
-        self.command.stdin(Stdio::null()).stdout(log.try_clone().expect("a file can be shared")).stderr(log);
-        self.process = Some(self.command.spawn().expect("a node can be started"));
+        self.command.stdout(log.try_clone().expect("a file can be shared"));
+        self.process = Some(Process::start(&mut self.command, log));
     }
 
     /// Whether there is a process. It may have failed.
@@ -145,7 +133,7 @@ impl Node {
     }
 
     fn open_log(&self) -> File {
-        File::options().create(true).append(true).open(self.directory.join("log")).expect("a log can be opened")
+        open_log(&self.directory.join("log"))
     }
 
     /// The output of all processes of this node.
@@ -158,8 +146,7 @@ impl Node {
     }
 
     pub fn signal(&self, signal: Signal) {
-        let process = self.process.as_ref().expect("the node is running");
-        kill_process(Pid::from_child(process), signal).expect("the process can be signalled");
+        self.process.as_ref().expect("the node is running").signal(signal);
     }
 
     pub fn process_id(&self) -> u32 {
@@ -168,9 +155,7 @@ impl Node {
 
     /// Kills the process (SIGKILL).
     pub fn kill(&mut self) {
-        let mut process = self.process.take().expect("the node is running");
-        process.kill().expect("the process can be killed");
-        process.wait().expect("the process can be awaited");
+        self.process.take().expect("the node is running").kill();
     }
 
     pub fn kill_and_restart(&mut self) {
@@ -193,7 +178,7 @@ impl Node {
 
     /// Waits until the process has exited.
     pub fn wait(&mut self) {
-        self.process.take().expect("the node is running").wait().expect("the process can be awaited");
+        self.process.take().expect("the node is running").wait();
     }
 
     pub fn disk(&self) -> &Disk {
@@ -227,10 +212,13 @@ impl Node {
     }
 
     fn end_in_any_state(&mut self) {
-        let mut process = self.process.take();
-        let _ = process.as_mut().map(Child::kill);
-        self.disk.iter().for_each(Disk::thaw);
-        let _ = process.as_mut().map(Child::wait);
+        let thaw = || self.disk.iter().for_each(Disk::thaw);
+        match self.process.take() {
+            Some(mut process) => {
+                let _ = process.end(thaw);
+            }
+            None => thaw(),
+        }
     }
 
     /// Sets the wall clock so many seconds ahead of the real one.
@@ -260,11 +248,11 @@ impl Node {
 
     /// Whether the process has exited unexpectedly.
     pub fn has_failed(&mut self) -> bool {
-        self.process.as_mut().is_some_and(|process| process.try_wait().expect("the process can be awaited").is_some())
+        self.process.as_mut().is_some_and(|process| process.exit_status().is_some())
     }
 
     pub fn data(&self) -> PathBuf {
-        self.directory.join("disk/data")
+        self.built.data()
     }
 }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kafka_protocol::protocol::Request;
 
-use crate::failover::cluster::controllers;
-use crate::failover::network::address;
+use crate::failover::network::{address, place};
+use crate::support::cluster::Cluster;
 use crate::support::raw::Client;
 
 pub const IDS: [u8; 3] = [1, 2, 3];
@@ -56,8 +56,8 @@ impl Site {
 
     /// The settings of all nodes.
     pub fn settings(self) -> String {
-        let voters = IDS.map(|id| format!("{id}@{}", controllers(&[self.host(id)])));
-        format!("{SETTINGS}controller.quorum.voters={}\n", voters.join(","))
+        let cluster = Cluster::at(IDS.map(|id| (i32::from(id), place(self.host(id)))));
+        format!("{SETTINGS}controller.quorum.voters={}\n", cluster.voters())
     }
 
     /// Sends a request to a node. `None` if it does not respond in time.

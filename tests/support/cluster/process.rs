@@ -1,0 +1,58 @@
+//! Starts and stops the process of a node, wherever it runs.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+/// Its owner ends it. Dropping the value does not.
+pub struct Process(Child);
+
+/// Opens the log that all processes of a node append to.
+pub fn open_log(path: &Path) -> File {
+    File::options().create(true).append(true).open(path).expect("the log can be opened")
+}
+
+impl Process {
+    /// Runs the command, with its standard error in the log.
+    pub fn start(command: &mut Command, log: File) -> Process {
+        Process(command.stdin(Stdio::null()).stderr(log).spawn().expect("the node can be started"))
+    }
+
+    pub fn take_output(&mut self) -> ChildStdout {
+        self.0.stdout.take().expect("standard output is piped")
+    }
+
+    pub fn id(&self) -> u32 {
+        self.0.id()
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.0), signal).expect("the process can be signalled");
+    }
+
+    /// Kills the process (SIGKILL), and waits until it has exited.
+    pub fn kill(&mut self) {
+        self.0.kill().expect("the process can be killed");
+        self.wait();
+    }
+
+    /// Like [`Process::kill`], but never panics. `release` runs before the wait, for a process that hangs in the kernel.
+    pub fn end(&mut self, release: impl FnOnce()) -> io::Result<ExitStatus> {
+        let _ = self.0.kill();
+        release();
+        self.0.wait()
+    }
+
+    /// Waits until the process has exited.
+    pub fn wait(&mut self) {
+        self.0.wait().expect("the process can be awaited");
+    }
+
+    /// `None` while the process runs.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.0.try_wait().expect("the process can be awaited")
+    }
+}
