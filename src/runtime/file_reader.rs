@@ -146,7 +146,12 @@ mod tests {
     #[test]
     fn the_end_of_a_range_is_in_memory_whatever_precedes_it() {
         let file = tempfile::tempfile().unwrap();
-        file.write_all_at(b"gorge", MIB - 5).unwrap();
+        file.write_all_at(&vec![1; 1 << 20], 0).unwrap();
+        file.sync_all().unwrap();
+        // On a disk, this evicts the file, and only its last page returns, because read-ahead is disabled.
+        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        fadvise(&file, 0, None, Advice::Random).unwrap();
+        Disk::system().bring_in(&file, MIB - 1, 1).unwrap();
         assert!(ends_in_memory(&file, MIB));
     }
 
