@@ -85,12 +85,19 @@ pub(super) async fn serve_admin(
     stop: &CancellationToken,
 ) -> Result<Option<Admin>, Error> {
     let Some(wanted) = &config.admin.listen else { return Ok(None) };
+    let has_console = cfg!(feature = "console");
+    if !has_console && let Some(key) = config.admin.key_only_for_console() {
+        let reason = format!("[admin] {key} needs Klamm's feature `console`: turn it on, or remove the setting");
+        let source = io::Error::new(io::ErrorKind::Unsupported, reason);
+        return Err(Error::Listen { address: wanted.to_string(), source });
+    }
     let host = if wanted.host.is_empty() { "0.0.0.0" } else { &wanted.host };
     let listened = tokio::net::TcpListener::bind((host, wanted.port)).await;
     let security = listener_security.get(config.listeners.len()).cloned();
     match listened.and_then(|listener| Admin::serve(listener, config.admin.clone(), security, stop.clone())) {
         Ok(admin) => {
-            info!(address = %admin.address(), "admin listener ready: console at /, metrics at /metrics, health at /healthz");
+            let console = if has_console { "console at /" } else { "built without console" };
+            info!(address = %admin.address(), "admin listener ready: {console}, metrics at /metrics, health at /healthz");
             Ok(Some(admin))
         }
         Err(error) if !config.admin.is_required => {
