@@ -32,6 +32,7 @@ fn config(path: &Path, password: Option<&str>, key_password: Option<&str>) -> Tl
     }
 }
 
+#[cfg(feature = "key-stores")]
 #[test]
 fn key_stores_of_every_kind_are_read() {
     let folder = tempfile::tempdir().unwrap();

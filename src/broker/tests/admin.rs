@@ -174,6 +174,7 @@ pub(super) fn started_by(data: &tempfile::TempDir, keys: &str) -> BrokerConfig {
     BrokerConfig::parse("klamm.toml", &format!("[admin]\n{keys}"), &flags).unwrap()
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_escapes_text_and_is_read_only_by_default() {
     let data = tempfile::tempdir().unwrap();
@@ -228,6 +229,7 @@ async fn the_console_escapes_text_and_is_read_only_by_default() {
     broker.shutdown().await.unwrap();
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_requires_its_password_and_can_hide_records() {
     let data = tempfile::tempdir().unwrap();
@@ -262,6 +264,7 @@ async fn the_console_requires_its_password_and_can_hide_records() {
     broker.shutdown().await.unwrap();
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_supports_tls_and_scram_users() {
     let data = tempfile::tempdir().unwrap();
@@ -308,6 +311,7 @@ async fn the_console_supports_tls_and_scram_users() {
     broker.shutdown().await.unwrap();
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_of_records_are_complete_and_ordered_by_time() {
     let data = tempfile::tempdir().unwrap();
@@ -355,5 +359,20 @@ async fn pages_of_records_are_complete_and_ordered_by_time() {
         let is_forwards = question.starts_with("from");
         assert!(times.is_sorted_by(|a, b| if is_forwards { a < b } else { a > b }), "{question}: {times:?}");
     }
+    broker.shutdown().await.unwrap();
+}
+
+#[cfg(not(feature = "console"))]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_without_console_names_the_feature_for_its_pages_and_settings() {
+    let data = tempfile::tempdir().unwrap();
+    for (key, text) in [("mask", "t: key"), ("schema_registry", "http://127.0.0.1:1")] {
+        let config = started_by(&data, &format!("listen = \"127.0.0.1:0\"\n{key} = \"{text}\"\n"));
+        let message = Broker::start(config).await.err().unwrap().to_string();
+        assert!(message.contains(&format!("[admin] {key} needs Klamm's feature `console`")), "{message}");
+    }
+    let broker = Broker::start(config_with_admin(&data, "127.0.0.1:0")).await.unwrap();
+    let (code, _, shown) = page(&broker, "/topics", "").await;
+    assert!(code == 404 && shown.contains("feature `console`"), "{code} {shown}");
     broker.shutdown().await.unwrap();
 }

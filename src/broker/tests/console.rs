@@ -21,6 +21,7 @@ fn resolve(page: &str, link: &str) -> String {
     format!("{}/{last}{rest}", segments.join("/"))
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn all_links_and_forms_stay_below_the_path_of_a_proxy() {
     const PREFIX: &str = "/a/klamm";
@@ -85,6 +86,7 @@ async fn post(broker: &Broker, path: &str, fields: &str) -> (u16, String, String
     ask(broker, &request).await
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn hidden_records_cannot_be_searched() {
     let data = tempfile::tempdir().unwrap();
@@ -147,6 +149,7 @@ async fn metrics_without_partitions_have_sums_and_include_unused_listeners() {
     broker.shutdown().await.unwrap();
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_batch_is_reported_and_skipped() {
     let data = tempfile::tempdir().unwrap();
@@ -181,6 +184,7 @@ async fn a_damaged_batch_is_reported_and_skipped() {
     broker.shutdown().await.unwrap();
 }
 
+#[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_logins_are_reported() {
     let secured = Broker::builder().ephemeral().user("alice", "secret");

@@ -103,6 +103,7 @@ fn a_key_may_be_in_a_second_file() {
     read_identity(&named).unwrap();
 }
 
+#[cfg(feature = "key-stores")]
 #[test]
 fn keys_are_opened_in_every_encryption_that_kafka_opens_and_the_cause_is_named_for_others() {
     let folder = tempfile::tempdir().unwrap();
@@ -133,6 +134,7 @@ fn keys_are_opened_in_every_encryption_that_kafka_opens_and_the_cause_is_named_f
     }
 }
 
+#[cfg(feature = "key-stores")]
 #[test]
 fn stores_that_openssl_makes_are_read_and_authorities_beside_a_key_are_trusted() {
     use rustls::pki_types::pem::PemObject;
@@ -154,4 +156,16 @@ fn stores_that_openssl_makes_are_read_and_authorities_beside_a_key_are_trusted()
     assert_eq!(read_trusted(&without_key).unwrap().certificates.len(), 2);
     let message = read_identity(&without_key).unwrap_err().to_string();
     assert!(message.contains("no private key"), "{message}");
+}
+
+#[cfg(not(feature = "key-stores"))]
+#[test]
+fn a_build_without_key_stores_names_the_feature() {
+    let store = in_file(&made_by_openssl("default.p12"), Some("sesame"));
+    let text = |name: &str| std::fs::read_to_string(made_by_openssl(name)).unwrap();
+    let encrypted = in_settings(text("certificate.pem") + &text("aes-256-cbc.key"));
+    for error in [read_identity(&store).err(), read_trusted(&store).err(), read_identity(&encrypted).err()] {
+        let message = error.unwrap().to_string();
+        assert!(message.contains("feature `key-stores`"), "{message}");
+    }
 }
