@@ -26,7 +26,7 @@ pub(super) struct AnyPartition {
 enum Location {
     Local(Arc<Partition>),
     /// With the offsets that the leader reported last.
-    Remote(Visit, Mutex<Range<Offset>>),
+    Remote(Box<Visit>, Mutex<Range<Offset>>),
 }
 
 /// The result of a read.
@@ -50,7 +50,7 @@ impl AnyPartition {
         let elsewhere = found.iter().filter(|(local, _)| local.is_none()).map(|(_, name)| name);
         let offsets = brokers::remote_offsets(visit, elsewhere);
         let located = found.into_iter().filter_map(|(local, name)| {
-            let remote = || Some(Location::Remote(visit.clone(), Mutex::new(offsets.get(&name)?.clone())));
+            let remote = || Some(Location::Remote(Box::new(visit.clone()), Mutex::new(offsets.get(&name)?.clone())));
             Some(AnyPartition { location: local.map(Location::Local).or_else(remote)?, name })
         });
         located.collect()
@@ -84,7 +84,9 @@ impl AnyPartition {
             return self;
         }
         match brokers::remote_offsets(visit, [&self.name]).remove(&self.name) {
-            Some(offsets) => AnyPartition { location: Location::Remote(visit.clone(), Mutex::new(offsets)), ..self },
+            Some(offsets) => {
+                AnyPartition { location: Location::Remote(Box::new(visit.clone()), Mutex::new(offsets)), ..self }
+            }
             None => self,
         }
     }
