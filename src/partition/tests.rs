@@ -94,6 +94,21 @@ fn an_eligible_replica_whose_records_have_all_expired_keeps_its_end() {
     assert_eq!(last_epoch(), Some(LeaderEpoch(5)), "the election may have been unclean");
 }
 
+#[test]
+fn a_replica_that_can_be_elected_keeps_its_start_when_all_its_records_are_truncated() {
+    let (_root, partition) = follower();
+    partition.follow_log_start(Offset(2));
+    let start = |end| partition.start_after_truncation(Offset(end), Offset(0), LOCAL);
+    assert_eq!(start(2), Offset(2), "it is in the ISR");
+    assert_eq!(start(1), Offset(0), "the leader lacks committed records");
+    for (epoch, eligible, expected) in [(5, vec![LOCAL], 2), (6, Vec::new(), 0)] {
+        let placement = Arc::new(Placement { eligible, ..Placement::default() });
+        let outside_isr = PartitionRegistration { isr: state(epoch, &[2]).isr, placement, ..state(epoch, &[2, 1]) };
+        partition.apply_metadata(&outside_isr, LOCAL).unwrap();
+        assert_eq!(start(2), Offset(expected));
+    }
+}
+
 fn append(partition: &Arc<Partition>) -> Result<(), AppendError> {
     let bytes = batches(&[0]);
     let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());

@@ -90,17 +90,22 @@ impl PartitionManager {
         self.set_aside.get()
     }
 
-    /// Detects an ordinary failover. Before an unclean election, a partition has an epoch without a leader, unless the settings allow such
-    /// elections at any time.
+    /// Decides where an emptied log starts, and detects an ordinary failover. Before an unclean election, a partition has an epoch without
+    /// a leader, unless the settings allow such elections at any time.
     fn classify(&self, one: &FollowerTruncation, hosted: &HostedTopics) -> Truncation {
         let Truncation::To { end, leader_start } = one.truncation else { return one.truncation };
+        let leader_start = one.partition.start_after_truncation(end, leader_start, self.local);
         let config = self.config();
         let of_topic =
             hosted.topic_by_id(one.partition.topic_id()).and_then(|topic| topic.metadata.configs.get(UNCLEAN));
         let setting = of_topic.or_else(|| config.dynamic().defaults.get(UNCLEAN));
         let may_be_unclean = setting.is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let is_next_leader = one.partition.log().epoch_at(end).is_some_and(|written| written.0 == one.epoch.0 - 1);
-        if is_next_leader && !may_be_unclean { Truncation::AfterFailover { end, leader_start } } else { one.truncation }
+        if is_next_leader && !may_be_unclean {
+            Truncation::AfterFailover { end, leader_start }
+        } else {
+            Truncation::To { end, leader_start }
+        }
     }
 
     /// Creates the partition for a truncated log.
