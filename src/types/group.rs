@@ -62,9 +62,14 @@ text! {
 }
 
 impl MemberId {
-    /// A new ID that starts with the client ID, like Kafka's.
+    /// A new ID that starts with the client ID, like Kafka's. A long prefix is shortened, so that requests and records can hold the ID.
     pub fn random(prefix: &str) -> MemberId {
-        MemberId(format!("{prefix}-{}", Uuid::new_v4()).into())
+        let suffix = format!("-{}", Uuid::new_v4());
+        let mut end = prefix.len().min(i16::MAX as usize - suffix.len());
+        while !prefix.is_char_boundary(end) {
+            end -= 1;
+        }
+        MemberId(format!("{}{suffix}", &prefix[..end]).into())
     }
 
     /// Whether an ID was assigned.
@@ -101,6 +106,13 @@ impl GroupKind {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_id_fits_into_a_string_of_the_protocol() {
+        assert!(MemberId::random("app").as_str().starts_with("app-"));
+        assert_eq!(MemberId::random(&"x".repeat(32_767)).as_str().len(), 32_767);
+        assert_eq!(MemberId::random(&"😀".repeat(8_191)).as_str().len(), 32_765);
+    }
 
     #[test]
     fn the_hash_of_a_group_id_matches_java() {
