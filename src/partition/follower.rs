@@ -11,7 +11,8 @@
 //!   fetch, and the follower does not start again at a lower offset while it joins the ISR. If it knows no epoch, it first asks for the
 //!   leader's log start (`matching`);
 //! * an eligible leader replica does neither. It can be elected at any time, so it must keep its end. No unclean election has happened
-//!   since it was in the ISR, so its leader has the same history.
+//!   since it was in the ISR, so its leader has the same history;
+//! * that lasts until the leader epoch ends, also for a former member of the ISR: an earlier fetch may still bring it into the ISR.
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
@@ -35,7 +36,7 @@ pub struct FetchState {
     pub epoch: LeaderEpoch,
     /// The log end offset, where the fetch starts.
     pub end: Offset,
-    /// The leader epoch of the last record, if there is one. A deleted record counts if this replica cannot be elected.
+    /// The leader epoch of the last record, if there is one. A deleted record counts if this replica could not be elected in this epoch.
     pub last_epoch: Option<LeaderEpoch>,
     /// The log start offset that survives a crash.
     pub log_start: Offset,
@@ -132,7 +133,7 @@ impl Partition {
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
         let last_epoch = match last {
             Some(last) => self.log().epoch_at(Offset(last)),
-            None if leadership.isr.contains(&local) || leadership.is_eligible => None,
+            None if self.electable_in.get() == leadership.epoch || leadership.isr.contains(&local) => None,
             None => self.last_deleted_epoch(leadership.epoch),
         };
         Some(FetchState {

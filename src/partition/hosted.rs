@@ -85,6 +85,8 @@ pub struct Partition {
     pub(super) refused_in: AtomicEpoch,
     /// The last epoch whose leader is known to have all committed records of this replica.
     pub(super) matched_in: AtomicEpoch,
+    /// The last leader epoch in which this replica was in the ISR, or an eligible leader replica.
+    pub(super) electable_in: AtomicEpoch,
     pub(super) background: Background,
 }
 
@@ -135,6 +137,7 @@ impl Partition {
             newer_epoch: AtomicEpoch::default(),
             refused_in: AtomicEpoch::default(),
             matched_in: AtomicEpoch::default(),
+            electable_in: AtomicEpoch::default(),
             background,
         };
         // Sync before the first read: after a crash, records may exist only in the page cache.
@@ -176,6 +179,9 @@ impl Partition {
                 log.assign_epoch(leadership.epoch)?;
             }
             self.update_match(metadata, local);
+            if leadership.is_eligible || leadership.isr.contains(&local) {
+                self.electable_in.set(leadership.epoch);
+            }
             self.leadership.store(Arc::new(leadership));
             self.move_durable_end(&log);
             self.advance_high_watermark(&mut log);

@@ -13,9 +13,8 @@ impl Partition {
     /// Whether this follower must pass the log start of its leader to [`accept_leader_start`](Partition::accept_leader_start) before it
     /// fetches. Its log is empty and has no epoch, so the leader cannot find a divergence, and would count the fetch for the ISR.
     pub fn needs_leader_start(&self) -> bool {
-        let leadership = self.leadership();
-        let epoch = leadership.epoch;
-        if leadership.is_eligible || self.matched_in.get() == epoch {
+        let epoch = self.leadership().epoch;
+        if self.electable_in.get() == epoch || self.matched_in.get() == epoch {
             return false;
         }
         let positions = self.positions();
