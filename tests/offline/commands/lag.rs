@@ -1,6 +1,7 @@
 //! Lag in seconds, its trend, and committed offsets in files.
 
 use crate::support::broker::Broker;
+use crate::support::console;
 use crate::support::group_member::GroupMember;
 use crate::support::raw::Client;
 use crate::support::requests::{new_group, subscription, text, topic_name};
@@ -55,7 +56,7 @@ fn a_member_that_has_not_committed_has_a_lag_and_prevents_a_reset() {
 
 #[test]
 fn an_assigned_topic_that_was_deleted_is_not_taken_for_offline() {
-    let broker = Broker::start_ours(&[QUICK_GROUPS]);
+    let (broker, console) = console::start("[kafka]\n\"group.initial.rebalance.delay.ms\" = 0");
     let shell = Shell::new(broker.address());
     shell.output("klamm topic create t -p 1");
     let mut client = Client::connect(broker.address());
@@ -83,6 +84,8 @@ fn an_assigned_topic_that_was_deleted_is_not_taken_for_offline() {
     assert_eq!(shell.json(&lag)[0]["topic"], "t");
     shell.output("klamm topic delete t -y");
     assert_eq!(shell.json(&lag), json!([]));
+    assert_eq!(console.json(&format!("/group?id={}", group.as_str()))["partitions"], json!([]));
+    assert_eq!(console.json("/groups")["groups"][0]["unknown_partitions"], 0);
 }
 
 #[test]

@@ -147,13 +147,21 @@ fn add_local_state(visit: &Visit, group: &mut GroupLag) {
     }
 }
 
-/// Removes the topics that the viewer may not see, and adds the lag of consumers in partitions on other brokers.
+/// Removes deleted partitions and the topics that the viewer may not see, and adds the lag of consumers in partitions on other brokers.
 fn complete(visit: &Visit, mut groups: Vec<GroupLag>) -> Groups {
     for group in groups.iter_mut().filter(|_| visit.viewer.is_limited()) {
         group.partitions.retain(|lag| visit.sees(Resource::Topic(lag.partition.topic.as_str())));
     }
     let (shared, mut consumers): (Vec<_>, Vec<_>) =
         groups.into_iter().partition(|group| group.kind == GroupKind::Share);
+    // A member of a classic group keeps a deleted partition until its next rebalance.
+    let image = visit.services().image();
+    let exists = |name: &TopicPartition| {
+        image.topic(name.topic.as_str()).is_some_and(|topic| topic.partition(name.partition).is_some())
+    };
+    for group in &mut consumers {
+        group.partitions.retain(|lag| lag.committed.is_some() || exists(&lag.partition));
+    }
     let mut unknown: Vec<&mut PartitionLag> =
         consumers.iter_mut().flat_map(|group| &mut group.partitions).filter(|lag| lag.end.is_none()).collect();
     let names: BTreeSet<TopicPartition> = unknown.iter().map(|lag| lag.partition.clone()).collect();
