@@ -26,6 +26,12 @@ extern "C" fn clean() {
     if is_offline_suite() {
         // SAFETY: the process has only one thread.
         unsafe { env::set_var("XDG_CONFIG_HOME", "/nonexistent") };
+        if env::var_os("RUST_TEST_THREADS").is_none() {
+            // Its tests wait for half of their time, so one thread for each core leaves cores idle.
+            let threads = std::thread::available_parallelism().map_or(1, usize::from) + 2;
+            // SAFETY: the process has only one thread.
+            unsafe { env::set_var("RUST_TEST_THREADS", threads.to_string()) };
+        }
     }
 }
 
