@@ -281,9 +281,8 @@ impl Partition {
 
     /// Where the log starts again if a truncation to `end` leaves no record. A replica that can be elected must not end below the committed
     /// records that it has deleted, although its leader may still have them.
-    pub(super) fn start_after_truncation(&self, end: Offset, leader_start: Offset, local: BrokerId) -> Offset {
-        let leadership = self.leadership();
-        let can_be_elected = leadership.is_eligible || leadership.isr.contains(&local);
+    pub(super) fn start_after_truncation(&self, end: Offset, leader_start: Offset) -> Offset {
+        let can_be_elected = self.electable_in.get() == self.leadership().epoch;
         if can_be_elected && end == self.log_start() { leader_start.max(end) } else { leader_start }
     }
 }

@@ -100,7 +100,7 @@ fn an_eligible_replica_whose_records_have_all_expired_keeps_its_end() {
 fn a_replica_that_can_be_elected_keeps_its_start_when_all_its_records_are_truncated() {
     let (_root, partition) = follower();
     partition.follow_log_start(Offset(2));
-    let start = |end| partition.start_after_truncation(Offset(end), Offset(0), LOCAL);
+    let start = |end| partition.start_after_truncation(Offset(end), Offset(0));
     assert_eq!(start(2), Offset(2), "it is in the ISR");
     assert_eq!(start(1), Offset(0), "the leader lacks committed records");
     for (epoch, eligible, expected) in [(5, vec![LOCAL], 2), (6, Vec::new(), 0)] {

@@ -94,7 +94,7 @@ impl PartitionManager {
     /// a leader, unless the settings allow such elections at any time.
     fn classify(&self, one: &FollowerTruncation, hosted: &HostedTopics) -> Truncation {
         let Truncation::To { end, leader_start } = one.truncation else { return one.truncation };
-        let leader_start = one.partition.start_after_truncation(end, leader_start, self.local);
+        let leader_start = one.partition.start_after_truncation(end, leader_start);
         let config = self.config();
         let of_topic =
             hosted.topic_by_id(one.partition.topic_id()).and_then(|topic| topic.metadata.configs.get(UNCLEAN));
@@ -118,6 +118,7 @@ impl PartitionManager {
         self.set_aside.add(set_aside);
         let (name, background) = (old.topic_partition().clone(), self.background.clone());
         let partition = Arc::new(Partition::new(name, old.topic_id(), log, background, metadata, self.local)?);
+        partition.electable_in.set(old.electable_in.get().max(partition.electable_in.get()));
         partition.mark_synced(&partition.log().lock());
         Ok(partition)
     }
