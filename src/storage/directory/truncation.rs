@@ -115,7 +115,9 @@ impl DataDirectory {
         let is_uncommitted =
             matches!(truncation, Truncation::AfterFailover { .. }) && end >= log.high_watermark() && !lacks_records;
         let suffix = if is_uncommitted { UNCOMMITTED } else { TRUNCATED };
-        if end > log_start && !lacks_records {
+        // Cut in place: if a new folder could not be created, the log would later start at 0, although its replica may be electable.
+        let keeps_start = end > Offset::ZERO && end == log_start && end == leader_start;
+        if (end > log_start || keeps_start) && !lacks_records {
             Ok(Step::Cut(end, suffix))
         } else if lacks_records || log_start < log.possibly_committed_end() {
             self.set_whole_log_aside(log, leader_start, suffix)

@@ -126,6 +126,24 @@ fn a_log_starts_at_the_leaders_start_if_it_is_cut_below_its_own_or_was_compacted
 }
 
 #[test]
+fn a_log_that_keeps_its_start_but_no_record_stays_in_its_folder() {
+    // At the start of a segment, and inside one.
+    for start in [Offset(3), Offset(5)] {
+        let disk = Disk::new(400);
+        let (directory, log) = disk.open();
+        fill(&log, start.0);
+        log.advance_log_start(start).unwrap();
+        log.delete_old_segments(NOW).unwrap();
+        let truncated = disk.truncate(&directory, &log, Truncation::To { end: start, leader_start: start });
+        assert!(log.folder().ends_with(partition().to_string()), "a failure after a rename would lose the end");
+        let positions = truncated.log.positions();
+        assert_eq!((positions.log_start, positions.log_end.offset), (start, start));
+        drop((truncated, directory));
+        assert_eq!(disk.open().1.positions().log_end.offset, start);
+    }
+}
+
+#[test]
 fn a_saved_log_start_survives_a_kill_and_the_return_of_deleted_segments() {
     let disk = Disk::new(400);
     let (directory, log) = disk.open();
