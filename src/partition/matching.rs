@@ -10,16 +10,21 @@ use crate::metadata::PartitionRegistration;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 
 impl Partition {
-    /// Whether this follower must pass the log start of its leader to [`accept_leader_start`](Partition::accept_leader_start) before it
-    /// fetches. Its log is empty and has no epoch, so the leader cannot find a divergence, and would count the fetch for the ISR.
-    pub fn needs_leader_start(&self) -> bool {
+    /// Whether all records of this follower were deleted, and a comparison with its leader may start it again below its end.
+    pub fn may_lose_its_end(&self) -> bool {
         let epoch = self.leadership().epoch;
         if self.electable_in.get() == epoch || self.matched_in.get() == epoch {
             return false;
         }
         let positions = self.positions();
         let end = positions.log_end.offset;
-        end > Offset::ZERO && positions.log_start == end && self.last_deleted_epoch(epoch).is_none()
+        end > Offset::ZERO && positions.log_start == end
+    }
+
+    /// Whether this follower must pass the log start of its leader to [`accept_leader_start`](Partition::accept_leader_start) before it
+    /// fetches. Its log is empty and has no epoch, so the leader cannot find a divergence, and would count the fetch for the ISR.
+    pub fn needs_leader_start(&self) -> bool {
+        self.may_lose_its_end() && self.last_deleted_epoch(self.leadership().epoch).is_none()
     }
 
     /// Returns whether this empty log can continue that of the leader of `epoch`. Otherwise it must start again at `leader_start`: after an

@@ -92,8 +92,10 @@ fn an_eligible_replica_whose_records_have_all_expired_keeps_its_end() {
     assert!(!partition.needs_leader_start());
     partition.apply_metadata(&outside_isr(7, Vec::new()), LOCAL).unwrap();
     assert_eq!(last_epoch(), None, "the leader may have proposed it for the ISR after an earlier fetch");
+    assert!(!partition.may_lose_its_end());
     partition.apply_metadata(&outside_isr(9, Vec::new()), LOCAL).unwrap();
     assert_eq!(last_epoch(), Some(LeaderEpoch(5)), "the election may have been unclean");
+    assert!(partition.may_lose_its_end(), "it must wait for the registration of its broker");
 }
 
 #[test]

@@ -143,6 +143,8 @@ impl Fetcher {
         self.throttle();
         self.check_log_starts();
         self.end_due_delays();
+        let applied_end = *applied.borrow();
+        self.delay_empty_logs(applied_end);
         let uncompared = self.uncompared_logs();
         if !uncompared.is_empty() {
             let connection = self.connect(kept).await?;

@@ -1,16 +1,36 @@
 //! Compares empty logs that have no epoch with the log starts of their leader.
 //!
-//! Invariant: such a log is not fetched before. The fetch could bring it into the ISR, where it must not start again at a lower offset.
+//! Invariants:
+//! * such a log is not fetched before. The fetch could bring it into the ISR, where it must not start again at a lower offset;
+//! * no empty log is compared before the partitions know the registration of this process. Until then, a fetch of the previous process can
+//!   have brought it into the ISR unnoticed.
 
-use super::Fetcher;
+use super::{Fetcher, RETRY_PAUSE};
 use crate::client::{Connection, Error};
+use crate::kraft::BrokerState;
 use crate::partition::{FollowerTruncation, Partition, Truncation};
 use crate::replication::leader_offsets;
 use crate::replication::stalls::Cause;
-use crate::types::LeaderEpoch;
+use crate::types::{LeaderEpoch, Offset};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 impl Fetcher {
+    /// Delays the logs that may lose their ends, unless the metadata before `applied` has the registration of this process.
+    pub(super) fn delay_empty_logs(&mut self, applied: Offset) {
+        let member = &self.replication.member;
+        // The epoch of a broker is the offset of its registration.
+        if member.state() != BrokerState::Alone && applied.0 > member.epoch().0 {
+            return;
+        }
+        let until = Instant::now() + RETRY_PAUSE;
+        for key in &self.changed {
+            if self.partitions.get(key).is_some_and(|partition| partition.may_lose_its_end()) {
+                self.delayed.insert(*key, until);
+            }
+        }
+    }
+
     /// The changed partitions that wait for the comparison, each with the epoch of this leader.
     pub(super) fn uncompared_logs(&self) -> Vec<(Arc<Partition>, LeaderEpoch)> {
         let due = self.changed.iter().filter(|key| !self.delayed.contains_key(*key));
