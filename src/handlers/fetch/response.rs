@@ -112,7 +112,9 @@ pub(super) fn update_session(context: Context, answers: &[FetchedPartition]) {
     for found in answers {
         let (_, known) = session.partitions.get_index_mut(found.at).expect("the index is in range");
         // Every response repeats an error until it is resolved. The next one then contains the partition again.
-        known.high_watermark = if found.code == NONE { found.high_watermark } else { -1 };
+        // The same after a divergence: a follower ignores the positions in that response, and needs the log start to join the ISR.
+        let is_delivered = found.code == NONE && found.diverging.is_none();
+        known.high_watermark = if is_delivered { found.high_watermark } else { -1 };
         known.log_start = found.log_start;
         if found.bytes() > 0 {
             session.start = (found.at + 1) % count;

@@ -61,6 +61,25 @@ fn kip_227_an_incremental_fetch_returns_only_changed_partitions() {
 }
 
 #[test]
+fn the_response_after_a_divergence_repeats_the_positions_of_an_idle_partition() {
+    let (_broker, mut client) = connect();
+    let topic = Topic::create(&mut client, 1, &[]);
+    produce_at(&mut client, &topic, 0, Batch::of(&["a", "b", "c"]).build(), 0);
+    for version in 12..=18 {
+        let mut beyond = fetch_request(version, &topic, &[(0, 10)]).with_session_id(0).with_session_epoch(0);
+        beyond.topics[0].partitions[0].last_fetched_epoch = 0;
+        let response = client.call(&beyond, version);
+        let id = response.session_id;
+        assert_eq!(the_partition(response, version, &topic).diverging_epoch.end_offset, 3, "version {version}");
+
+        let truncated = fetch_request(version, &topic, &[(0, 3)]).with_session_id(id).with_session_epoch(1);
+        let repeated = the_partition(client.call(&truncated, version), version, &topic);
+        assert_eq!((repeated.high_watermark, repeated.log_start_offset), (3, 0), "version {version}");
+        assert!(client.call(&next(id, 2), version).responses.is_empty(), "version {version}: only once");
+    }
+}
+
+#[test]
 fn kip_227_a_partition_can_be_added_to_a_session_and_removed() {
     let (_broker, mut client) = connect();
     for version in VERSIONS {
