@@ -80,10 +80,13 @@ impl ReportedLogs {
         }
     }
 
-    /// All reports that count.
+    /// The reports for a requested election. Leaves out partitions that only inactive brokers have reported: a running replica may be on a
+    /// broker that sends no reports.
     pub(super) fn current(&mut self, image: &ClusterImage) -> Vec<ReplicaLog> {
         self.remove_outdated(image);
-        self.0.values().flat_map(|reports| reports.logs.iter().copied()).collect()
+        let is_active = |log: &ReplicaLog| image.brokers.get(&log.broker).is_some_and(|broker| broker.is_active());
+        let usable = self.0.values().filter(|reports| reports.logs.iter().any(is_active));
+        usable.flat_map(|reports| reports.logs.iter().copied()).collect()
     }
 
     fn remove_outdated(&mut self, image: &ClusterImage) {

@@ -249,6 +249,18 @@ fn unclean_elections_take_the_best_running_replica() {
 }
 
 #[test]
+fn the_report_of_a_stopped_broker_does_not_block_the_requested_election_of_one_that_sends_none() {
+    let mut outage = Outage::new();
+    assert_eq!(outage.report(&[outage.log(3, 1, 80)]), NO_LEADER);
+    let without_reports = registration(1, 99).with_previous_broker_epoch(-1);
+    outage.start(&without_reports);
+    assert_eq!(outage.cluster.state("a").0, NO_LEADER);
+    let logs = outage.reported.current(&outage.cluster.image);
+    assert_eq!(outage.force(&logs), 1);
+    assert!(outage.is_unclean());
+}
+
+#[test]
 fn a_broker_of_kafka_with_a_new_disk_is_not_elected_as_the_last_known_leader() {
     let mut cluster = Cluster::with_elr(2, 1);
     let topic = cluster.create("a", &[&[1, 2]]);
