@@ -56,6 +56,8 @@ struct Round<'a> {
     batches: Vec<Bytes>,
     /// The end of the last batch in the response.
     floor: Offset,
+    /// When the first read ended. All locks of a response count from then, so that they expire together.
+    locked_at: Option<Instant>,
 }
 
 impl SharePartition {
@@ -70,7 +72,7 @@ impl SharePartition {
     ) -> Result<AcquiredRecords, ShareError> {
         let company = if budget.has_batch { Company::OtherPartitions } else { Company::Alone };
         let demand = Demand { member, mode: budget.mode, records: budget.records, acquired: Vec::new(), company };
-        let mut round = Round { demand, budget, batches: Vec::new(), floor: Offset::ZERO };
+        let mut round = Round { demand, budget, batches: Vec::new(), floor: Offset::ZERO, locked_at: None };
         let read = self.read_and_acquire(&mut round).await;
         if round.demand.company == Company::LastDelivery {
             round.budget.records = 0;
@@ -179,7 +181,9 @@ impl SharePartition {
         unpacked: Vec<Option<Candidates>>,
         round: &mut Round<'_>,
     ) -> Vec<(&'r Batch, Range<usize>)> {
-        let (mut taken, now) = (Vec::new(), self.cx.now());
+        let mut taken = Vec::new();
+        let mut now = self.cx.now();
+        now.instant = *round.locked_at.get_or_insert(now.instant);
         let mut state = self.state.lock();
         let State { window: Some(window), density, delay_exceeds_retention, .. } = &mut *state else { return taken };
         let (Some(first), Some(last)) = (read.all.first(), read.all.last()) else {
