@@ -171,7 +171,11 @@ impl Reports {
             return Some(Election::Complete(longest.broker));
         }
         let best = best_electable(changes, partition, self.logs.iter())?;
-        let is_no_better = |log: &ReplicaLog| log.end_among(&self.logs) <= best.end_among(&self.logs);
+        // A broker also reports its logs while it stops. It is awaited if it is complete, or has deleted more records.
+        let is_awaited =
+            |log: &ReplicaLog| !changes.can_lead(partition, log.broker) && (is_eligible(log) || log.start > best.start);
+        let is_no_better =
+            |log: &ReplicaLog| log.end_among(&self.logs) <= best.end_among(&self.logs) && !is_awaited(log);
         let is_best_of_all = self.missing(partition).next().is_none() && self.logs.iter().all(is_no_better);
         (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
     }

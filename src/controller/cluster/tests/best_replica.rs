@@ -169,6 +169,24 @@ fn a_complete_replica_that_is_still_fenced_is_awaited() {
 }
 
 #[test]
+fn a_stopped_replica_that_has_reported_is_awaited_if_it_is_complete_or_has_deleted_more() {
+    for (retained, start) in [(Some(RetainedTopics::All), Offset(0)), (None, Offset(30))] {
+        let mut outage = Outage::new();
+        (1..=2).for_each(|id| outage.restart(id, None));
+        outage.restart(3, retained.clone());
+        outage.cluster.fence(3);
+        let stopped = ReplicaLog { start, ..outage.log(3, 1, 80) };
+        assert_eq!(outage.report(&[stopped]), NO_LEADER);
+        assert_eq!(outage.report(&[outage.log(1, 1, 80), outage.log(2, 1, 80)]), NO_LEADER);
+        outage.now.0 += 60_000;
+        assert_eq!(outage.report(&[]), NO_LEADER);
+        outage.cluster.beat(3, |request| request);
+        assert_eq!(outage.report(&[]), 3);
+        assert_eq!(outage.is_unclean(), retained.is_none());
+    }
+}
+
+#[test]
 fn evidence_counts_only_for_its_topics_its_process_and_its_directory() {
     let other_topic =
         |outage: &Outage| outage.registration(2, Some(RetainedTopics::Synced([TopicId::random()].into())));
