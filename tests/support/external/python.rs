@@ -39,7 +39,9 @@ pub fn environment_folder(name: &str) -> std::path::PathBuf {
     let requirements = kept::client_files().join(format!("requirements-{name}.txt"));
     let pinned = std::fs::read_to_string(&requirements).expect("the requirements file is in the repository");
     let version = run(Command::new("python3").arg("-VV"), b"", Duration::from_secs(10)).expect_success("python3 -VV");
-    kept::folder("python", name, &format!("{version}{pinned}"), |folder| fill(folder, &requirements))
+    // The scripts of an environment contain its path, so it is installed again after the repository has moved.
+    let recipe = format!("{}\n{version}{pinned}", env!("CARGO_TARGET_TMPDIR"));
+    kept::folder("python", name, &recipe, |folder| fill(folder, &requirements))
 }
 
 fn fill(folder: &Path, requirements: &Path) {
