@@ -1,6 +1,6 @@
 //! The controllers of another cluster with the same ID that this node has met.
 //!
-//! A node that is told to found a cluster at each start does so again after the loss of its disk, if no other controller responds.
+//! A node that is configured to found a cluster founds a second one if it loses its disk and no other controller responds.
 //!
 //! Invariant: neither cluster stops the other. The later one may have been founded on purpose, and may have the records that matter.
 

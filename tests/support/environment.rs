@@ -1,4 +1,4 @@
-//! Keeps the environment of whoever runs the tests away from the programs that they start.
+//! Removes inherited environment variables that would affect the programs under test.
 //!
 //! `klamm` reads settings from variables and from the user's profiles, which may name a real cluster or schema registry.
 
