@@ -119,8 +119,12 @@ impl PartitionChange {
         record.removing_replicas = changed(target.removing, &placement.removing);
         record.adding_replicas = changed(target.adding, &placement.adding);
         let recovery = recovery_state(placement.is_recovering);
-        let next = if elected.is_unclean { Some(LeaderRecoveryState::Recovering) } else { self.recovery };
-        record.leader_recovery_state = next.filter(|state| *state != recovery);
+        // The state is repeated if the partition is still recovering, because nothing else in the record shows an unclean election.
+        record.leader_recovery_state = if elected.is_unclean {
+            Some(LeaderRecoveryState::Recovering)
+        } else {
+            self.recovery.filter(|state| *state != recovery)
+        };
         (record != PartitionChangeRecord::new(topic, index)).then_some(record)
     }
 

@@ -267,6 +267,20 @@ fn unclean_elections_take_the_best_running_replica() {
 }
 
 #[test]
+fn an_unclean_election_is_counted_while_the_partition_recovers_from_another_one() {
+    let mut outage = Outage::new();
+    outage.restart(2, None);
+    assert_eq!(outage.force(&[outage.log(2, 1, 80)]), 2);
+    outage.cluster.fence(2);
+    outage.restart(1, None);
+    assert!(outage.is_unclean());
+    let (cluster, logs) = (&outage.cluster, [outage.log(1, 1, 70)]);
+    let (records, _) = elections::decide(&cluster.image, &cluster.settings, &leaders::request(1, "a"), &logs).unwrap();
+    let counted: Vec<_> = records.iter().filter_map(crate::controller::unclean_election).collect();
+    assert_eq!(counted, [(outage.topic, PartitionIndex(0), BrokerId(1))]);
+}
+
+#[test]
 fn the_report_of_a_stopped_broker_does_not_block_the_requested_election_of_one_that_sends_none() {
     let mut outage = Outage::new();
     assert_eq!(outage.report(&[outage.log(3, 1, 80)]), NO_LEADER);
