@@ -10,19 +10,20 @@ use super::settings::Settings;
 use super::voters::{self, VOTERS, parse_voters};
 use crate::types::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
 
 pub(super) const VARIABLE: &str = "KAFKA_INITIAL_CONTROLLERS";
 pub(super) const FORMAT_VARIABLE: &str = "STORAGE_FORMAT_ARGS";
 
-/// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form, an ID is negative, or an ID or
-/// an address is repeated.
+/// Parses items of the form `ID@HOST:PORT` or `ID@HOST:PORT:DIRECTORY`; `None` if one has another form or port 0, an ID is negative, or
+/// an ID or an address is repeated.
 pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
     let without_directory = |item: &String| {
         // An IPv6 address is in brackets.
         let host_end = item.rfind(']').unwrap_or(0);
         let port = host_end + item[host_end..].find(':')? + 1;
         let end = item[port..].find(':').map_or(item.len(), |length| port + length);
-        item[port..end].trim().parse::<u16>().ok().map(|_| item[..end].trim().to_owned())
+        item[port..end].trim().parse::<NonZeroU16>().ok().map(|_| item[..end].trim().to_owned())
     };
     let voters = parse_voters(&items.iter().map(without_directory).collect::<Option<Vec<_>>>()?).ok()?;
     let addresses: BTreeSet<String> = voters.values().map(|address| address.to_ascii_lowercase()).collect();

@@ -444,6 +444,7 @@ fn format_refuses_options_that_cannot_work() {
         &["-t", &long][..],
         &["-t", "c", "-I", "1@a:9093,1@b:9093,3@c:9093"],
         &["-t", "c", "-I", "1@a:9093,-2@b:9093"],
+        &["-t", "c", "-I", "1@a:9093,2@b:0"],
         &["-t", "c", "-I", "1@a:9093:one,2@A:9093:two,3@c:9093"],
         &["-t", "c", "--take-over-from", "a"],
         &["-t", "c", "--take-over-from", "1@a:9093"],
