@@ -19,7 +19,7 @@ use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
 use crate::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space};
-use crate::storage::{self, DataDirectory, RegistrationFile};
+use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
@@ -143,7 +143,7 @@ impl PartitionManager {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Ok(()) };
         for found in directory.partitions()? {
-            let known = image.topic(found.topic_partition.topic.as_str());
+            let known = topic_of_folder(image, &found);
             let is_reassigned = |topic: &metadata::Topic| {
                 let partition = topic.partition(found.topic_partition.partition);
                 partition.is_some_and(|partition| !partition.replicas.contains(&self.local))
@@ -325,4 +325,15 @@ impl PartitionManager {
             None => Ok(()),
         }
     }
+}
+
+/// The topic with the name of a folder. Some file systems that ignore case list all names in lower case; the topic id then decides.
+fn topic_of_folder<'a>(image: &'a ClusterImage, found: &FoundPartition) -> Option<&'a Arc<metadata::Topic>> {
+    let name = found.topic_partition.topic.as_str();
+    let index = found.topic_partition.partition.0;
+    let by_id = found.topic_id.and_then(|id| image.topic_by_id(id)).filter(|topic| {
+        topic.name.as_str().eq_ignore_ascii_case(name)
+            && found.path.with_file_name(format!("{}-{index}", topic.name)).exists()
+    });
+    by_id.or_else(|| image.topic(name))
 }

@@ -139,3 +139,18 @@ fn a_group_continues_after_a_trim_and_can_be_created_as_a_share_group() {
     assert_eq!(shell.json("klamm group list")[1], json!({"group": "queue", "state": "Empty", "kind": "share"}));
     expect_all(&shell, &[("klamm consume t -g g -e", 0, "3\n", "deleted records from 0 on")]);
 }
+
+#[test]
+fn a_folder_that_is_listed_in_lower_case_keeps_its_records() {
+    let mut broker = Broker::start_ours(&[]);
+    Shell::new(broker.address()).output("klamm topic create Orders -p 1; echo a | klamm produce Orders");
+    broker.stop();
+    let created = broker.data().join("Orders-0");
+    std::fs::rename(&created, broker.data().join("orders-0")).unwrap();
+    if !created.exists() {
+        // Both names lead to the folder, as on a file system that ignores case.
+        std::os::unix::fs::symlink("orders-0", &created).unwrap();
+    }
+    broker.start_again(&[]);
+    assert_eq!(Shell::new(broker.address()).output("klamm consume Orders -e"), "a\n");
+}
