@@ -33,7 +33,9 @@ pub(super) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
         ("members", members(&group)),
         ("partitions", partitions),
         ("oldest records", oldest_records(&statuses)),
-    ])
+    ])?;
+    report_gaps(&lag);
+    Ok(())
 }
 
 fn members(group: &Group) -> Table {

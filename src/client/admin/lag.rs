@@ -44,7 +44,8 @@ pub struct PartitionLag {
     pub unfinished: Option<i64>,
     /// The timestamp of the first unread record.
     pub unread_since: Option<TimestampMs>,
-    /// False also for a partition that was deleted, or that the user may not describe.
+    /// False also for a partition that was deleted, or that the user may not describe. True also if it has a leader, but the partition
+    /// that stores the share group's position has none.
     pub is_leaderless: bool,
 }
 
@@ -123,9 +124,10 @@ impl GroupLag {
 
     /// The positions of a share group, without the offsets of the partitions.
     fn from_share_positions(group: &Group, positions: BTreeMap<TopicPartition, SharePosition>) -> GroupLag {
-        let partitions = positions.into_iter().map(|(name, SharePosition { start, unfinished })| PartitionLag {
-            unfinished,
-            ..PartitionLag::new(name, start)
+        let partitions = positions.into_iter().map(|(name, position)| PartitionLag {
+            unfinished: position.unfinished,
+            is_leaderless: position.has_failed,
+            ..PartitionLag::new(name, position.start)
         });
         GroupLag::new(group, partitions.collect())
     }
@@ -145,7 +147,14 @@ impl Admin {
 
     /// The lag of a group in records.
     pub async fn lag(&self, group: &Group) -> Result<GroupLag, Error> {
-        let mut lag = self.positions(group).await?;
+        let mut lag = match group.kind {
+            GroupKind::Classic | GroupKind::Consumer => self.positions(group).await?,
+            GroupKind::Share => {
+                let coordinator = Destination::Group(group.id.as_str());
+                let mut groups = self.fetch_share_positions(coordinator, std::slice::from_ref(&group.id)).await?;
+                GroupLag::from_share_positions(group, groups.remove(&group.id).unwrap_or_default().available()?)
+            }
+        };
         self.add_ends(std::slice::from_mut(&mut lag)).await?;
         Ok(lag)
     }
@@ -224,7 +233,7 @@ impl Admin {
             let key = partition_key(&lag.partition);
             lag.start = starts.found.get(&key).filter(|_| needs_start).copied().map(Offset);
             lag.end = ends.found.get(&key).copied().map(Offset);
-            lag.is_leaderless = leaders.get(&key).is_some_and(|leader| *leader < 0);
+            lag.is_leaderless |= leaders.get(&key).is_some_and(|leader| *leader < 0);
         }
         starts.complete().and(ends.complete()).map(drop)
     }

@@ -1,6 +1,6 @@
 //! The start offsets of share groups (KIP-932), and the status of their records, which only Klamm's brokers report.
 
-use super::{Admin, Partial, ask_each, by_topic, topic_partition};
+use super::{Admin, Partial, ask_each, by_topic, is_transient, topic_partition};
 use crate::client::{Destination, Error, Partition, check, text, topic_name};
 use crate::types::{GroupId, Offset, TopicPartition};
 use crate::wire::messages::DescribeShareGroupOffsetsRequest;
@@ -22,6 +22,8 @@ pub struct SharePosition {
     pub start: Option<Offset>,
     /// The number of unfinished records. Old brokers lack it.
     pub unfinished: Option<i64>,
+    /// The position is unknown because of an error, for example while its share coordinator is down.
+    pub has_failed: bool,
 }
 
 /// The positions of a group, as far as they are known.
@@ -30,6 +32,16 @@ pub(super) struct SharePositions {
     pub(super) partitions: BTreeMap<TopicPartition, SharePosition>,
     /// The first error, of the group or of a partition.
     error: Option<Error>,
+}
+
+impl SharePositions {
+    /// The positions, also if some are unavailable for now. Fails after any other error.
+    pub(super) fn available(self) -> Result<BTreeMap<TopicPartition, SharePosition>, Error> {
+        match self.error {
+            Some(error) if self.partitions.is_empty() || !is_transient(&error) => Err(error),
+            _ => Ok(self.partitions),
+        }
+    }
 }
 
 impl Admin {
@@ -58,7 +70,7 @@ impl Admin {
                     result = result.and(check(found.error_code, found.error_message.as_deref(), what));
                     let start = (found.start_offset >= 0).then_some(Offset(found.start_offset));
                     let unfinished = (found.lag >= 0).then_some(found.lag);
-                    partitions.insert(name, SharePosition { start, unfinished });
+                    partitions.insert(name, SharePosition { start, unfinished, has_failed: found.error_code != 0 });
                 }
             }
             groups.insert(id, SharePositions { partitions, error: result.err() });
@@ -146,4 +158,25 @@ fn positions_request(ids: &[GroupId]) -> DescribeShareGroupOffsetsRequest {
         DescribeShareGroupOffsetsRequestGroup::default().with_group_id(id).with_topics(None)
     });
     DescribeShareGroupOffsetsRequest::default().with_groups(groups.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::ErrorCode;
+
+    #[test]
+    fn only_a_transient_error_of_a_partition_leaves_the_positions_available() {
+        let is_available = |code: ErrorCode, count: i32| {
+            let position = |index| {
+                let unknown = SharePosition { start: None, unfinished: None, has_failed: true };
+                (topic_partition("t", index).unwrap(), unknown)
+            };
+            let error = check(code.code(), None, "group g").err();
+            SharePositions { partitions: (0..count).map(position).collect(), error }.available().is_ok()
+        };
+        assert!(is_available(ErrorCode::NotCoordinator, 1));
+        assert!(!is_available(ErrorCode::NotCoordinator, 0));
+        assert!(!is_available(ErrorCode::TopicAuthorizationFailed, 1));
+    }
 }
