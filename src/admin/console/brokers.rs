@@ -20,6 +20,8 @@ use std::time::Duration;
 
 /// How long a change waits for its replicas.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Stands for the missing coordinator among the brokers that a page could not ask.
+const NO_BROKER: BrokerId = BrokerId(-1);
 const DENIALS: [ErrorCode; 3] = [
     ErrorCode::TopicAuthorizationFailed,
     ErrorCode::GroupAuthorizationFailed,
@@ -48,6 +50,15 @@ pub(super) fn ask_coordinators<T>(
     let leaders = (0..).take(partitions).filter_map(|index| leader(visit, topic, PartitionIndex(index)));
     let leaders: BTreeSet<i32> = leaders.collect();
     collect(visit, ask_each(leaders.into_iter().collect(), |broker| ask(broker)))
+}
+
+/// Makes the page say that some of its `items` may be missing, if partitions of their internal topic have no leader.
+pub(super) fn note_missing_coordinators(visit: &Visit, topic: &str, items: &str) {
+    let image = visit.services().image();
+    if image.topic(topic).is_some_and(|found| found.partitions.iter().any(|of| of.leader.is_none())) {
+        let sentence = format!("{items} may be missing, because partitions of {topic} have no leader.");
+        visit.failed_brokers.lock().insert(NO_BROKER, Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+    }
 }
 
 /// Waits for the results of several brokers. The page names those that fail.

@@ -63,6 +63,7 @@ pub(super) fn count_hanging(visit: &Visit) -> usize {
 }
 
 pub(super) fn build(visit: &Visit) -> Result<Transactions, Problem> {
+    brokers::note_missing_coordinators(visit, TRANSACTIONS_TOPIC, "Transactions");
     let now = visit.now();
     let is_wanted = visit.name_filter();
     let row = |transaction: Transaction| {

@@ -18,6 +18,7 @@ const ELECTION_TIME: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const NAMED_MAX: usize = 10;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
+const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Partitions that had no leader.
 #[derive(Default)]
@@ -80,9 +81,9 @@ pub(super) async fn partitions_of(cluster: &mut Cluster, topic: &str) -> Result<
     Ok((0..).take(count).map(|index| (topic.to_owned(), index)).collect())
 }
 
-/// The partitions that store groups. None before the first group, and for users who may not describe them.
-async fn group_partitions(cluster: &mut Cluster) -> Result<Vec<Partition>, Failure> {
-    match partitions_of(cluster, OFFSETS_TOPIC).await {
+/// The partitions that store groups or transactions. None before the first use, and for users who may not describe them.
+async fn internal_partitions(cluster: &mut Cluster, topic: &str) -> Result<Vec<Partition>, Failure> {
+    match partitions_of(cluster, topic).await {
         Err(Failure::Client(Error::Refused(_))) => Ok(Vec::new()),
         found => found,
     }
@@ -90,15 +91,23 @@ async fn group_partitions(cluster: &mut Cluster) -> Result<Vec<Partition>, Failu
 
 /// Finds and reports the partitions whose groups a list lacks, because they have no coordinator.
 pub(super) async fn missing_groups(cluster: &mut Cluster) -> Result<Offline, Failure> {
-    let partitions = group_partitions(cluster).await?;
+    let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
     let offline = Offline::among(cluster, &partitions).await?;
     offline.report("the groups that are stored there are missing");
     Ok(offline)
 }
 
+/// Like [`missing_groups`], for transactions.
+pub(super) async fn missing_transactions(cluster: &mut Cluster) -> Result<Offline, Failure> {
+    let partitions = internal_partitions(cluster, TRANSACTIONS_TOPIC).await?;
+    let offline = Offline::among(cluster, &partitions).await?;
+    offline.report("the transactions that are stored there are missing");
+    Ok(offline)
+}
+
 /// Checks that the partition that stores a group has a leader.
 pub(super) async fn check_coordinator(cluster: &mut Cluster, group: &str) -> Result<(), Failure> {
-    let partitions = group_partitions(cluster).await?;
+    let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
     let hash = GroupId::from(group).java_hash().checked_abs().unwrap_or(0) as usize;
     let Some(at) = hash.checked_rem(partitions.len()) else { return Ok(()) };
     if Offline::among(cluster, &partitions[at..=at]).await?.is_empty() {

@@ -1,5 +1,6 @@
 //! `klamm txn`: lists transactions, and finds and aborts hanging ones, which block consumers that read committed records.
 
+use super::offline::missing_transactions;
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, position, usage, with_cluster};
 use crate::client::admin::OPEN_STATES;
@@ -53,7 +54,10 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     let output = arguments.output;
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
-            Command::List => list(cluster, output).await?,
+            Command::List => {
+                list(cluster, output).await?;
+                return Ok(missing_transactions(cluster).await?.exit_code());
+            }
             Command::Describe { id } => describe(cluster, output, id).await?,
             Command::Hanging { topic, older } => hanging(cluster, output, topic.as_deref(), *older).await?,
             Command::Abort { topic, partition, producer_id, confirmation } => {

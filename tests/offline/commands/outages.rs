@@ -7,6 +7,8 @@ use crate::support::console::start;
 use crate::support::requests::{Topic, commit_request, create_request_on, new_group, topic_name};
 use crate::support::shell::Shell;
 use crate::support::wait_until;
+use kafka_protocol::messages::FindCoordinatorRequest;
+use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
 
 /// The command that writes a dead letter of a partition of the topic `t`. Without a value, it has no content.
@@ -83,21 +85,25 @@ fn commands_name_partitions_without_a_leader_and_use_the_others() {
 }
 
 #[test]
-fn groups_without_a_coordinator_are_not_taken_for_absent() {
+fn groups_and_transactions_without_a_coordinator_are_not_taken_for_absent() {
     let cluster = new_cluster();
     let _controller = cluster.node(CONTROLLER).start();
     let mut one = cluster.node(1).start();
     Shell::new(one.address()).output("klamm topic create t; klamm group seek g -t t --to start -y");
+    let find = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("x")).with_key_type(1);
+    wait_until("transactions have a coordinator", || one.client().call(&find, 3).error_code == 0);
     let (two, console) = start_with_console(cluster.node(2));
     one.stop();
     wait_until("the console names the cause", || console.get("/group?id=g").0 == 503);
     assert!(console.get("/groups").1.contains("Groups may be missing"));
+    wait_until("the console names the gap", || console.get("/transactions").1.contains("Transactions may be missing"));
     let (missing, stored) = ("no leader for __consumer_offsets-0", "g is stored in __consumer_offsets-0");
     expect_all(
         &Shell::new(two.address()),
         &[
             ("klamm lag --max 5", 1, "", missing),
             ("klamm group list", 1, "", missing),
+            ("klamm txn list", 1, "", "no leader for __transaction_state-0"),
             ("klamm lag g", 1, "", stored),
             ("klamm group describe g", 1, "", stored),
         ],

@@ -13,7 +13,7 @@ use crate::admin::snapshot;
 use crate::client::admin::{Group, GroupLag, PartitionLag};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::security::{Operation, Resource};
-use crate::types::{BrokerId, GroupId, GroupKind, TopicName, TopicPartition};
+use crate::types::{GroupId, GroupKind, TopicName, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use axum::http::StatusCode;
 use std::cmp::Reverse;
@@ -21,8 +21,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A lag in time takes a request if the partition is on another broker. A page asks for this many, the largest lags first.
 const REMOTE_TIMES_MAX: usize = 32;
-/// Stands for the missing coordinator among the brokers that a page could not ask.
-const NO_BROKER: BrokerId = BrokerId(-1);
 
 /// The groups of the cluster.
 pub(in crate::admin::console) struct Groups {
@@ -97,11 +95,7 @@ pub(super) fn find(visit: &Visit) -> Result<FoundGroup, Problem> {
 
 /// The wanted groups that the viewer may see, without the lag in partitions on other brokers.
 fn collect(visit: &Visit, mut groups: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Vec<GroupLag> {
-    let image = visit.services().image();
-    if image.topic(OFFSETS_TOPIC).is_some_and(|topic| topic.partitions.iter().any(|of| of.leader.is_none())) {
-        let sentence = format!("Groups may be missing, because partitions of {OFFSETS_TOPIC} have no leader.");
-        visit.failed_brokers.lock().insert(NO_BROKER, Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
-    }
+    brokers::note_missing_coordinators(visit, OFFSETS_TOPIC, "Groups");
     let is_wanted = |id: &str| is_wanted(id) && visit.sees(Resource::Group(id));
     groups.retain(|group| group.kind != GroupKind::Share && is_wanted(group.id.as_str()));
     let known: BTreeSet<&str> = groups.iter().map(|group| group.id.as_str()).collect();
