@@ -217,6 +217,7 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
             .retain(|lag| is_share_group || lag.committed.is_some() || lag.end.is_some() || lag.is_leaderless);
         if lag.partitions.is_empty() && !arguments.groups.is_empty() {
             check_exists(admin, &name).await?;
+            eprintln!("klamm: group {} has no offsets, or only in topics that you may not describe", printable(&name));
         }
         if arguments.asks_for_seconds() {
             admin.add_times(&mut lag).await?;

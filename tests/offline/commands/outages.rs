@@ -160,3 +160,12 @@ fn a_folder_that_is_listed_in_lower_case_keeps_its_records() {
     broker.start_again(&[]);
     assert_eq!(Shell::new(broker.address()).output("klamm consume Orders -e"), "a\n");
 }
+
+#[test]
+fn an_empty_lag_is_explained() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t -p 1; klamm group seek q -t t --to start --share -y");
+    shell.output("klamm group offset-delete q -t t -y");
+    shell.fails("klamm lag q --max 1", 0, "only in topics that you may not describe");
+}
