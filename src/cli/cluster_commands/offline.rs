@@ -24,6 +24,12 @@ const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 #[derive(Default)]
 pub(super) struct Offline(BTreeSet<Partition>);
 
+impl FromIterator<Partition> for Offline {
+    fn from_iter<I: IntoIterator<Item = Partition>>(partitions: I) -> Offline {
+        Offline(partitions.into_iter().collect())
+    }
+}
+
 impl Offline {
     /// Those of these partitions that have no leader.
     pub(super) async fn among(cluster: &mut Cluster, partitions: &[Partition]) -> Result<Offline, Failure> {

@@ -1,13 +1,11 @@
 //! `klamm txn`: lists transactions, and finds and aborts hanging ones, which block consumers that read committed records.
 
-use super::offline::missing_transactions;
+use super::offline::{Offline, missing_transactions};
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, position, usage, with_cluster};
-use crate::client::admin::OPEN_STATES;
 use crate::client::{Cluster, Error, check};
-use crate::types::parse_duration;
+use crate::types::{TimestampMs, parse_duration};
 use clap::Subcommand;
-use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -59,7 +57,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 return Ok(missing_transactions(cluster).await?.exit_code());
             }
             Command::Describe { id } => describe(cluster, output, id).await?,
-            Command::Hanging { topic, older } => hanging(cluster, output, topic.as_deref(), *older).await?,
+            Command::Hanging { topic, older } => return hanging(cluster, output, topic.as_deref(), *older).await,
             Command::Abort { topic, partition, producer_id, confirmation } => {
                 abort(cluster, topic, *partition, *producer_id, *confirmation).await?;
             }
@@ -70,7 +68,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
 
 async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
     let mut table = Table::new(&["transactional id", "producer id", "state"]);
-    for listed in cluster.admin().all_transactions(&[]).await? {
+    for listed in cluster.admin().all_transactions().await? {
         table.row([listed.id.as_str().into(), listed.producer_id.0.into(), listed.state.into()]);
     }
     output.print(&table)
@@ -87,7 +85,7 @@ async fn describe(cluster: &mut Cluster, output: Output, id: &str) -> Result<(),
         "timeout seconds",
         "partitions",
     ]);
-    let open = found.started_at.filter(|at| at.0 > 0).map(|at| (position::now() - at.0) / 1000);
+    let open = found.open_for(TimestampMs(position::now())).map(|time| time.as_secs());
     table.row([
         id.into(),
         found.producer_id.0.into(),
@@ -100,20 +98,31 @@ async fn describe(cluster: &mut Cluster, output: Output, id: &str) -> Result<(),
     output.print(&table)
 }
 
-async fn hanging(cluster: &mut Cluster, output: Output, topic: Option<&str>, older: Duration) -> Result<(), Failure> {
+async fn hanging(
+    cluster: &mut Cluster,
+    output: Output,
+    topic: Option<&str>,
+    older: Duration,
+) -> Result<ExitCode, Failure> {
     let admin = cluster.admin();
-    let known = admin.all_transactions(&OPEN_STATES).await?;
-    let known: BTreeSet<i64> = known.iter().map(|listed| listed.producer_id.0).collect();
+    let missing = missing_transactions(cluster).await?;
+    let coordinated = admin.coordinated_transactions().await.complete()?;
+    let mut skipped = Vec::new();
     let mut table = Table::new(&["topic", "partition", "producer id", "epoch", "first offset", "idle seconds"]);
     for found in cluster.metadata(topic.map(|topic| vec![topic])).await?.topics {
         let name = found.name.map(|name| name.to_string()).unwrap_or_default();
         check(found.error_code, None, format!("topic {name}"))?;
-        for partition in found.partitions.iter().filter(|partition| partition.leader_id.0 >= 0) {
+        for partition in &found.partitions {
             let index = partition.partition_index;
-            for open in admin.open_transactions(partition.leader_id.0, &(name.clone(), index)).await? {
+            let key = (name.clone(), index);
+            if partition.leader_id.0 < 0 {
+                skipped.push(key);
+                continue;
+            }
+            for open in admin.open_transactions(partition.leader_id.0, &key).await? {
                 let idle_ms = position::now() - open.last_timestamp_ms;
                 let is_old = u128::try_from(idle_ms).is_ok_and(|idle| idle >= older.as_millis());
-                if is_old && !known.contains(&open.producer_id) {
+                if is_old && !coordinated.iter().any(|known| known.covers(open.producer_id, &key)) {
                     table.row([
                         name.clone().into(),
                         index.into(),
@@ -126,7 +135,14 @@ async fn hanging(cluster: &mut Cluster, output: Output, topic: Option<&str>, old
             }
         }
     }
-    output.print(&table)
+    output.print(&table)?;
+    let skipped = Offline::from_iter(skipped);
+    skipped.report("hanging transactions there are missing");
+    if missing.is_empty() {
+        return Ok(skipped.exit_code());
+    }
+    eprintln!("klamm: transactions without a coordinator look hanging, but may still be committed");
+    Ok(missing.exit_code())
 }
 
 async fn abort(
@@ -148,10 +164,22 @@ async fn abort(
         admin.open_transactions(leader, &partition).await?.into_iter().find(|open| open.producer_id == producer_id);
     let open =
         open.ok_or_else(|| usage(format!("producer {producer_id} has no open transaction in {topic}-{index}")))?;
+    let coordinated = admin.coordinated_transactions().await;
+    if let Some(known) = coordinated.found.iter().find(|known| known.covers(producer_id, &partition)) {
+        return Err(usage(format!(
+            "the transaction of producer {producer_id} is not hanging: its coordinator will end it, and a commit would lack the \
+             aborted records. To end it in all partitions, restart the producer with the transactional ID {}, or abort it in the console",
+            known.id
+        )));
+    }
+    let is_certain = coordinated.errors.is_empty() && missing_transactions(cluster).await?.is_empty();
     let from = open.first_offset;
-    let preview = format!(
+    let mut preview = format!(
         "This aborts the transaction of producer {producer_id} in partition {index} of {topic}, open since offset {from}."
     );
+    if !is_certain {
+        preview += " A coordinator is unavailable, so the transaction may still be committed, and would then lack these records.";
+    }
     if !confirmation.confirm(&preview, "Abort this transaction?")? {
         return Ok(());
     }

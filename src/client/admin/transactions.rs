@@ -1,7 +1,7 @@
 //! Lists, describes and aborts transactions at their coordinators.
 
-use super::{ANY_NAME, Admin, ask_each, topic_partitions};
-use crate::client::{Destination, Error, check, text};
+use super::{ANY_NAME, Admin, Partial, ask_each, partition_key, topic_partitions};
+use crate::client::{Destination, Error, Partition, check, text};
 use crate::types::{ProducerEpoch, ProducerId, TimestampMs, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
@@ -38,6 +38,11 @@ impl Transaction {
         self.state == ONGOING
     }
 
+    /// Whether this is the producer's transaction, and its coordinator has yet to end it in the partition.
+    pub fn covers(&self, producer_id: i64, partition: &Partition) -> bool {
+        self.producer_id.0 == producer_id && self.partitions.iter().any(|own| partition_key(own) == *partition)
+    }
+
     /// How long the transaction has been open; `None` if none is open.
     pub fn open_for(&self, now: TimestampMs) -> Option<Duration> {
         let started_at = self.started_at.filter(|_| OPEN_STATES.contains(&self.state.as_str()))?;
@@ -46,12 +51,16 @@ impl Transaction {
 }
 
 impl Admin {
-    /// The transactional IDs of all brokers that are in one of these states, or in any if there are none. They are ordered by name.
-    pub async fn all_transactions(&self, states: &[&str]) -> Result<Vec<ListedTransaction>, Error> {
-        let mut all =
-            ask_each(self.router.brokers(), |broker| self.list_transactions(broker, states)).await.complete()?;
+    /// The transactional IDs of all brokers, ordered by name.
+    pub async fn all_transactions(&self) -> Result<Vec<ListedTransaction>, Error> {
+        let mut all = ask_each(self.router.brokers(), |broker| self.list_transactions(broker, &[])).await.complete()?;
         all.sort();
         Ok(all)
+    }
+
+    /// The transactions that are open at the coordinators of all brokers.
+    pub async fn coordinated_transactions(&self) -> Partial<Vec<Transaction>> {
+        ask_each(self.router.brokers(), |broker| self.transactions_at(broker, &OPEN_STATES)).await
     }
 
     /// The transactions of one broker that are in one of these states, or in any if there are none.
@@ -140,6 +149,14 @@ fn transaction(found: &TransactionState) -> Result<Transaction, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_transaction_covers_only_its_own_partitions() {
+        let found = TransactionState::default().with_producer_id(messages::ProducerId(7));
+        let open = Transaction { partitions: topic_partitions("t", &[1]), ..transaction(&found).unwrap() };
+        let covers = |producer_id, index| open.covers(producer_id, &("t".to_owned(), index));
+        assert_eq!([covers(7, 1), covers(7, 0), covers(8, 1)], [true, false, false]);
+    }
 
     #[test]
     fn transactions_that_ended_are_not_open() {

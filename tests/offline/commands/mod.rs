@@ -10,4 +10,5 @@ mod queues;
 mod records;
 mod registries;
 mod schemas;
+mod transactions;
 mod unreachable;

@@ -1,0 +1,26 @@
+//! Commands while a transaction is open.
+
+use crate::support::broker::Broker;
+use crate::support::raw::Client;
+use crate::support::requests::Topic;
+use crate::support::shell::Shell;
+use crate::support::transactions::abort_commit_and_begin;
+use crate::support::wait_until;
+use serde_json::json;
+
+#[test]
+fn a_transaction_that_its_coordinator_will_end_is_not_aborted() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let producer = abort_commit_and_begin(&mut client, &topic);
+    let name = topic.name.as_str();
+    assert_eq!(shell.json("klamm txn hanging --older 0s"), json!([]));
+    shell.fails(&format!("klamm txn abort {name} 0 --producer-id {} -y", producer.id.0), 2, "is not hanging");
+    assert!(shell.json("klamm txn describe pay")[0]["open_seconds"].is_number());
+    assert_eq!(client.call(&producer.end(true), 3).error_code, 0);
+    wait_until("the commit is complete", || shell.output("klamm txn list").contains("CompleteCommit"));
+    assert!(shell.json("klamm txn describe pay")[0]["open_seconds"].is_null());
+    wait_until("the record is committed", || shell.output(&format!("klamm consume {name} -e")).contains("open"));
+}
