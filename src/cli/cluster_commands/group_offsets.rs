@@ -77,7 +77,12 @@ pub(super) async fn seek(
             Position::Committed(distance.map_err(|_| usage(format!("'{to}': expected stored+N or stored-N")))?)
         }
     };
-    let targets = cluster.admin().offsets_at(&partitions, position, &committed, cluster.settings().isolation).await?;
+    let isolation = match position {
+        // A group that reads uncommitted records can be beyond an open transaction.
+        Position::Offset(_) | Position::Committed(_) => Isolation::ReadUncommitted,
+        Position::Spec(_) | Position::BeforeEnd(_) => cluster.settings().isolation,
+    };
+    let targets = cluster.admin().offsets_at(&partitions, position, &committed, isolation).await?;
     reset(cluster, output, group, &targets, options).await
 }
 

@@ -24,3 +24,18 @@ fn a_transaction_that_its_coordinator_will_end_is_not_aborted() {
     assert!(shell.json("klamm txn describe pay")[0]["open_seconds"].is_null());
     wait_until("the record is committed", || shell.output(&format!("klamm consume {name} -e")).contains("open"));
 }
+
+#[test]
+fn an_open_transaction_does_not_move_a_group_back() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    abort_commit_and_begin(&mut client, &topic);
+    let name = topic.name.as_str();
+    shell.output(&format!("seq 5 | klamm produce {name}"));
+    for (position, offset) in [("7", 7), ("stored+1", 8), ("end", 4)] {
+        shell.output(&format!("klamm group seek g -t {name} --to {position} -y"));
+        assert_eq!(shell.json("klamm group export g")[0]["offset"], offset, "{position}");
+    }
+}
