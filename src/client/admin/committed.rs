@@ -1,6 +1,6 @@
 //! Fetches, commits and deletes the offsets of classic and consumer groups.
 
-use super::{Admin, by_topic, is_transient};
+use super::{Admin, by_topic, follow_moves, is_transient};
 use crate::client::{Destination, Error, Partition, Refused, check, text};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
@@ -100,7 +100,7 @@ impl Admin {
 
     /// Sets the committed offsets of a group without members.
     pub async fn reset_committed(&self, group: &str, offsets: &BTreeMap<Partition, i64>) -> Result<(), Error> {
-        match self.commit(group, Committer::ADMINISTRATOR, offsets).await {
+        match follow_moves(|| Box::pin(self.commit(group, Committer::ADMINISTRATOR, offsets))).await {
             // Kafka's name for this error does not say what is wrong.
             Err(Error::Refused(refused)) if refused.code == ErrorCode::UnknownMemberId.code() => {
                 let message = Some("the group has members. Stop its consumers first".to_owned());

@@ -96,8 +96,10 @@ impl Admin {
                 Err(Error::Unsupported { .. }) => continue,
                 found => found?.pop(),
             };
-            if let Some(Ok(group)) = found {
-                return Ok(group);
+            match found {
+                Some(Ok(group)) => return Ok(group),
+                Some(Err(error)) if error.is_retriable() => return Err(error),
+                _ => {}
             }
         }
         classic

@@ -6,7 +6,7 @@ use super::committed::Commits;
 use super::groups::Group;
 use super::offsets::OffsetSpec;
 use super::share_groups::SharePosition;
-use super::{Admin, partition_key, topic_partition, topics_of};
+use super::{Admin, follow_moves, partition_key, topic_partition, topics_of};
 use crate::client::{Destination, Error, Isolation, Partition};
 use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicName, TopicPartition};
 use std::collections::BTreeMap;
@@ -141,12 +141,16 @@ impl GroupLag {
 impl Admin {
     /// The committed offsets of a group, or the start offsets of a share group.
     pub async fn group_offsets(&self, group: &Group) -> Result<BTreeMap<Partition, i64>, Error> {
-        let partitions = self.positions(group).await?.partitions;
+        let partitions = follow_moves(|| Box::pin(self.positions(group))).await?.partitions;
         Ok(partitions.iter().filter_map(|lag| Some((partition_key(&lag.partition), lag.committed?.0))).collect())
     }
 
     /// The lag of a group in records.
     pub async fn lag(&self, group: &Group) -> Result<GroupLag, Error> {
+        follow_moves(|| Box::pin(self.read_lag(group))).await
+    }
+
+    async fn read_lag(&self, group: &Group) -> Result<GroupLag, Error> {
         let mut lag = match group.kind {
             GroupKind::Classic | GroupKind::Consumer => self.positions(group).await?,
             GroupKind::Share => {
@@ -244,7 +248,8 @@ impl Admin {
             let unread = lag.unread()?;
             Some((partition_key(&lag.partition), unread.start.0..unread.end.0))
         });
-        let oldest = self.first_timestamps(unread.collect()).await?;
+        let unread: BTreeMap<Partition, Range<i64>> = unread.collect();
+        let oldest = follow_moves(|| Box::pin(self.first_timestamps(unread.clone()))).await?;
         for lag in group.partitions.iter_mut().filter(|lag| lag.records().is_some()) {
             lag.unread_since = match oldest.get(&partition_key(&lag.partition)) {
                 _ if lag.records() == Some(0) => Some(ONLY_MARKERS),

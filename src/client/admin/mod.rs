@@ -24,18 +24,23 @@ pub use records::BatchRead;
 pub use share_groups::ShareStatuses;
 pub use transactions::{OPEN_STATES, Transaction};
 
+use super::router::retry;
 use super::{Cluster, Destination, Error, Isolation, Partition, Router, topic_name};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use crate::wire::ErrorCode;
 use futures_util::future::join_all;
 use kafka_protocol::messages;
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Lists of groups and transactions omit, without an error, what the user may not describe. A request for this name, which no ACL is
 /// likely to have, shows whether the user may describe all.
 const ANY_NAME: &str = "__klamm_console";
+/// The time in which all brokers normally learn of a new leader or coordinator.
+const MOVE_TIME: Duration = Duration::from_secs(2);
 
 /// The leader of each partition; −1 for none.
 pub type LeaderIds = HashMap<Partition, i32>;
@@ -145,6 +150,23 @@ fn is_transient(error: &Error) -> bool {
     matches!(error, Error::Refused(_)) && error.is_retriable()
 }
 
+/// Repeats an operation for a short time while a leader or coordinator is moving. Each attempt must look them up again.
+async fn follow_moves<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn() -> F) -> Result<T, Error> {
+    retry(MOVE_TIME, attempt, is_moving).await
+}
+
+fn is_moving(error: &Error) -> bool {
+    matches!(
+        error.error_code(),
+        Some(
+            ErrorCode::NotLeaderOrFollower
+                | ErrorCode::OffsetNotAvailable
+                | ErrorCode::NotCoordinator
+                | ErrorCode::CoordinatorLoadInProgress
+        )
+    )
+}
+
 /// The topics of these partitions, each once.
 fn topics_of<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Vec<&'a str> {
     let topics: BTreeSet<&str> = partitions.map(|(topic, _)| topic.as_str()).collect();
@@ -176,6 +198,26 @@ fn topic_partitions(topic: &str, indexes: &[i32]) -> Vec<TopicPartition> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::check;
+    use std::cell::Cell;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_that_moves_is_awaited_briefly_and_a_missing_one_is_not() {
+        for (error, failures, is_ok) in [
+            (ErrorCode::NotLeaderOrFollower, 3, true),
+            (ErrorCode::NotCoordinator, 3, true),
+            (ErrorCode::NotLeaderOrFollower, 100, false),
+            (ErrorCode::LeaderNotAvailable, 1, false),
+        ] {
+            let attempts = Cell::new(0);
+            let attempt = || {
+                attempts.set(attempts.get() + 1);
+                let code = if attempts.get() <= failures { error.code() } else { 0 };
+                std::future::ready(check(code, None, "t-0"))
+            };
+            assert_eq!(follow_moves(attempt).await.is_ok(), is_ok, "{error:?}");
+        }
+    }
 
     #[tokio::test]
     async fn a_broker_that_fails_does_not_hide_the_results_of_the_others() {

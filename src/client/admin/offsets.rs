@@ -1,6 +1,6 @@
 //! Start offsets, end offsets and offsets by timestamp (ListOffsets), and the positions from which clients read or groups continue.
 
-use super::{Admin, LeaderIds, Partial, ask_each, by_topic};
+use super::{Admin, LeaderIds, Partial, ask_each, by_topic, follow_moves};
 use crate::client::{Destination, Error, Isolation, Partition, check};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -45,7 +45,8 @@ impl Admin {
         specs: impl IntoIterator<Item = (Partition, OffsetSpec)>,
         isolation: Isolation,
     ) -> BoxFuture<'_, Result<HashMap<Partition, i64>, Error>> {
-        Box::pin(self.find_offsets(specs.into_iter().collect(), isolation))
+        let specs: Specs = specs.into_iter().collect();
+        Box::pin(follow_moves(move || Box::pin(self.find_offsets(specs.clone(), isolation))))
     }
 
     async fn find_offsets(&self, mut specs: Specs, isolation: Isolation) -> Result<HashMap<Partition, i64>, Error> {
