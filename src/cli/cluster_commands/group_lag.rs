@@ -37,6 +37,11 @@ pub(super) fn report_gaps(lag: &GroupLag) {
             counted(count, "partition")
         );
     }
+    if lag.is_rebalancing() {
+        eprintln!(
+            "klamm: group {group} is rebalancing; until that is complete, its lag omits partitions without a commit"
+        );
+    }
     let is_beyond_end = |partition: &&PartitionLag| {
         lag.kind != GroupKind::Share && partition.end.is_some() && partition.committed > partition.end
     };

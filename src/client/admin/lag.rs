@@ -107,6 +107,11 @@ impl GroupLag {
         self.partitions.iter().filter(|lag| lag.committed.is_none() && lag.unread().is_some()).count()
     }
 
+    /// Whether the members of a classic group are waiting for their partitions. Those without a committed offset are then missing.
+    pub fn is_rebalancing(&self) -> bool {
+        matches!(self.state.as_str(), "PreparingRebalance" | "CompletingRebalance")
+    }
+
     /// The lag in time: the maximum over all partitions.
     pub fn time(&self, now: TimestampMs) -> Option<Duration> {
         self.partitions.iter().filter_map(|lag| lag.time(now)).max()

@@ -70,6 +70,9 @@ fn an_assigned_topic_that_was_deleted_is_not_taken_for_offline() {
         .with_protocol_type(text("consumer"))
         .with_protocols(vec![protocol]);
     let joined = client.call(&join, 3);
+    assert!(shell.run("klamm lag").errors.contains("is rebalancing"));
+    let page = console.json(&format!("/group?id={}", group.as_str()));
+    assert!(page["diagnosis"].as_str().unwrap().contains("is rebalancing"), "{page}");
     // ConsumerProtocolAssignment, version 0, with partition 0 of `t`.
     let assignment = SyncGroupRequestAssignment::default()
         .with_member_id(joined.member_id.clone())

@@ -130,7 +130,7 @@ fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
             counted(unknown, "partition")
         );
     }
-    if unread == 0 {
+    if unread == 0 && !lag.is_rebalancing() {
         return "The group has read all records.".into();
     }
     if group.members.is_empty() {
