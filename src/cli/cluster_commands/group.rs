@@ -161,8 +161,12 @@ async fn delete(cluster: &mut Cluster, groups: &[String], confirmation: Confirma
     if !confirmation.confirm(&preview, "Delete these groups?")? {
         return Ok(());
     }
-    for group in groups {
-        admin.delete_group(group).await?;
+    for (done, group) in groups.iter().enumerate() {
+        let deleted = admin.delete_group(group).await;
+        if deleted.is_err() && done > 0 {
+            eprintln!("klamm: deleted only {}", printable(groups[..done].join(", ")));
+        }
+        deleted?;
     }
     report_done(format_args!("deleted {}", named("group", groups)));
     Ok(())

@@ -52,6 +52,7 @@ fn a_member_that_has_not_committed_has_a_lag_and_prevents_a_reset() {
     shell.fails("klamm lag --max 7", 1, "group stuck has no commit in 1 partition");
     let preview = shell.output("klamm group reset stuck --to start --dry-run 2>&1");
     assert!(preview.starts_with("klamm: group stuck has 1 member;"), "{preview}");
+    shell.fails("klamm group seek idle -t t --to 0 -y; klamm group delete idle stuck -y", 1, "deleted only idle");
 }
 
 #[test]
