@@ -6,7 +6,7 @@
 
 use crate::filter::Filter;
 use crate::record::{BatchBuilder, RecordView};
-use crate::types::{Offset, TimestampMs};
+use crate::types::{Offset, TimestampMs, TopicName};
 use crate::wire::dead_letter_headers as header;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -45,10 +45,10 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// `None` if the record lacks the headers of a dead letter.
+    /// `None` if the record lacks the headers of a dead letter, or if they are invalid.
     pub fn of(letter: &RecordView<'_>) -> Option<Origin> {
         Some(Origin {
-            topic: text(letter, header::TOPIC)?.to_owned(),
+            topic: text(letter, header::TOPIC).filter(|name| TopicName::new(name).is_ok())?.to_owned(),
             partition: text(letter, header::PARTITION)?.parse().ok().filter(|index| *index >= 0)?,
             offset: text(letter, header::OFFSET)?.parse().ok().filter(|offset| *offset >= 0)?,
         })

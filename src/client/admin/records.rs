@@ -53,6 +53,33 @@ impl Admin {
         if leader < 0 {
             return Err(Error::no_leader(&partition.0, partition.1));
         }
+        self.fetch_chunk(leader, partition, offset, isolation).await
+    }
+
+    /// Like [`fetch_at`](Admin::fetch_at), but tries the known leader first. A lookup transfers the metadata of the whole topic, so one
+    /// for each partition would take quadratic time.
+    pub async fn fetch_with_leaders(
+        &self,
+        known: &LeaderIds,
+        partition: &Partition,
+        offset: i64,
+        isolation: Isolation,
+    ) -> Result<Option<Chunk>, Error> {
+        if let Some(leader @ 0..) = known.get(partition).copied()
+            && let Ok(found) = self.fetch_chunk(leader, partition, offset, isolation).await
+        {
+            return Ok(found);
+        }
+        self.fetch_at(partition, offset, isolation).await
+    }
+
+    async fn fetch_chunk(
+        &self,
+        leader: i32,
+        partition: &Partition,
+        offset: i64,
+        isolation: Isolation,
+    ) -> Result<Option<Chunk>, Error> {
         let read = BatchRead { partition, offset, bytes_max: FIRST_PARTITION_BYTES, isolation };
         let Batches { bytes, aborted } = self.fetch_batches(leader, read).await?;
         if bytes.is_empty() {

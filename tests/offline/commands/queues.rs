@@ -91,6 +91,54 @@ fn dead_letters_of_a_deleted_topic_wait_for_it_and_block_no_others() {
 }
 
 #[test]
+fn a_redrive_does_not_request_metadata_for_each_partition() {
+    const PARTITIONS: u64 = 40;
+    let (broker, console) = start("");
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let origin = Topic::create(&mut client, PARTITIONS as i32, &[]);
+    let letters = Topic::create(&mut client, 1, &[]);
+    let mut records = Vec::new();
+    for index in 0..PARTITIONS as i32 {
+        produce_at(&mut client, &origin, index, Batch::of(&["v"]).build(), 0);
+        let index = index.to_string();
+        let headers = [
+            ("__dlq.errors.topic", origin.name.as_str()),
+            ("__dlq.errors.partition", index.as_str()),
+            ("__dlq.errors.offset", "0"),
+        ];
+        records.push(record("k", "v", &headers));
+    }
+    produce_at(&mut client, &letters, 0, Batch { records, ..Batch::of(&[""]) }.build(), 0);
+    let requests = || -> u64 {
+        let (_, metrics) = console.get("/metrics");
+        let prefix = r#"kafka_network_requestmetrics_requests_total{request="Metadata","#;
+        let lines = metrics.lines().filter(|line| line.starts_with(prefix));
+        lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+    };
+    let (origin, letters) = (origin.name.as_str(), letters.name.as_str());
+    for arguments in [letters.to_owned(), format!("{origin} --to {letters}")] {
+        let before = requests();
+        assert_eq!(shell.json(&format!("klamm redrive {arguments} --dry-run"))[0]["records"], PARTITIONS);
+        let count = requests() - before;
+        assert!((1..PARTITIONS).contains(&count), "{arguments}: {count}");
+    }
+}
+
+#[test]
+fn a_dead_letter_with_an_invalid_topic_name_blocks_no_others() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create jobs dlq -p 1");
+    for topic in ["x".repeat(40_000), "jobs".to_owned()] {
+        let origin = format!("-H __dlq.errors.topic={topic} -H __dlq.errors.partition=0 -H __dlq.errors.offset=0");
+        shell.output(&format!("echo v | klamm produce dlq {origin}"));
+    }
+    shell.fails("klamm redrive dlq -y", 1, "dlq-0 at offset 0: it has no headers that name its origin");
+    assert_eq!(shell.output("klamm consume jobs -e"), "v\n");
+}
+
+#[test]
 fn a_redrive_and_a_copy_fit_records_to_the_limit_of_their_target() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());

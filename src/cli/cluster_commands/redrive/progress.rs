@@ -17,13 +17,14 @@ pub(super) async fn load(
 ) -> Result<BTreeMap<Partition, Progress>, Failure> {
     let admin = cluster.admin();
     let committed = admin.committed_with_metadata(GROUP).await?;
+    let leaders = admin.leaders(ends.keys()).await?;
     let mut all = BTreeMap::new();
     for (partition, end) in ends {
         let mut progress =
             committed.get(partition).map(|(offset, text)| Progress::load(*offset, text)).unwrap_or_default();
         let start = starts.get(partition).copied().unwrap_or(0);
         let epoch_at = async |offset| {
-            let read = admin.fetch_at(partition, offset, Isolation::ReadUncommitted).await;
+            let read = admin.fetch_with_leaders(&leaders, partition, offset, Isolation::ReadUncommitted).await;
             read.map(|read| read.and_then(|chunk| chunk.leader_epoch()))
         };
         progress.fit_to_log(start..*end, epoch_at).await?;

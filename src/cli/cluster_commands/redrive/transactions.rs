@@ -4,11 +4,12 @@
 //! * a record counts as the origin of a dead letter only if it has its key and value, because a new topic reuses offsets;
 //! * a dead letter whose origin is deleted, offline, damaged or not permitted counts as committed.
 
+use crate::client::admin::{Admin, LeaderIds};
 use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
 use crate::redrive::Origin;
 use crate::wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 /// A dead letter that is about to be sent.
 pub(super) struct Candidate<'a> {
@@ -33,7 +34,7 @@ impl Uncommitted {
     /// Reads the origins of these dead letters. Finds nothing if the user has asked for `read_uncommitted`.
     pub(super) async fn among(cluster: &mut Cluster, letters: Vec<Candidate<'_>>) -> Result<Uncommitted, Error> {
         let mut found = Uncommitted::default();
-        if cluster.settings().isolation == Isolation::ReadUncommitted {
+        if letters.is_empty() || cluster.settings().isolation == Isolation::ReadUncommitted {
             return Ok(found);
         }
         let mut origins: BTreeMap<Partition, ByOrigin<Candidate<'_>>> = BTreeMap::new();
@@ -41,8 +42,14 @@ impl Uncommitted {
             let of_partition = origins.entry((letter.origin.topic.clone(), letter.origin.partition)).or_default();
             of_partition.entry(letter.origin.offset).or_default().push(letter);
         }
+        let mut topics: Vec<&str> = origins.keys().map(|(topic, _)| topic.as_str()).collect();
+        topics.dedup();
+        let mut leaders = cluster.router().known_leaders(&topics).await?;
+        leaders.retain(|partition, _| origins.contains_key(partition));
+        let admin = cluster.admin();
+        let mut ranges = admin.offset_ranges(&leaders).await.found;
         for (partition, letters) in &origins {
-            match found.add_partition(cluster, partition, letters).await {
+            match found.add_partition(&admin, &leaders, partition, ranges.remove(partition), letters).await {
                 Err(error) if is_unreadable(&error) => {}
                 added => added?,
             }
@@ -50,19 +57,24 @@ impl Uncommitted {
         Ok(found)
     }
 
+    /// `offsets` are those of the partition, if they are known.
     async fn add_partition(
         &mut self,
-        cluster: &mut Cluster,
+        admin: &Admin,
+        leaders: &LeaderIds,
         partition: &Partition,
+        offsets: Option<Range<i64>>,
         letters: &ByOrigin<Candidate<'_>>,
     ) -> Result<(), Error> {
-        let starts = cluster.offsets([(partition.clone(), OffsetSpec::Start)], Isolation::ReadUncommitted).await?;
-        let mut next = starts.get(partition).copied().unwrap_or(0);
-        let ends = cluster.offsets([(partition.clone(), OffsetSpec::End)], Isolation::ReadUncommitted).await?;
+        let offsets = match offsets {
+            Some(known) => known,
+            None => offsets_of(admin, partition).await?,
+        };
+        let mut next = offsets.start;
         // In a topic that was created again, most offsets are beyond the end. Each would cost a request.
-        let end = ends.get(partition).copied().unwrap_or(i64::MAX);
-        while let Some((&from, _)) = letters.range(next..).next().filter(|(from, _)| **from < end) {
-            let Some(chunk) = cluster.admin().fetch_at(partition, from, Isolation::ReadUncommitted).await? else {
+        while let Some((&from, _)) = letters.range(next..).next().filter(|(from, _)| **from < offsets.end) {
+            let Some(chunk) = admin.fetch_with_leaders(leaders, partition, from, Isolation::ReadUncommitted).await?
+            else {
                 let Some(after) = from.checked_add(1) else { break };
                 next = after;
                 continue;
@@ -76,7 +88,7 @@ impl Uncommitted {
                 }
                 ControlFlow::Continue(())
             })?;
-            self.add_transactional(cluster, partition, transactional).await?;
+            self.add_transactional(admin, leaders, partition, transactional).await?;
             next = chunk.next_offset;
         }
         Ok(())
@@ -84,12 +96,14 @@ impl Uncommitted {
 
     async fn add_transactional(
         &mut self,
-        cluster: &mut Cluster,
+        admin: &Admin,
+        leaders: &LeaderIds,
         partition: &Partition,
         mut letters: ByOrigin<i64>,
     ) -> Result<(), Error> {
         while let Some(from) = letters.keys().next().copied() {
-            let Some(committed) = cluster.admin().fetch_at(partition, from, Isolation::ReadCommitted).await? else {
+            let Some(committed) = admin.fetch_with_leaders(leaders, partition, from, Isolation::ReadCommitted).await?
+            else {
                 self.pending.extend(letters.into_values().flatten());
                 break;
             };
@@ -102,6 +116,13 @@ impl Uncommitted {
         }
         Ok(())
     }
+}
+
+/// The offsets of one partition, or the reason why they are unknown.
+async fn offsets_of(admin: &Admin, partition: &Partition) -> Result<Range<i64>, Error> {
+    let starts = admin.offsets([(partition.clone(), OffsetSpec::Start)], Isolation::ReadUncommitted).await?;
+    let ends = admin.offsets([(partition.clone(), OffsetSpec::End)], Isolation::ReadUncommitted).await?;
+    Ok(starts.get(partition).copied().unwrap_or(0)..ends.get(partition).copied().unwrap_or(i64::MAX))
 }
 
 /// Whether the origin is missing, offline, damaged or not permitted. After other errors, another run can find the outcome.
