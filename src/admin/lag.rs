@@ -48,7 +48,8 @@ fn offsets_of(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offsets
     let (members, committed) = groups.summary(id).ok()?;
     let mut offsets = Offsets::new();
     for (topic, partitions) in &committed {
-        for (index, stored) in partitions {
+        // In a response to OffsetFetch, a negative offset stands for no commit.
+        for (index, stored) in partitions.iter().filter(|(_, stored)| stored.offset.0 >= 0) {
             offsets.insert(TopicPartition { topic: topic.clone(), partition: *index }, Some(stored.offset));
         }
     }

@@ -94,14 +94,14 @@ fn topic_labels<'a>(
     [(group_label, group.id.as_str()), ("topic", of_topic[0].partition.topic.as_str())]
 }
 
-/// Samples for each topic: the sum of a value over its partitions.
+/// Samples for each topic: the sum of a value over its partitions. It saturates, because clients can commit any offset.
 fn by_topic<'a>(
     groups: &'a [GroupLag],
     value: impl Fn(&PartitionLag) -> i64 + 'a,
 ) -> impl Iterator<Item = ([(&'static str, &'a str); 2], i64)> + 'a {
     groups.iter().flat_map(move |group| {
         let sum = |of_topic: &'a [PartitionLag]| {
-            (topic_labels("consumergroup", group, of_topic), of_topic.iter().map(&value).sum())
+            (topic_labels("consumergroup", group, of_topic), of_topic.iter().map(&value).fold(0, i64::saturating_add))
         };
         topics(group).map(sum).collect::<Vec<_>>()
     })

@@ -3,7 +3,7 @@
 use crate::console::{record, start, topic_with};
 use crate::support::console::each;
 use crate::support::raw::Client;
-use crate::support::requests::{commit_request, new_group};
+use crate::support::requests::{Topic, commit_request, new_group};
 use crate::support::{acls, wait_until};
 use kafka_protocol::messages::{FindCoordinatorRequest, InitProducerIdRequest};
 use serde_json::{Value, json};
@@ -122,4 +122,26 @@ fn topics_are_sorted_and_internal_ones_hidden() {
     assert_eq!(names("sort=-records"), json!(["b", "C", "a"]));
     assert_eq!(names("sort=size&internal=1"), json!(["a", "C", "b", "_schemas"]));
     assert_eq!([names("q=c"), names("q=_s")], [json!(["C"]), json!(["_schemas"])]);
+}
+
+#[test]
+fn odd_committed_offsets_give_no_false_lag() {
+    let (broker, console) = start("");
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 3, &[]);
+    let group = new_group(&mut client);
+    let mut commit = commit_request(&group, &topic, i64::MAX);
+    let first = commit.topics[0].partitions[0].clone();
+    let others = [first.clone().with_partition_index(1), first.with_partition_index(2).with_committed_offset(-1)];
+    commit.topics[0].partitions.extend(others);
+    assert!(client.call(&commit, 8).topics[0].partitions.iter().all(|partition| partition.error_code == 0));
+
+    let (_, metrics) = console.get("/metrics");
+    let labels = format!(r#"{{consumergroup="{}",topic="{}"}}"#, group.as_str(), topic.name.as_str());
+    for (name, value) in [("current_offset_sum", i64::MAX), ("lag_sum", 0)] {
+        let expected = format!("kafka_consumergroup_{name}{labels} {value}");
+        assert!(metrics.lines().any(|line| line == expected), "{expected}");
+    }
+    let page = console.json(&format!("/group?id={}", group.as_str()));
+    assert!(page["diagnosis"].as_str().unwrap().contains("beyond the end of 2 partitions"), "{page}");
 }

@@ -5,6 +5,7 @@
 use super::lookup::{FoundGroup, find};
 use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
+use crate::admin::console::brokers;
 use crate::admin::console::chart::{Chart, Unit, charts};
 use crate::admin::console::clients::software;
 use crate::admin::console::form::{Form, hidden};
@@ -113,7 +114,7 @@ fn build_for_consumers(visit: &Visit, found: FoundGroup) -> GroupPage {
     GroupPage {
         coordinator,
         group: rows(visit, std::slice::from_ref(&lag)).remove(0),
-        diagnosis: diagnosis(&described, &lag, &course),
+        diagnosis: beyond_end(visit, &lag).unwrap_or_else(|| diagnosis(&described, &lag, &course)),
         charts: is_sampled.then(chart).into_iter().collect(),
         members: members(visit, &described.members),
         partitions: partitions(visit, &lag.partitions, &owners(&described.members)),
@@ -177,6 +178,22 @@ fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
         Some(_) => "The lag is stable: the group reads as fast as producers write.".into(),
         None => "All partitions with unread records are assigned to members.".into(),
     }
+}
+
+/// The diagnosis of a group that seems to have no lag, but has committed offsets beyond the end of partitions.
+fn beyond_end(visit: &Visit, group: &GroupLag) -> Option<String> {
+    // The end of a follower on this broker may trail that of the leader.
+    let is_follower = |name: &TopicPartition| {
+        visit.services().partitions.find(name.topic.as_str(), name.partition).is_ok()
+            && brokers::leader(visit, name.topic.as_str(), name.partition) != Some(visit.services().config.node_id.0)
+    };
+    let beyond = group.partitions.iter().filter(|lag| lag.committed > lag.end && !is_follower(&lag.partition)).count();
+    (beyond > 0 && group.unknown_partitions() == 0 && group.records(None) == 0).then(|| {
+        format!(
+            "The group is beyond the end of {}, as after a loss of records. The lag there omits new records.",
+            counted(beyond, "partition")
+        )
+    })
 }
 
 /// The member to which each partition is assigned.
