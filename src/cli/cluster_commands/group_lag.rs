@@ -23,6 +23,9 @@ pub(super) async fn check_exists(admin: &Admin, group: &str) -> Result<(), Failu
 
 /// The most similar name, if at most a third of the characters differ.
 fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Option<&'a str> {
+    /// A comparison takes quadratic time, and a group ID can have 32,767 bytes.
+    const BYTES_MAX: usize = 255;
+    let known = known.filter(|known| name.len().max(known.len()) <= BYTES_MAX);
     let distances = known.map(|known| (strsim::damerau_levenshtein(name, known), known.as_str()));
     let (distance, nearest) = distances.min()?;
     (distance <= name.chars().count().div_ceil(3)).then_some(nearest)
@@ -72,6 +75,12 @@ pub(super) async fn add_times_if_allowed(admin: &Admin, lag: &mut GroupLag) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn very_long_names_are_not_compared() {
+        let known = ["x".repeat(300)];
+        assert_eq!(nearest(&"x".repeat(301), known.iter()), None);
+    }
 
     #[test]
     fn a_similar_name_is_suggested() {

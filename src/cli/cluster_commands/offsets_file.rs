@@ -36,7 +36,7 @@ pub(super) fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>,
                 "line {number}: earlier lines have another number of fields; write offsets without separators"
             ));
         }
-        if fields.get(3).is_none_or(|named| *named == group)
+        if fields.get(3).is_none_or(|named| *named == group || named.replace("\"\"", "\"") == group)
             && offsets.insert((topic.to_owned(), index), offset).is_some_and(|earlier| earlier != offset)
         {
             return Err(format!("line {number}: an earlier line has another offset for partition {index} of {topic}"));
@@ -56,7 +56,12 @@ fn fields_from_end(line: &str) -> Vec<&str> {
         is_quoted ^= letter == '"';
         letter == separator && !is_quoted
     });
-    fields.map(|field| field.trim().trim_matches('"')).collect()
+    fields.map(|field| without_quotes(field.trim())).collect()
+}
+
+/// Removes one pair of quotes. Further ones belong to the text, in which CSV doubles them.
+fn without_quotes(field: &str) -> &str {
+    field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(field)
 }
 
 #[cfg(test)]
@@ -76,6 +81,14 @@ mod tests {
             "\"g,1\",a,0,7\nother,a,0,9\n\"g,1\",a,1,0\n",
         ] {
             assert_eq!(parse(text, "g,1").as_ref(), Ok(&expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn quotes_in_the_name_of_a_group_count() {
+        let text = ["g,a,0,1", r#""""g""",a,0,2"#, r#""g""h",a,0,3"#].join("\n");
+        for (group, offset) in [("g", 1), ("\"g\"", 2), ("g\"h", 3)] {
+            assert_eq!(parse(&text, group), Ok(BTreeMap::from([(("a".to_owned(), 0), offset)])), "{group}");
         }
     }
 
