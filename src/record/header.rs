@@ -167,6 +167,13 @@ impl BatchInfo {
     pub fn is_idempotent(&self) -> bool {
         self.producer_id > ProducerId::NONE
     }
+
+    /// Whether the batch begins a transaction if its producer has none open. A batch that compaction has emptied does not: its transaction
+    /// has ended, and earlier releases may have removed the marker.
+    #[inline]
+    pub(crate) fn can_begin_transaction(&self) -> bool {
+        self.attributes.is_transactional() && !self.attributes.is_control() && self.record_count > 0
+    }
 }
 
 fn field<const N: usize>(header: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {

@@ -241,7 +241,7 @@ impl<'a> Appender<'a> {
                     AbortedTransaction { producer_id: marker.producer_id, first, last, last_stable }
                 });
                 markers.push((*marker, aborted));
-            } else if info.attributes.is_transactional() {
+            } else if info.can_begin_transaction() {
                 let bytes = state.active.base_bytes + position;
                 state.unstable.note_records(info.producer_id, Position { offset: info.base_offset, bytes });
             }

@@ -174,7 +174,7 @@ impl ProducerState {
             self.ended = self.ended.wrapping_add(1);
             return;
         }
-        if batch.attributes.is_transactional() {
+        if batch.can_begin_transaction() {
             self.transaction_start.get_or_insert(batch.base_offset);
         }
         if batch.base_sequence == Sequence::NONE {

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * the offsets and contents of remaining records never change. Nothing is cleaned in the active segment, above the last stable
 //!   offset, or above the recovery point on disk;
-//! * aborted records never replace older ones, and are removed. The marker of a transaction is removed when none of its records is left
+//! * aborted records never replace older ones, and are removed. The marker of a transaction is removed when none of its batches is left
 //!   and its delete horizon has passed;
 //! * at least the header stays of the last batch that may be cleaned and of each producer's last batch, so that recovery points and
 //!   sequence numbers refer to batches that exist. A closed segment may be empty;

@@ -96,7 +96,7 @@ pub(super) struct Scratch {
     records: Vec<Seen>,
     /// Buffer for the decisions about them.
     actions: Vec<RecordAction>,
-    /// Producers whose current transaction keeps some records.
+    /// Producers whose current transaction keeps some records, or the header of a batch.
     in_transaction: HashSet<ProducerId>,
 }
 
@@ -169,6 +169,10 @@ impl Log {
                         output.put(&bytes, &info)?;
                     }
                     Compacted::Nothing if rules.must_keep_header(info) => {
+                        // Without its marker, other brokers would take this header for the start of an open transaction.
+                        if info.attributes.is_transactional() && !info.attributes.is_control() {
+                            scratch.in_transaction.insert(info.producer_id);
+                        }
                         let (bytes, empty) = emptied(info);
                         output.is_changed |= empty != *info;
                         output.put(&bytes, &empty)?;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::{CleanerLimits, Compaction};
-use crate::record::{BatchView, EndMarker, TransactionEnd};
+use crate::record::{BatchView, EndMarker, TransactionEnd, emptied};
 use crate::storage::TransactionRole;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, HashSet};
@@ -160,9 +160,29 @@ fn end(log: &Log, producer: i64, end: TransactionEnd) {
     put(log, &marker.build(NOW), TransactionRole::Marker(marker));
 }
 
+fn compacted_disk() -> Disk {
+    let mut disk = Disk::new(600);
+    disk.config.retention = None;
+    disk.config.compaction = Some(Compaction {
+        dirty_millionths_min: 0,
+        lag_min: Duration::ZERO,
+        lag_max: None,
+        tombstone_retention: Duration::from_secs(1),
+    });
+    disk
+}
+
+fn clean(disk: &Disk, directory: &DataDirectory, log: &Arc<Log>) {
+    let limits = CleanerLimits { key_memory_bytes: 1 << 20, key_load_percent_max: 90, bytes_per_second_max: None };
+    log.flush_and_move_recovery_point().unwrap();
+    let durable = log.prepare_compaction();
+    directory.checkpoint(std::slice::from_ref(log)).unwrap();
+    log.clean(durable, &limits, disk.clock.now()).unwrap();
+    directory.checkpoint(std::slice::from_ref(log)).unwrap();
+}
+
 fn run(disk: &Disk, steps: &[Step]) {
     let is_compacted = disk.config.compaction.is_some();
-    let limits = CleanerLimits { key_memory_bytes: 1 << 20, key_load_percent_max: 90, bytes_per_second_max: None };
     let mut model = Model::default();
     let mut opened = open_and_lead(disk);
     for step in steps {
@@ -175,13 +195,7 @@ fn run(disk: &Disk, steps: &[Step]) {
                 let ended = model.open.remove(producer).unwrap_or_default();
                 model.committed.extend(ended.into_iter().filter(|_| *how == TransactionEnd::Commit));
             }
-            Step::Clean => {
-                log.flush_and_move_recovery_point().unwrap();
-                let durable = log.prepare_compaction();
-                directory.checkpoint(std::slice::from_ref(log)).unwrap();
-                log.clean(durable, &limits, disk.clock.now()).unwrap();
-                directory.checkpoint(std::slice::from_ref(log)).unwrap();
-            }
+            Step::Clean => clean(disk, directory, log),
             Step::Trim(share) => {
                 let positions = log.positions();
                 let kept = positions.high_watermark.offset.0 - positions.log_start.0;
@@ -226,6 +240,42 @@ fn a_follower_indexes_each_aborted_transaction_of_one_fetch() {
     model.compare(&open_and_lead(&followers).1, false);
 }
 
+#[test]
+fn the_emptied_last_batch_of_a_producer_keeps_its_marker() {
+    for how in [TransactionEnd::Commit, TransactionEnd::Abort] {
+        let (disk, mut model) = (compacted_disk(), Model::default());
+        let (directory, log) = open_and_lead(&disk);
+        append_records(&log, &mut model, Some(1), &[0]);
+        end(&log, 1, how);
+        model.open.clear();
+        for _ in 0..3 {
+            (0..20).for_each(|_| append_records(&log, &mut model, None, &[0]));
+            clean(&disk, &directory, &log);
+            disk.clock.advance(Duration::from_secs(2));
+        }
+        let read = log.read(Offset(0), 1 << 20, Bound::LogEnd, Minimum::OneBatch).unwrap();
+        let batches = whole_batches(&bytes_of(&read.slice.unwrap()));
+        assert_eq!((batches[0].base_offset, batches[0].record_count), (Offset(0), 0));
+        assert_eq!(contents(&log)[1], (1, 1), "the marker is missing after {how:?}");
+        model.compare(&log, true);
+    }
+}
+
+#[test]
+fn an_emptied_batch_without_a_marker_begins_no_transaction_on_a_follower() {
+    let (leaders, followers, mut model) = (Disk::new(1 << 20), Disk::new(1 << 20), Model::default());
+    let ((_first, leader), (directory, follower)) = (open_and_lead(&leaders), followers.open());
+    append_records(&leader, &mut model, Some(1), &[0]);
+    let fetched = leader.read(Offset(0), 1 << 20, Bound::LogEnd, Minimum::OneBatch).unwrap();
+    let (header, _) = emptied(&whole_batches(&bytes_of(&fetched.slice.unwrap()))[0]);
+    follower.lock().append_as_follower(&header, NOW).unwrap();
+    commit_all(&mut follower.lock());
+    assert_eq!(follower.positions().last_stable.offset, Offset(1));
+
+    directory.close(&[follower]).unwrap();
+    assert_eq!(open_and_lead(&followers).1.positions().last_stable.offset, Offset(1));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
 
@@ -238,14 +288,6 @@ proptest! {
 
     #[test]
     fn compaction_removes_aborted_records_and_no_others(steps in steps()) {
-        let mut disk = Disk::new(600);
-        disk.config.retention = None;
-        disk.config.compaction = Some(Compaction {
-            dirty_millionths_min: 0,
-            lag_min: Duration::ZERO,
-            lag_max: None,
-            tombstone_retention: Duration::from_secs(1),
-        });
-        run(&disk, &steps);
+        run(&compacted_disk(), &steps);
     }
 }
