@@ -4,7 +4,7 @@
 //!
 //! | the reports show | the leader is |
 //! |---|---|
-//! | an eligible leader replica, which has all committed records | that one, or one whose log continues it |
+//! | an eligible leader replica, which has all committed records | that one, or one whose log continues it and starts no earlier |
 //! | all replicas | the best one. Records that none of them has are lost, so the election counts as unclean |
 //! | only some, and the topic allows unclean elections | the best of those |
 //! | only some | none; the operator starts the others or runs `klamm cluster elect` |
@@ -167,7 +167,9 @@ impl Reports {
         if let Some(complete) = complete.filter(|complete| !self.is_refuted(complete.end)) {
             // A log with a later epoch is not better: its end may be a branch that was never committed.
             let continues = |log: &&ReplicaLog| log.end.epoch == complete.end.epoch || complete.end == LogEnd::EMPTY;
-            let longest = best_electable(changes, partition, self.logs.iter().filter(continues))?;
+            // Nor is one that still has deleted records: it may have missed an acknowledged deletion.
+            let candidates = self.logs.iter().filter(continues).filter(|log| log.start >= complete.start);
+            let longest = best_electable(changes, partition, candidates)?;
             return Some(Election::Complete(longest.broker));
         }
         let best = best_electable(changes, partition, self.logs.iter())?;

@@ -216,6 +216,18 @@ fn a_complete_replica_yields_to_a_longer_log_but_not_to_a_later_branch() {
 }
 
 #[test]
+fn a_complete_replica_does_not_yield_to_a_longer_log_that_has_missed_a_deletion() {
+    for (start, leader) in [(0, 2), (30, 1)] {
+        let mut outage = Outage::new();
+        (1..=2).for_each(|id| outage.restart(id, Some(RetainedTopics::All)));
+        let longer = ReplicaLog { start: Offset(start), ..outage.log(1, 1, 90) };
+        let complete = ReplicaLog { start: Offset(30), ..outage.log(2, 1, 80) };
+        assert_eq!(outage.report_only(&[longer, complete]), leader);
+        assert!(!outage.is_unclean());
+    }
+}
+
+#[test]
 fn a_replica_that_ends_below_the_high_watermark_of_another_is_not_complete() {
     let mut outage = Outage::new();
     (1..=2).for_each(|id| outage.restart(id, Some(RetainedTopics::All)));
