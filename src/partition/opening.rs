@@ -9,7 +9,7 @@ use crate::config::LogConfig;
 use crate::metadata;
 use crate::runtime::{Parallel, in_parallel};
 use crate::storage::{self, DataDirectory};
-use crate::types::{Offset, PartitionIndex, TopicId, TopicPartition};
+use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicPartition};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -113,8 +113,7 @@ impl PartitionManager {
         config: Arc<LogConfig>,
         metadata: &metadata::PartitionRegistration,
     ) -> HostedPartition {
-        partition.set_config(config);
-        match partition.apply_metadata(metadata, self.local) {
+        match partition.apply_config_and_metadata(config, metadata, self.local) {
             Ok(()) => HostedPartition::Online(partition.clone()),
             Err(source) => offline(partition.topic_partition(), &source),
         }
@@ -161,6 +160,25 @@ impl PartitionManager {
             let topic_partition = TopicPartition { topic: topic.name.clone(), partition: index };
             remove(directory, &topic_partition, topic.id, hosted);
         }
+    }
+}
+
+impl Partition {
+    /// Applies the settings and the metadata of one image. Each can advance the high watermark, so the order matters: a leader must not
+    /// combine a smaller ISR with its earlier `min.insync.replicas`, nor a replaced leader its earlier ISR with a lower one.
+    pub(super) fn apply_config_and_metadata(
+        self: &Arc<Self>,
+        config: Arc<LogConfig>,
+        metadata: &metadata::PartitionRegistration,
+        local: BrokerId,
+    ) -> Result<(), storage::Error> {
+        if metadata.leader == Some(local) {
+            self.set_config(config);
+            return self.apply_metadata(metadata, local);
+        }
+        self.apply_metadata(metadata, local)?;
+        self.set_config(config);
+        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Replicas whose clock or metadata is wrong.
 
 use super::*;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, LogConfig};
 use crate::metadata::{PartitionRegistration, Placement};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::Clock;
@@ -129,6 +129,24 @@ fn a_leader_in_an_earlier_epoch_than_its_log_serves_nothing_until_it_gets_a_late
     partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
     assert_eq!(partition.last_record_epoch(), Some(LeaderEpoch(4)));
     append(&partition).unwrap();
+}
+
+#[test]
+fn a_lower_min_insync_replicas_commits_records_only_if_the_broker_still_leads() {
+    let requiring = |insync_replicas_min| Arc::new(LogConfig { insync_replicas_min, ..LogConfig::default() });
+    let alone = |epoch, replicas: [i32; 2]| PartitionRegistration {
+        isr: state(epoch, &replicas[..1]).isr,
+        ..state(epoch, &replicas)
+    };
+    for (next, is_committed) in [(alone(5, [1, 2]), true), (alone(6, [2, 1]), false)] {
+        let (_root, partition) = follower();
+        partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
+        append(&partition).unwrap();
+        partition.apply_config_and_metadata(requiring(2), &alone(5, [1, 2]), LOCAL).unwrap();
+        assert!(!partition.is_acknowledged(Offset(3), Acks::All));
+        partition.apply_config_and_metadata(requiring(1), &next, LOCAL).unwrap();
+        assert_eq!(partition.is_acknowledged(Offset(3), Acks::All), is_committed);
+    }
 }
 
 #[test]
