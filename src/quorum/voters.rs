@@ -113,10 +113,10 @@ impl Node {
         let (decided_on, members) = (members.log_id(), members.membership());
         let found = find(members, node, directory).filter(|(id, _)| is_voter(members, *id));
         let (id, _) = found.ok_or(VoterError::NotFound(node))?;
+        self.while_active(self.confirm_removal(members, id)).await.ok_or(VoterError::NotLeader)??;
         if id != self.id {
             return self.remove(members, id).await;
         }
-        self.check_removal(members, id)?;
         self.transfer_leadership().await;
         let deadline = Instant::now() + self.peers.settings.timeout;
         // Brokers repeat the request at the new leader. After that, a retry from here could undo a later addition.
@@ -189,6 +189,30 @@ impl Node {
             responding if responding > remaining.len() / 2 => Ok(()),
             _ => Err(VoterError::NoMajority(node_id(id))),
         }
+    }
+
+    /// Waits until a majority of the other voters has responded again. One that has just stopped still counts as responding, and the
+    /// removal could be neither committed nor undone without it. Ends within the timeout, after which a silent voter no longer counts.
+    async fn confirm_removal(&self, members: &Membership, id: u64) -> Result<(), VoterError> {
+        let since = Instant::now();
+        loop {
+            self.check_removal(members, id)?;
+            if self.has_majority_since(members, id, since) {
+                return Ok(());
+            }
+            // A failure of openraft is reported elsewhere.
+            let _ = self.raft.trigger().heartbeat().await;
+            sleep(self.peers.settings.retry_pause()).await;
+        }
+    }
+
+    fn has_majority_since(&self, members: &Membership, removed: u64, since: Instant) -> bool {
+        let term = self.vote().leader_id.term;
+        let responded_at =
+            |id: u64| members.get_node(&id).and_then(|voter| self.peers.contact(voter, term).responded_at);
+        let remaining: Vec<u64> = members.voter_ids().filter(|id| *id != removed).collect();
+        let responded = remaining.iter().filter(|id| **id == self.id || responded_at(**id) >= Some(since));
+        responded.count() > remaining.len() / 2
     }
 
     async fn remove(&self, members: &Membership, id: u64) -> Result<(), VoterError> {

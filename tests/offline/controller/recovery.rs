@@ -176,6 +176,23 @@ fn backups_run_as_a_second_cluster_beside_the_first() {
 }
 
 #[test]
+fn a_voter_that_has_just_stopped_does_not_count_for_the_removal_of_another() {
+    let site = new_site();
+    let mut nodes = site.start([1, 2, 3]);
+    let quorum = klamm(&["cluster", "quorum", "-b", nodes[0].address()]).expect_success("quorum");
+    let leader = quorum.lines().find(|line| line.contains("leader")).and_then(|line| line.split_whitespace().next());
+    let leader: usize = leader.expect("a controller is active").parse().unwrap();
+    nodes.rotate_left(leader - 1);
+    let [active, other, mut stopped] = nodes;
+    let id = id_of(&other).to_string();
+    stopped.stop();
+    wait_until("the removal is refused", || {
+        let removal = klamm(&["cluster", "remove-controller", &id, "-b", active.address()]);
+        removal.errors.contains("too few of the other voters respond")
+    });
+}
+
+#[test]
 fn the_first_node_takes_the_cluster_id_of_the_others() {
     let site = new_site();
     let (nodes, topic) = found(&site);
