@@ -24,6 +24,7 @@ use crate::wire::name_of;
 use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tracing::debug;
 
@@ -35,6 +36,8 @@ pub(super) struct ClusterController {
     quorum: Quorum,
     others: Arc<OtherControllers>,
     registration: BrokerRegistration,
+    /// The metadata log is from a backup, and this controller has not been active since.
+    is_restored: AtomicBool,
 }
 
 /// Opens the metadata log, or creates it. Other nodes reach the controller on `listeners`.
@@ -80,7 +83,8 @@ pub(super) async fn open(
     };
     let controller = controller(config, quorum.clone(), clock).with_cluster_settings(settings).with_takeover(takeover);
     let controller = Arc::new(controller.with_initial_metadata(initial_metadata::read(config, &directory)?));
-    Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration }))
+    let is_restored = AtomicBool::new(directory.is_copy());
+    Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration, is_restored }))
 }
 
 /// Checks that no other broker needs this node, which none of them could reach.
@@ -130,6 +134,10 @@ impl ClusterController {
     async fn register(&self, leader: &Leader, first_users: &mut Vec<(String, Password)>) -> Result<(), Error> {
         let response = if leader.id == self.registration.id {
             self.controller.activate().await?;
+            if self.is_restored.load(Ordering::Relaxed) {
+                self.controller.skip_producer_ids(leader.id).await?;
+                self.is_restored.store(false, Ordering::Relaxed);
+            }
             users::create(&self.controller, first_users.clone()).await?;
             self.controller.controller_registration(self.request()).await
         } else {

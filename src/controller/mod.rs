@@ -34,6 +34,7 @@ mod tests;
 
 pub use crate::quorum::{
     Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError,
+    skipped_producer_ids,
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use authority::Authority;
@@ -465,6 +466,15 @@ impl Controller {
                 .map_err(|error| Error::ControllerUnavailable(error.to_string()));
         }
         Ok(self.decide(|image| broker::decide_producer_ids(image, broker)).await?.reply)
+    }
+
+    /// Skips the producer ids that may have been allocated after a backup of the metadata was made. Producers may still use them, and the
+    /// partitions of a later backup may contain them.
+    ///
+    /// # Errors
+    /// The quorum could not commit the change.
+    pub async fn skip_producer_ids(&self, node: BrokerId) -> Result<Decided<()>, Error> {
+        self.decide(|image| Ok((vec![skipped_producer_ids(image, node, 1)], ()))).await
     }
 
     /// Increments the leader epoch of all partitions that `broker` leads. Must be called after an unclean shutdown, before the broker

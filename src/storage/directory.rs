@@ -285,6 +285,11 @@ impl DataDirectory {
         self.last_stop == LastStop::Clean
     }
 
+    /// Whether this is the first start from a backup, or from a copy that was made while a broker ran.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.is_copy
+    }
+
     /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.
     pub(crate) fn last_written(&self) -> Option<TimestampMs> {
         self.last_written

@@ -14,7 +14,7 @@ use crate::support::nodes::{
 };
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, fetch, set, values};
+use crate::support::requests::{Topic, fetch, new_producer, set, values};
 use crate::support::{directory, wait_until};
 
 const QUICK: [&str; 3] =
@@ -167,7 +167,9 @@ fn backups_run_as_a_second_cluster_beside_the_first() {
         (id_of(node), backup)
     });
     write(&nodes.each_ref(), &topic, "only in the original");
+    let later = new_producer(&mut Client::connect(nodes[0].address()));
     let copies = start_in(&staging, backups);
+    assert!(new_producer(&mut Client::connect(copies[0].address())) > later, "a producer ID is given out again");
     expect_records(&copies.each_ref(), &topic, &["first"]);
     expect_records(&nodes.each_ref(), &topic, &["first", "only in the original"]);
     for node in &nodes {

@@ -146,6 +146,19 @@ fn a_backup_of_a_running_broker_has_everything_acknowledged_and_is_recognized() 
 }
 
 #[test]
+fn a_restored_broker_does_not_repeat_the_producer_ids_that_followed_the_backup() {
+    let (broker, directory) = (Broker::start_ours(&[]), tempfile::tempdir().unwrap());
+    let mut backup = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    assert!(
+        backup.arg("backup").arg(broker.data()).arg(directory.path().join("data")).output().unwrap().status.success()
+    );
+    let later = requests::new_producer(&mut Client::connect(broker.address()));
+    let mut restored = Broker::start_in(directory, &[]);
+    restored.kill_and_restart(&[]);
+    assert!(requests::new_producer(&mut Client::connect(restored.address())) > later);
+}
+
+#[test]
 fn a_plain_copy_of_a_running_broker_is_recognized_and_served() {
     // Without the cleaner: it may remove a record whose successor was not copied.
     let settings = [SETTINGS[0], "log.cleaner.enable=false", SETTINGS[2], SETTINGS[3]];
