@@ -202,6 +202,8 @@ impl PartitionManager {
         topics.extend(self.host(directory, &metadata, &before));
         self.publish(directory, topics);
         self.log_health.send_replace(());
+        // The fetchers look up their partitions again.
+        self.applied.send_modify(|_| {});
     }
 
     /// Makes opened topics visible, after the data directory has recorded that they are in use.

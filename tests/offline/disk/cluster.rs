@@ -35,10 +35,14 @@ struct IllDisk {
     thawed: Condvar,
     hanging: AtomicUsize,
     is_full: AtomicBool,
+    refuses_folders: AtomicBool,
 }
 
 impl DiskWatcher for IllDisk {
     fn before(&self, change: &Change<'_>) -> io::Result<()> {
+        if matches!(change, Change::CreateFolder(_)) && self.refuses_folders.load(Ordering::Relaxed) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         let mut hangs = self.hangs.lock();
         while hangs.is_some_and(|hangs| hangs(change)) {
             self.hanging.fetch_add(1, Ordering::Relaxed);
@@ -232,6 +236,22 @@ fn a_full_node_leaves_the_isrs_and_returns_and_consumers_continue_if_all_are_ful
         let commit = commit_request(&group, &topic, 2);
         nodes.iter().any(|node| node.client().call(&commit, 8).topics[0].partitions[0].error_code == 0)
     });
+}
+
+#[test]
+fn a_replica_whose_folder_did_not_fit_catches_up_without_a_change_of_metadata() {
+    let nodes = start();
+    nodes[1].disk.refuses_folders.store(true, Ordering::Relaxed);
+    let request = create_request_on(&new_name(), &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
+    let created = nodes[0].client().call(&request, 7).topics.remove(0);
+    assert_eq!(created.error_code, 0, "{:?}", created.error_message);
+    let topic = Topic { name: created.name, id: created.topic_id };
+    wait_until("the replica has left the ISR", || {
+        nodes.iter().all(|node| node.partitions(&topic).iter().any(|(_, isr)| !isr.contains(&2)))
+    });
+    write(&nodes, &nodes[0], &topic, "first");
+    nodes[1].disk.refuses_folders.store(false, Ordering::Relaxed);
+    nodes[0].wait_until_in_sync(&topic);
 }
 
 #[test]
