@@ -123,7 +123,7 @@ impl<'a> Appender<'a> {
                     break;
                 }
                 self.check_disk_space(info.size_bytes.into(), now)?;
-                self.roll(now)?;
+                self.roll_for_append(now)?;
                 limits = self.state.limits(now);
             }
             let state = &mut *self.state;
@@ -266,6 +266,15 @@ impl<'a> Appender<'a> {
         state.positions.log_end.bytes += bytes;
         self.log.published.store(&state.positions);
         Ok(())
+    }
+
+    /// Rolls, and counts a refusal as a shortage of space: a disk without free inodes still reports free bytes.
+    pub(super) fn roll_for_append(&mut self, now: TimestampMs) -> Result<(), AppendError> {
+        let rolled = self.roll(now);
+        if matches!(rolled, Err(AppendError::DiskFull { .. })) {
+            self.log.shared.disk_reserve.note_refused(0, now);
+        }
+        rolled
     }
 
     /// Closes the active segment and begins a new one at the log end. Nothing is synced here: [`Log::flush`] does that. If a crash

@@ -102,7 +102,7 @@ impl Appender<'_> {
         }
         let mut limits = self.state().limits(now);
         if !limits.allow(0, first) {
-            self.roll(now)?;
+            self.roll_for_append(now)?;
             limits = self.state().limits(now);
         }
         let mut headers = std::mem::take(&mut self.state().headers);

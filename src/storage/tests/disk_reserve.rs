@@ -223,6 +223,22 @@ fn a_disk_that_becomes_full_at_any_change_stops_no_log_and_loses_no_records() {
 }
 
 #[test]
+fn a_disk_that_refuses_a_new_segment_counts_as_full_although_it_reports_free_space() {
+    let disk = Disk::unmapped(1500);
+    let filling = Filling::new();
+    let directory = open_directory(&disk, &filling).unwrap();
+    let log = disk.open_log(&directory).unwrap();
+    append_now(&log, &disk, &batch(1, 1000)).unwrap();
+    filling.fill_after(0);
+    assert!(refused(append_now(&log, &disk, &batch(1, 1000))));
+    assert!(log.shared.disk_reserve.is_short(disk.clock.now()));
+    filling.empty();
+    disk.clock.advance(Duration::from_secs(3));
+    assert!(!log.shared.disk_reserve.is_short(disk.clock.now()));
+    assert_eq!(append_now(&log, &disk, &batch(1, 1000)).unwrap(), Offset(1));
+}
+
+#[test]
 fn a_log_opens_on_a_disk_that_becomes_full_at_any_change() {
     let disk = in_memory(Disk::new(1500));
     let (directory, log) = disk.open();
