@@ -80,6 +80,11 @@ pub(super) fn to_batch(entry: &Entry, at: Offset, leader: BrokerId) -> Bytes {
     }
 }
 
+/// A proposal that changes no metadata.
+pub(super) fn void_proposal() -> Proposal {
+    Proposal { decided_on: Offset::ZERO, batch: no_op(Offset::ZERO, LeaderEpoch(0)) }
+}
+
 fn no_op(at: Offset, epoch: LeaderEpoch) -> Bytes {
     let mut batch = BatchBuilder::new(at).leader_epoch(epoch);
     let no_op = MetadataRecord::NoOp(NoOpRecord {}).encode(METADATA_VERSION_MIN);

@@ -6,6 +6,7 @@
 //! * a leader never removes itself: its successor does;
 //! * a new leader completes a change that its predecessor has left unfinished.
 
+use super::batches::void_proposal;
 use super::engine::{Membership, Voter, node_id};
 use super::error::VoterError;
 use super::messages::{Joined, Request};
@@ -191,28 +192,27 @@ impl Node {
         }
     }
 
-    /// Waits until a majority of the other voters has responded again. One that has just stopped still counts as responding, and the
-    /// removal could be neither committed nor undone without it. Ends within the timeout, after which a silent voter no longer counts.
+    /// Writes an entry without effect, and waits until a majority of the other voters has stored it. One that has just stopped, or whose
+    /// disk hangs, still counts as responding, and the removal could be neither committed nor undone without it.
     async fn confirm_removal(&self, members: &Membership, id: u64) -> Result<(), VoterError> {
-        let since = Instant::now();
-        loop {
-            self.check_removal(members, id)?;
-            if self.has_majority_since(members, id, since) {
-                return Ok(());
+        self.check_removal(members, id)?;
+        let written = self.raft.client_write(void_proposal()).await.map_err(|_| VoterError::NotLeader)?.log_id.index;
+        let deadline = Instant::now() + self.peers.settings.timeout;
+        while !self.has_majority_at(members, id, written) {
+            if Instant::now() >= deadline {
+                return Err(VoterError::NoMajority(node_id(id)));
             }
-            // A failure of openraft is reported elsewhere.
-            let _ = self.raft.trigger().heartbeat().await;
             sleep(self.peers.settings.retry_pause()).await;
         }
+        Ok(())
     }
 
-    fn has_majority_since(&self, members: &Membership, removed: u64, since: Instant) -> bool {
+    fn has_majority_at(&self, members: &Membership, removed: u64, index: u64) -> bool {
         let term = self.vote().leader_id.term;
-        let responded_at =
-            |id: u64| members.get_node(&id).and_then(|voter| self.peers.contact(voter, term).responded_at);
+        let matched = |id: u64| members.get_node(&id).and_then(|voter| self.peers.contact(voter, term).matched);
         let remaining: Vec<u64> = members.voter_ids().filter(|id| *id != removed).collect();
-        let responded = remaining.iter().filter(|id| **id == self.id || responded_at(**id) >= Some(since));
-        responded.count() > remaining.len() / 2
+        let stored = remaining.iter().filter(|id| **id == self.id || matched(**id) >= Some(index));
+        stored.count() > remaining.len() / 2
     }
 
     async fn remove(&self, members: &Membership, id: u64) -> Result<(), VoterError> {

@@ -19,6 +19,7 @@ use tempfile::TempDir;
 use super::broker::{InProcess, config};
 use crate::support::batch::Batch;
 use crate::support::cluster::{Cluster, concurrently};
+use crate::support::nodes::klamm;
 use crate::support::raw::{Client, decode_response};
 use crate::support::requests::{
     Topic, commit_request, create_request_on, fetch, metadata_request, new_name, produce, produce_request, topic_name,
@@ -192,6 +193,21 @@ fn an_active_controller_whose_disk_hangs_responds_resigns_and_hands_over_its_par
     ill.thaw();
     ill.wait_for_readiness("is ready");
     healthy.wait_until_in_sync(&topic);
+}
+
+#[test]
+fn a_voter_whose_disk_hangs_does_not_count_for_the_removal_of_another() {
+    let mut nodes = start();
+    let active = nodes[0].active_controller();
+    nodes.rotate_left(active as usize - 1);
+    let [active, other, ill] = &nodes;
+    ill.freeze(|_| true);
+    let id = other.id.to_string();
+    wait_until("the removal is refused", || {
+        let removal = klamm(&["cluster", "remove-controller", &id, "-b", active.broker.address()]);
+        removal.errors.contains("too few of the other voters respond")
+    });
+    ill.thaw();
 }
 
 #[test]
