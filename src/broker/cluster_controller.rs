@@ -17,14 +17,14 @@ use crate::controller::{BrokerRegistration, ClusterSettings, Controller, check_f
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
 use crate::quorum::{Leader, Quorum};
 use crate::runtime::{Clock, Disk};
-use crate::storage::DataDirectory;
+use crate::storage::{DataDirectory, RestoreMark};
 use crate::types::{ClusterId, Offset};
 use crate::wire::api::QUORUM_MESSAGE;
 use crate::wire::name_of;
 use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
+use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tracing::debug;
 
@@ -36,8 +36,8 @@ pub(super) struct ClusterController {
     quorum: Quorum,
     others: Arc<OtherControllers>,
     registration: BrokerRegistration,
-    /// The metadata log is from a backup, and this controller has not been active since.
-    is_restored: AtomicBool,
+    /// Present if the metadata log is from a backup, and this controller has not been active since.
+    restored: Mutex<Option<RestoreMark>>,
 }
 
 /// Opens the metadata log, or creates it. Other nodes reach the controller on `listeners`.
@@ -83,8 +83,8 @@ pub(super) async fn open(
     };
     let controller = controller(config, quorum.clone(), clock).with_cluster_settings(settings).with_takeover(takeover);
     let controller = Arc::new(controller.with_initial_metadata(initial_metadata::read(config, &directory)?));
-    let is_restored = AtomicBool::new(directory.is_copy());
-    Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration, is_restored }))
+    let restored = Mutex::new(RestoreMark::open(&directory));
+    Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration, restored }))
 }
 
 /// Checks that no other broker needs this node, which none of them could reach.
@@ -134,9 +134,11 @@ impl ClusterController {
     async fn register(&self, leader: &Leader, first_users: &mut Vec<(String, Password)>) -> Result<(), Error> {
         let response = if leader.id == self.registration.id {
             self.controller.activate().await?;
-            if self.is_restored.load(Ordering::Relaxed) {
+            let restored = self.restored.lock().clone();
+            if let Some(mark) = restored {
                 self.controller.skip_producer_ids(leader.id).await?;
-                self.is_restored.store(false, Ordering::Relaxed);
+                *self.restored.lock() = None;
+                drop(tokio::task::spawn_blocking(move || mark.remove()));
             }
             users::create(&self.controller, first_users.clone()).await?;
             self.controller.controller_registration(self.request()).await

@@ -136,7 +136,7 @@ impl Node<'_> {
         // With its own controller listener, the broker gave up its leaderships when it stopped.
         controller.elect_missing_leaders().await?;
         users::create(&controller, self.first_users.clone()).await?;
-        if directory.is_copy() {
+        if directory.is_restored() {
             controller.skip_producer_ids(config.node_id).await?;
         }
         if !directory.was_cleanly_stopped() && controller.image().topics().len() > 0 {

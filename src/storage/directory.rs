@@ -285,9 +285,10 @@ impl DataDirectory {
         self.last_stop == LastStop::Clean
     }
 
-    /// Whether this is the first start from a backup, or from a copy that was made while a broker ran.
-    pub(crate) fn is_copy(&self) -> bool {
-        self.is_copy
+    /// Whether this is the first start from a backup or another copy, even of a stopped node. To be called before
+    /// [`save_boot_record`](DataDirectory::save_boot_record).
+    pub(crate) fn is_restored(&self) -> bool {
+        self.boot.lock().as_ref().is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(_)))
     }
 
     /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.

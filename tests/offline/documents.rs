@@ -39,6 +39,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.log.reports.version",
     "klamm.metadata",
     "klamm.registration",
+    "klamm.restored",
     "klamm.share.selection.version",
     "klamm.unconfirmed",
     "kraft.version",
