@@ -123,7 +123,7 @@ impl<'a> Changes<'a> {
     ) -> bool {
         let Some(partition) = self.partition(topic, index) else { return false };
         let conditions = Conditions {
-            min_insync_replicas: self.min_insync_replicas(topic),
+            min_insync_replicas: self.min_insync_replicas(topic, partition),
             has_elr: self.has_elr(),
             may_lead: &|broker| self.may_lead(event, partition, broker),
             reports_logs: &|broker| self.image.brokers.get(&broker).is_some_and(Broker::reports_logs),
@@ -168,9 +168,11 @@ impl<'a> Changes<'a> {
         is_active && broker.has_online_directory(directory)
     }
 
-    fn min_insync_replicas(&self, topic: &Topic) -> usize {
+    /// The size of the ISR below which the partition's leader commits nothing. Kafka's controller limits it by the replicas of the
+    /// topic's first partition, and so overlooks eligible leader replicas of partitions that have more.
+    fn min_insync_replicas(&self, topic: &Topic, partition: &PartitionRegistration) -> usize {
         let configured = self.config(topic, MIN_INSYNC_REPLICAS).and_then(|value| value.parse().ok());
-        configured.unwrap_or(self.settings.min_insync_replicas).min(topic.replication_factor())
+        configured.unwrap_or(self.settings.min_insync_replicas).min(partition.replicas.len())
     }
 
     /// The setting of a topic, or the dynamic default of all brokers.

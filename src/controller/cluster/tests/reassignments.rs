@@ -150,3 +150,18 @@ fn a_reassignment_ends_when_its_only_new_replica_is_elected_uncleanly() {
     assert_eq!((cluster.state("a").0, replicas(&cluster)), (2, (vec![2], vec![], vec![])));
     assert!(cluster.partition("a").placement.is_recovering, "the old broker must not delete its records");
 }
+
+#[test]
+fn fewer_replicas_of_the_first_partition_cost_the_others_no_eligible_replica() {
+    let mut cluster = Cluster::with_elr(3, 2);
+    cluster.create("a", &[&[1, 2, 3], &[1, 2, 3]]);
+    assert_eq!(alter(&mut cluster, Some(&[2]), true), 0);
+    assert_eq!(replicas(&cluster), (vec![2], vec![], vec![]));
+    for id in [3, 2, 1] {
+        cluster.fence(id);
+    }
+    cluster.beat(2, |request| request);
+    let second = &cluster.image.topic("a").unwrap().partitions[1];
+    assert_eq!(second.leader, Some(BrokerId(2)));
+    assert_eq!(numbers(&second.placement.eligible), [1]);
+}
