@@ -27,6 +27,7 @@ mod error;
 mod housekeeping;
 pub(crate) mod initial_metadata;
 mod listeners;
+mod lost_transactions;
 mod membership;
 mod other_controllers;
 mod own_controller;
@@ -213,6 +214,13 @@ impl Broker {
         repeat(checkpoints, Maintenance::move_recovery_points);
         let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
         repeat(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk());
+        let recovering = broker.metadata.member().filter(|member| lost_transactions::may_exist(member));
+        let leads_early = recovering.is_some();
+        if let (Some(member), Some(cluster)) = (recovering, &broker.config.cluster) {
+            // No other broker sends clients here. Those that connect wait until the listeners are served.
+            broker.lead(member, cluster).await?;
+            lost_transactions::abort(member, &broker.services).await;
+        }
         broker.supervisor.run(groups.clone().follow(broker.metadata.subscribe()));
         broker.supervisor.run(groups.clone().expire_groups());
         broker.supervisor.run(groups.expire_offsets());
@@ -259,12 +267,19 @@ impl Broker {
         if let (Some(member), Some(cluster)) = (broker.metadata.member(), &broker.config.cluster) {
             cluster_warnings::warn_about_min_insync_replicas(&broker.config, &member.image());
             broker.supervisor.run(cluster_warnings::watch_addresses(broker.config.node_id, member.subscribe()));
-            broker.replicate(member, cluster).await;
             // The broker must accept requests before it can lead partitions.
-            broker.supervisor.unless_failed(member.serve()).await.map_err(Error::Cluster)?;
+            if !leads_early {
+                broker.lead(member, cluster).await?;
+            }
         }
         unless_started.disarm();
         Ok(broker)
+    }
+
+    /// Starts replication, and waits until the controllers let this broker lead partitions.
+    async fn lead(&self, member: &ClusterMembership, cluster: &ClusterConfig) -> Result<(), Error> {
+        self.replicate(member, cluster).await;
+        self.supervisor.unless_failed(member.serve()).await.map_err(Error::Cluster)
     }
 
     /// Starts replication: fetches from other leaders, and serves followers of the partitions led here.

@@ -10,7 +10,8 @@
 //! * A replicated decision is final. If a partition cannot get its marker now, it gets it later, also after a restart.
 //! * A partition accepts the first batch of a transaction only after it has been added to the transaction
 //!   ([`admit`](TransactionCoordinator::admit)).
-//! * A transaction that is open in a partition but unknown to its coordinator is aborted before the broker serves clients.
+//! * A transaction that is open in a partition but unknown to its coordinator is aborted before the broker serves clients, if there is no
+//!   other broker.
 //!
 //! Called by `handlers`, and by `broker`, which runs the tasks. Source: `TransactionCoordinator`, `TransactionStateManager`,
 //! `TransactionMarkerChannelManager`.

@@ -7,15 +7,16 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
+use kafka_protocol::messages::{GroupId, OffsetFetchRequest, TransactionalId};
 use tempfile::TempDir;
 
 use super::{entries_of, wait_until};
 use crate::support::batch::{Batch, Record};
-use crate::support::broker::Broker;
+use crate::support::broker::{self, Broker};
 use crate::support::directory::{LATEST, offset, records};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
+use crate::support::transactions::{abort_commit_and_begin, find_coordinator};
 
 const SETTINGS: [&str; 4] = [
     "offsets.topic.num.partitions=1",
@@ -156,6 +157,39 @@ fn a_restored_broker_does_not_repeat_the_producer_ids_that_followed_the_backup()
     let mut restored = Broker::start_in(directory, &[]);
     restored.kill_and_restart(&[]);
     assert!(requests::new_producer(&mut Client::connect(restored.address())) > later);
+}
+
+#[test]
+fn the_only_broker_of_a_cluster_aborts_a_transaction_that_its_coordinator_has_lost() {
+    let start = |directory: TempDir| {
+        let settings = ["controller.listener.names=CONTROLLER", "transaction.state.log.num.partitions=1"];
+        let mut command = broker::command(&directory.path().join("data"), &settings);
+        command.args(["--listen", "CONTROLLER://127.0.0.1:0"]);
+        Broker::start_by(directory, command).0
+    };
+    let (original, directory) = (start(tempfile::tempdir().unwrap()), tempfile::tempdir().unwrap());
+    let back_up = |name: &str| {
+        let (mut backup, target) = (Command::new(env!("CARGO_BIN_EXE_klamm")), directory.path().join(name));
+        assert!(backup.arg("backup").arg(original.data()).arg(&target).output().unwrap().status.success());
+        target
+    };
+    let mut client = original.client();
+    let topic = Topic::create(&mut client, 1, &[]);
+    let find = find_coordinator(&TransactionalId(requests::text("pay")));
+    wait_until("the coordinator is available", || client.call(&find, 3).error_code == 0);
+    wait_until("it has a folder", || original.data().join("__transaction_state-0").exists());
+    let earlier = back_up("data");
+    abort_commit_and_begin(&mut client, &topic);
+    let (later, folder) = (back_up("later"), format!("{}-0", topic.name.as_str()));
+    fs::remove_dir_all(earlier.join(&folder)).unwrap();
+    fs::rename(later.join(&folder), earlier.join(&folder)).unwrap();
+    drop(original);
+
+    let restored = start(directory);
+    let request = requests::fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
+    let fetched = requests::the_partition(restored.client().call(&request, 12), 12, &topic);
+    assert_eq!(fetched.last_stable_offset, fetched.high_watermark, "the transaction is still open");
+    assert_eq!(requests::committed_values(&fetched), ["committed"]);
 }
 
 #[test]
