@@ -97,19 +97,18 @@ fn a_redrive_does_not_request_metadata_for_each_partition() {
     let shell = Shell::new(broker.address());
     let mut client = Client::connect(broker.address());
     let origin = Topic::create(&mut client, PARTITIONS as i32, &[]);
-    let letters = Topic::create(&mut client, 1, &[]);
-    let mut records = Vec::new();
+    let letters = Topic::create(&mut client, PARTITIONS as i32, &[]);
     for index in 0..PARTITIONS as i32 {
         produce_at(&mut client, &origin, index, Batch::of(&["v"]).build(), 0);
-        let index = index.to_string();
+        let partition = index.to_string();
         let headers = [
             ("__dlq.errors.topic", origin.name.as_str()),
-            ("__dlq.errors.partition", index.as_str()),
+            ("__dlq.errors.partition", partition.as_str()),
             ("__dlq.errors.offset", "0"),
         ];
-        records.push(record("k", "v", &headers));
+        let records = vec![record("k", "v", &headers)];
+        produce_at(&mut client, &letters, index, Batch { records, ..Batch::of(&[""]) }.build(), 0);
     }
-    produce_at(&mut client, &letters, 0, Batch { records, ..Batch::of(&[""]) }.build(), 0);
     let requests = || -> u64 {
         let (_, metrics) = console.get("/metrics");
         let prefix = r#"kafka_network_requestmetrics_requests_total{request="Metadata","#;

@@ -18,6 +18,7 @@ use super::position::{Position, offsets_at};
 use super::{Confirmation, ConnectionOptions, Failure, usage, with_cluster};
 use crate::cli::FAILED;
 use crate::cli::units::counted;
+use crate::client::admin::LeaderIds;
 use crate::client::{Chunk, Cluster, OffsetSpec, Partition};
 use crate::filter::Filter;
 use crate::redrive::{self, GROUP, Header, Origin, Progress, TOO_MANY_MISSING};
@@ -101,6 +102,8 @@ struct Redrive<'a> {
     limits: BTreeMap<String, Option<usize>>,
     /// The last batches that were read from an origin.
     origins: Option<Chunk>,
+    /// The leaders of the origins that were looked up. They may have moved since.
+    origin_leaders: LeaderIds,
     /// The number of dead letters that cannot be sent.
     skipped: usize,
     /// The first of them, with their reasons.
@@ -171,6 +174,7 @@ impl<'a> Redrive<'a> {
             earlier,
             limits: BTreeMap::new(),
             origins: None,
+            origin_leaders: LeaderIds::new(),
             skipped: 0,
             skip_reasons: Vec::new(),
             targets: Targets::default(),

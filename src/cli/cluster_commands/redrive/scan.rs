@@ -82,7 +82,8 @@ impl Redrive<'_> {
         let candidates = letters.iter().filter_map(|Letter { offset, origin, key, value, .. }| {
             Some(Candidate { offset: *offset, origin: origin.as_ref()?, key: key.as_deref(), value: value.as_deref() })
         });
-        let Uncommitted { aborted, pending } = Uncommitted::among(cluster, candidates.collect()).await?;
+        let Uncommitted { aborted, pending } =
+            Uncommitted::among(cluster, &mut self.origin_leaders, candidates.collect()).await?;
         let end = pending.first().copied();
         let is_before_end = |offset: i64| end.is_none_or(|end| offset < end);
         letters.retain(|letter| is_before_end(letter.offset) && !aborted.contains(&letter.offset));

@@ -32,7 +32,13 @@ type ByOrigin<T> = BTreeMap<i64, Vec<T>>;
 
 impl Uncommitted {
     /// Reads the origins of these dead letters. Finds nothing if the user has asked for `read_uncommitted`.
-    pub(super) async fn among(cluster: &mut Cluster, letters: Vec<Candidate<'_>>) -> Result<Uncommitted, Error> {
+    ///
+    /// `known` keeps the leaders between calls, because a lookup transfers the metadata of whole topics.
+    pub(super) async fn among(
+        cluster: &mut Cluster,
+        known: &mut LeaderIds,
+        letters: Vec<Candidate<'_>>,
+    ) -> Result<Uncommitted, Error> {
         let mut found = Uncommitted::default();
         if letters.is_empty() || cluster.settings().isolation == Isolation::ReadUncommitted {
             return Ok(found);
@@ -42,14 +48,21 @@ impl Uncommitted {
             let of_partition = origins.entry((letter.origin.topic.clone(), letter.origin.partition)).or_default();
             of_partition.entry(letter.origin.offset).or_default().push(letter);
         }
-        let mut topics: Vec<&str> = origins.keys().map(|(topic, _)| topic.as_str()).collect();
+        let unknown = origins.keys().filter(|partition| known.get(*partition).is_none_or(|leader| *leader < 0));
+        let mut topics: Vec<&str> = unknown.map(|(topic, _)| topic.as_str()).collect();
         topics.dedup();
-        let mut leaders = cluster.router().known_leaders(&topics).await?;
-        leaders.retain(|partition, _| origins.contains_key(partition));
+        if !topics.is_empty() {
+            known.extend(cluster.router().known_leaders(&topics).await?);
+        }
+        let leaders: LeaderIds =
+            origins.keys().filter_map(|partition| Some((partition.clone(), *known.get(partition)?))).collect();
         let admin = cluster.admin();
-        let mut ranges = admin.offset_ranges(&leaders).await.found;
+        let mut ranges = admin.offset_ranges(&leaders).await;
+        if !ranges.errors.is_empty() {
+            known.clear();
+        }
         for (partition, letters) in &origins {
-            match found.add_partition(&admin, &leaders, partition, ranges.remove(partition), letters).await {
+            match found.add_partition(&admin, &leaders, partition, ranges.found.remove(partition), letters).await {
                 Err(error) if is_unreadable(&error) => {}
                 added => added?,
             }
