@@ -98,7 +98,7 @@ pub(super) fn time_of(partition: &Partition, committed: Offset) -> Option<Timest
 }
 
 /// The timestamp of the first record in a range of unread offsets, approximated by its batch. Many clients do not commit past the marker
-/// that ends a transaction, so markers do not count.
+/// that ends a transaction, so markers do not count. `None` also if the record has no timestamp.
 pub(super) fn first_unread_time(
     unread: Range<Offset>,
     header_at: impl Fn(Offset) -> Option<BatchInfo>,
@@ -113,7 +113,7 @@ pub(super) fn first_unread_time(
         }
         batch = header_at(batch.next_offset())?;
     }
-    Some(first_time(&batch))
+    Some(first_time(&batch)).filter(|time| time.0 >= 0)
 }
 
 /// The timestamp of a batch's first record, or a later one if the header lacks it.
@@ -161,6 +161,13 @@ mod tests {
         PartitionLag { end: Some(end), unread_since, ..PartitionLag::new(partition, Some(Offset::ZERO)) }
             .time(TimestampMs(100_000))
             .map(|time| time.as_secs())
+    }
+
+    #[test]
+    fn a_record_without_a_timestamp_has_no_age() {
+        let batch = BatchBuilder::new(Offset::ZERO).append(TimestampMs(-1), None, None, &[]).build();
+        let header_at = |_: Offset| Some(BatchInfo::parse_header(&batch).unwrap());
+        assert_eq!(first_unread_time(Offset::ZERO..Offset(1), header_at), None);
     }
 
     #[test]
