@@ -122,7 +122,10 @@ async fn hanging(
             for open in admin.open_transactions(partition.leader_id.0, &key).await? {
                 let idle_ms = position::now() - open.last_timestamp_ms;
                 let is_old = u128::try_from(idle_ms).is_ok_and(|idle| idle >= older.as_millis());
-                if is_old && !coordinated.iter().any(|known| known.covers(open.producer_id, &key)) {
+                if is_old
+                    && !coordinated.iter().any(|known| known.covers(open.producer_id, &key))
+                    && admin.is_hanging(partition.leader_id.0, &key, &open).await?
+                {
                     table.row([
                         name.clone().into(),
                         index.into(),
@@ -182,6 +185,12 @@ async fn abort(
     }
     if !confirmation.confirm(&preview, "Abort this transaction?")? {
         return Ok(());
+    }
+    // The marker would abort whichever transaction the producer has open by now.
+    if !admin.is_hanging(leader, &partition, &open).await? {
+        return Err(usage(format!(
+            "the transaction of producer {producer_id} is not hanging: it has ended or continued meanwhile"
+        )));
     }
     admin.abort_hanging(leader, &partition, &open).await?;
     report_done(format_args!("aborted the transaction of producer {producer_id} in {topic}-{index}"));

@@ -16,6 +16,13 @@ pub struct OpenTransaction {
     coordinator_epoch: i32,
 }
 
+impl OpenTransaction {
+    /// Whether this transaction is one of these. A producer can use one epoch for many transactions.
+    fn is_among(&self, all: &[OpenTransaction]) -> bool {
+        all.iter().any(|other| other.producer_id == self.producer_id && other.first_offset == self.first_offset)
+    }
+}
+
 impl Admin {
     /// The transactions that are open in a partition.
     pub async fn open_transactions(&self, leader: i32, partition: &Partition) -> Result<Vec<OpenTransaction>, Error> {
@@ -38,6 +45,16 @@ impl Admin {
         Ok(all)
     }
 
+    /// Whether a transaction that was open is unknown to the coordinators that respond, and is still open afterwards. In another order,
+    /// one that begins or ends between the requests would look hanging.
+    pub async fn is_hanging(&self, leader: i32, partition: &Partition, open: &OpenTransaction) -> Result<bool, Error> {
+        let coordinated = self.coordinated_transactions().await.found;
+        if coordinated.iter().any(|known| known.covers(open.producer_id, partition)) {
+            return Ok(false);
+        }
+        Ok(open.is_among(&self.open_transactions(leader, partition).await?))
+    }
+
     /// Aborts a transaction in one partition, without its coordinator.
     pub async fn abort_hanging(&self, leader: i32, partition: &Partition, open: &OpenTransaction) -> Result<(), Error> {
         let (topic, index) = partition;
@@ -53,5 +70,23 @@ impl Admin {
         let markers = self.ask(Destination::Broker(leader), |_| request).await?.markers;
         let mut results = markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
         results.try_for_each(|result| check(result.error_code, None, format!("{topic}-{index}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_transaction_of_a_producer_is_another_one() {
+        let open = |producer_id, first_offset| OpenTransaction {
+            producer_id,
+            producer_epoch: 0,
+            first_offset,
+            last_timestamp_ms: 0,
+            coordinator_epoch: 0,
+        };
+        assert!(open(7, 10).is_among(&[open(8, 3), open(7, 10)]));
+        assert!(!open(7, 10).is_among(&[open(8, 10), open(7, 12)]));
     }
 }

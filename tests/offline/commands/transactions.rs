@@ -1,12 +1,29 @@
 //! Commands while a transaction is open.
 
+use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::Topic;
+use crate::support::requests::{Topic, produce_request, text};
 use crate::support::shell::Shell;
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
+use kafka_protocol::messages::TransactionalId;
 use serde_json::json;
+
+#[test]
+fn a_hanging_transaction_is_found_and_aborted() {
+    let broker = Broker::start_ours(&["transaction.partition.verification.enable=false"]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let batch = Batch::of(&["hanging"]).by(7, 0, 0).with_attributes(TRANSACTIONAL);
+    let mut request = produce_request(9, &topic, &[(0, batch.build())]);
+    request.transactional_id = Some(TransactionalId(text("pay")));
+    assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+    assert_eq!(shell.json("klamm txn hanging --older 0s")[0]["producer_id"], 7);
+    shell.output(&format!("klamm txn abort {} 0 --producer-id 7 -y", topic.name.as_str()));
+    assert_eq!(shell.json("klamm txn hanging --older 0s"), json!([]));
+}
 
 #[test]
 fn a_transaction_that_its_coordinator_will_end_is_not_aborted() {
