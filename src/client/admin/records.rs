@@ -9,14 +9,17 @@ use bytes::Bytes;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::AbortedTransaction;
-use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, FetchRequest};
+use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, FetchRequest, FetchResponse};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::{ControlFlow, Range};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// Enough for a batch of ordinary size. Later rounds ask for more.
 const FIRST_PARTITION_BYTES: i32 = 32 << 10;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 32 << 20;
+const THROTTLE_PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// A read from one partition.
 pub struct BatchRead<'a> {
@@ -65,10 +68,11 @@ impl Admin {
         offset: i64,
         isolation: Isolation,
     ) -> Result<Option<Chunk>, Error> {
-        if let Some(leader @ 0..) = known.get(partition).copied()
-            && let Ok(found) = self.fetch_chunk(leader, partition, offset, isolation).await
-        {
-            return Ok(found);
+        if let Some(leader @ 0..) = known.get(partition).copied() {
+            match self.fetch_chunk(leader, partition, offset, isolation).await {
+                Err(error) if error.error_code() != Some(ErrorCode::ThrottlingQuotaExceeded) => {}
+                found => return found,
+            }
         }
         self.fetch_at(partition, offset, isolation).await
     }
@@ -92,7 +96,7 @@ impl Admin {
     pub async fn fetch_batches(&self, leader: i32, read: BatchRead<'_>) -> Result<Batches, Error> {
         let request = fetch_request([(read.partition, read.offset)].into_iter(), read.bytes_max)
             .with_isolation_level(i8::from(read.isolation == Isolation::ReadCommitted));
-        let response = self.ask(Destination::Broker(leader), |_| request).await?;
+        let response = self.fetch_within_quota(leader, request).await?;
         let what = format!("could not read {}-{}", read.partition.0, read.partition.1);
         check(response.error_code, None, &what)?;
         let found = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
@@ -103,6 +107,26 @@ impl Admin {
         let bytes = found.records.unwrap_or_default();
         let aborted = found.aborted_transactions.unwrap_or_default();
         Ok(Batches { bytes: bytes.slice_ref(without_partial_batch(&bytes)), aborted })
+    }
+
+    /// Repeats a request while the client exceeds its quota. Such a response has no topics and no error, as if the records were gone.
+    /// Fails if the throttling outlasts the router's timeout.
+    async fn fetch_within_quota(&self, leader: i32, request: FetchRequest) -> Result<FetchResponse, Error> {
+        let since = Instant::now();
+        loop {
+            let attempt = request.clone();
+            let response = self.ask(Destination::Broker(leader), |_| attempt).await?;
+            if response.error_code != 0 || !response.responses.is_empty() {
+                return Ok(response);
+            }
+            let pause = Duration::from_millis(u64::try_from(response.throttle_time_ms).unwrap_or(0));
+            let pause = pause.max(THROTTLE_PAUSE_MIN);
+            if since.elapsed() + pause >= self.router.timeout() {
+                let what = format!("could not read from broker {leader}");
+                check(ErrorCode::ThrottlingQuotaExceeded.code(), Some("a quota of this client is too low"), what)?;
+            }
+            sleep(pause).await;
+        }
     }
 
     /// The timestamp of the first record in each range of offsets. A range without records, such as one with only the marker of a
@@ -149,7 +173,7 @@ impl Admin {
         }
         let request = fetch_request(ranges.iter().map(|(partition, range)| (partition, range.start)), partition_bytes);
         let mut has_read = false;
-        for topic in self.ask(Destination::Broker(leader), |_| request).await?.responses {
+        for topic in self.fetch_within_quota(leader, request).await?.responses {
             for data in topic.partitions {
                 let partition = (topic.topic.to_string(), data.partition_index);
                 check(data.error_code, None, format!("could not read {}-{}", partition.0, partition.1))?;

@@ -116,3 +116,15 @@ fn offsets_go_to_a_file_and_back() {
     member.next_line();
     shell.fails("klamm group import second saved.csv -y", 1, "Stop its consumers first");
 }
+
+#[test]
+fn a_throttled_fetch_does_not_count_as_no_records() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("printf '%05000d\\n' 1 | klamm produce t");
+    shell.output("klamm group seek g -t t --to start -y");
+    shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=1");
+    let lag = "klamm lag g --max 60min";
+    wait_until("the quota applies", || shell.run(lag).code != Some(0));
+    shell.fails(lag, 1, "THROTTLING_QUOTA_EXCEEDED");
+}
