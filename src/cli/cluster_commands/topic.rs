@@ -309,7 +309,9 @@ async fn delete(
             .map(|p| (name.to_owned(), p.partition_index))
             .collect();
         let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
-        let ends = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::End)).await?;
+        // The records after an open transaction are deleted, too.
+        let ends = partitions.into_iter().map(|partition| (partition, OffsetSpec::End));
+        let ends = BTreeMap::from_iter(cluster.offsets(ends, Isolation::ReadUncommitted).await?);
         let records = plural(offsets_between(&starts, &ends), "record");
         preview += &format!("  {name}: {}, up to {records}\n", plural(topic.partitions.len(), "partition"));
     }

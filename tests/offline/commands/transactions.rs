@@ -55,4 +55,6 @@ fn an_open_transaction_does_not_move_a_group_back() {
         shell.output(&format!("klamm group seek g -t {name} --to {position} -y"));
         assert_eq!(shell.json("klamm group export g")[0]["offset"], offset, "{position}");
     }
+    let preview = shell.output(&format!("klamm topic delete {name} --dry-run 2>&1"));
+    assert!(preview.contains("up to 10 records"), "{preview}");
 }
