@@ -139,6 +139,9 @@ async fn hanging(
         }
     }
     output.print(&table)?;
+    if !may_describe_all(cluster).await {
+        eprintln!("klamm: transactions whose ID you may not describe look hanging, but may still be committed");
+    }
     let skipped = Offline::from_iter(skipped);
     skipped.report("hanging transactions there are missing");
     if missing.is_empty() {
@@ -146,6 +149,13 @@ async fn hanging(
     }
     eprintln!("klamm: transactions without a coordinator look hanging, but may still be committed");
     Ok(missing.exit_code())
+}
+
+/// Whether the user may describe any transactional ID. Coordinators omit the others from their lists, without an error.
+async fn may_describe_all(cluster: &Cluster) -> bool {
+    let Some(broker) = cluster.router().brokers().first().copied() else { return true };
+    let checked = cluster.admin().check_transaction_access(broker).await;
+    !matches!(checked, Err(Error::Refused(_)))
 }
 
 async fn abort(
@@ -182,6 +192,8 @@ async fn abort(
     );
     if !is_certain {
         preview += " A coordinator is unavailable, so the transaction may still be committed, and would then lack these records.";
+    } else if !may_describe_all(cluster).await {
+        preview += " You may not describe all transactional IDs, so the transaction may still be committed, and would then lack these records.";
     }
     if !confirmation.confirm(&preview, "Abort this transaction?")? {
         return Ok(());

@@ -58,3 +58,19 @@ fn an_open_transaction_does_not_move_a_group_back() {
     let preview = shell.output(&format!("klamm topic delete {name} --dry-run 2>&1"));
     assert!(preview.contains("up to 10 records"), "{preview}");
 }
+
+#[test]
+fn a_transaction_that_the_user_may_not_describe_is_not_surely_hanging() {
+    let broker = Broker::start_ours(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let producer = abort_commit_and_begin(&mut client, &topic);
+    shell.output("klamm acl create --user other --transactional-id '*' --operation all");
+    wait_until("the rule applies", || shell.run("klamm txn hanging").errors.contains("may still be committed"));
+    let abort = format!("klamm txn abort {} 0 --producer-id {} --dry-run 2>&1", topic.name.as_str(), producer.id.0);
+    assert!(shell.output(&abort).contains("may still be committed"));
+}
