@@ -105,7 +105,8 @@ pub(super) fn first_unread_time(
 ) -> Option<TimestampMs> {
     let mut batch = header_at(unread.start)?;
     for _ in 0..MARKERS_MAX {
-        if !batch.attributes.is_control() {
+        // Compaction can leave the header of a batch without its records.
+        if !batch.attributes.is_control() && batch.record_count > 0 {
             break;
         }
         if batch.next_offset() >= unread.end {
@@ -175,5 +176,15 @@ mod tests {
         assert_eq!(seconds(&[false, true]), Some(100));
         assert_eq!(seconds(&[true, true, false, true]), Some(98));
         assert_eq!(seconds(&[true, true]), Some(0));
+    }
+
+    #[test]
+    fn a_batch_that_compaction_has_emptied_is_not_unread() {
+        let header_at = |offset: Offset| {
+            let batch = BatchBuilder::new(offset).append(TimestampMs(offset.0), None, None, &[]).build();
+            let header = BatchInfo::parse_header(&batch).ok()?;
+            Some(BatchInfo { record_count: i32::from(offset.0 > 0), ..header })
+        };
+        assert_eq!(first_unread_time(Offset::ZERO..Offset(2), header_at), Some(TimestampMs(1)));
     }
 }
