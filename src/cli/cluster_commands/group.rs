@@ -2,7 +2,7 @@
 
 use super::group_describe::describe;
 use super::group_offsets::{ResetOptions, delete_offsets, export, import, seek};
-use super::offline::{check_coordinator, missing_groups};
+use super::offline::{await_group_coordinators, check_coordinator, missing_groups};
 use super::output::{Output, Table, named, report_done};
 use super::{ClusterCommand, Confirmation, Failure, with_cluster};
 use crate::cli::printable;
@@ -123,6 +123,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
         }
         match &arguments.command {
             Command::List => {
+                await_group_coordinators(cluster).await?;
                 list(cluster, output).await?;
                 return Ok(missing_groups(cluster).await?.exit_code());
             }

@@ -4,7 +4,7 @@
 
 use super::group_lag::{add_times_if_allowed, check_exists, report_gaps, seconds};
 use super::lag_trend::{History, MEASURING_TIME_MAX, Sample};
-use super::offline::{check_coordinator, missing_groups};
+use super::offline::{await_group_coordinators, check_coordinator, missing_groups};
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, position, share_group, with_cluster};
 use crate::cli::{FAILED, printable, units};
@@ -162,6 +162,9 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         let mut trends = Trends { started: Instant::now(), histories: HashMap::new() };
         if !arguments.watch {
+            if arguments.groups.is_empty() {
+                await_group_coordinators(cluster).await?;
+            }
             for group in &arguments.groups {
                 check_coordinator(cluster, group).await?;
             }

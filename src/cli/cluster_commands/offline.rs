@@ -5,6 +5,7 @@
 use super::Failure;
 use crate::cli::FAILED;
 use crate::cli::units::counted;
+use crate::client::admin::Admin;
 use crate::client::{Cluster, Error, Partition, check};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
@@ -93,6 +94,24 @@ async fn internal_partitions(cluster: &mut Cluster, topic: &str) -> Result<Vec<P
         Err(Failure::Client(Error::Refused(_))) => Ok(Vec::new()),
         found => found,
     }
+}
+
+/// Waits for coordinators that are starting. A broker that restarts holds requests back, and then answers them before it leads again,
+/// with empty lists and no error. So only a list after its first answer and the election is complete.
+pub(super) async fn await_group_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
+    cluster.admin().all_groups().await?;
+    await_leaders(cluster, OFFSETS_TOPIC).await
+}
+
+/// Like [`await_group_coordinators`], for transactions. The next request of `admin` reports the brokers that have failed.
+pub(super) async fn await_transaction_coordinators(cluster: &mut Cluster, admin: &Admin) -> Result<(), Failure> {
+    let _ = admin.all_transactions().await;
+    await_leaders(cluster, TRANSACTIONS_TOPIC).await
+}
+
+async fn await_leaders(cluster: &mut Cluster, topic: &str) -> Result<(), Failure> {
+    let partitions = internal_partitions(cluster, topic).await?;
+    Offline::among(cluster, &partitions).await.map(drop)
 }
 
 /// Finds and reports the partitions whose groups a list lacks, because they have no coordinator.

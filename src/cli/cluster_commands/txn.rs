@@ -1,6 +1,6 @@
 //! `klamm txn`: lists transactions, and finds and aborts hanging ones, which block consumers that read committed records.
 
-use super::offline::{Offline, missing_transactions};
+use super::offline::{Offline, await_transaction_coordinators, missing_transactions};
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, position, usage, with_cluster};
 use crate::client::{Cluster, Error, check};
@@ -67,8 +67,10 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
 }
 
 async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
+    let admin = cluster.admin();
+    await_transaction_coordinators(cluster, &admin).await?;
     let mut table = Table::new(&["transactional id", "producer id", "state"]);
-    for listed in cluster.admin().all_transactions().await? {
+    for listed in admin.all_transactions().await? {
         table.row([listed.id.as_str().into(), listed.producer_id.0.into(), listed.state.into()]);
     }
     output.print(&table)
@@ -105,6 +107,7 @@ async fn hanging(
     older: Duration,
 ) -> Result<ExitCode, Failure> {
     let admin = cluster.admin();
+    await_transaction_coordinators(cluster, &admin).await?;
     let missing = missing_transactions(cluster).await?;
     let coordinated = admin.coordinated_transactions().await.complete()?;
     let mut skipped = Vec::new();
@@ -172,6 +175,7 @@ async fn abort(
         return Err(Error::no_leader(topic, index).into());
     }
     let admin = cluster.admin();
+    await_transaction_coordinators(cluster, &admin).await?;
     let partition = (topic.to_owned(), index);
     let open =
         admin.open_transactions(leader, &partition).await?.into_iter().find(|open| open.producer_id == producer_id);

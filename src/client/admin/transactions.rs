@@ -1,6 +1,6 @@
 //! Lists, describes and aborts transactions at their coordinators.
 
-use super::{ANY_NAME, Admin, Partial, ask_each, partition_key, topic_partitions};
+use super::{ANY_NAME, Admin, Partial, ask_each, follow_moves, partition_key, topic_partitions};
 use crate::client::{Destination, Error, Partition, check, text};
 use crate::types::{ProducerEpoch, ProducerId, TimestampMs, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
@@ -60,7 +60,8 @@ impl Admin {
 
     /// The transactions that are open at the coordinators of all brokers.
     pub async fn coordinated_transactions(&self) -> Partial<Vec<Transaction>> {
-        ask_each(self.router.brokers(), |broker| self.transactions_at(broker, &OPEN_STATES)).await
+        let open_at = |broker: i32| follow_moves(move || Box::pin(self.transactions_at(broker, &OPEN_STATES)));
+        ask_each(self.router.brokers(), open_at).await
     }
 
     /// The transactions of one broker that are in one of these states, or in any if there are none.
