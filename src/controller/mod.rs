@@ -34,7 +34,6 @@ mod tests;
 
 pub use crate::quorum::{
     Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError,
-    skipped_producer_ids,
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use authority::Authority;
@@ -474,7 +473,7 @@ impl Controller {
     /// # Errors
     /// The quorum could not commit the change.
     pub async fn skip_producer_ids(&self, node: BrokerId) -> Result<Decided<()>, Error> {
-        self.decide(|image| Ok((vec![skipped_producer_ids(image, node, 1)], ()))).await
+        self.decide(|image| Ok((vec![image.skip_producer_ids(node, 1)], ()))).await
     }
 
     /// Increments the leader epoch of all partitions that `broker` leads. Must be called after an unclean shutdown, before the broker

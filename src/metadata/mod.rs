@@ -19,6 +19,7 @@ mod directories;
 mod feature;
 mod image;
 mod model;
+mod producer_ids;
 mod published;
 mod quota;
 pub mod records;

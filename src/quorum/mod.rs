@@ -50,7 +50,7 @@ pub use discovery::{ask_cluster_id, find_cluster_id, wait_for_leader};
 pub use engine::{Voter, VoterEndpoint};
 pub use error::{Error, ProposeError, VoterError};
 pub use node::{Leader, QuorumMember};
-pub use recovery::{Losses, Recovery, skipped_producer_ids};
+pub use recovery::{Losses, Recovery};
 pub use settings::{PeerSettings, Transport, without_cluster};
 
 use crate::metadata::records::MetadataRecord;

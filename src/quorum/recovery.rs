@@ -14,22 +14,17 @@ use super::batches::{log_id, to_batch};
 use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;
 use super::files::{OpenedFiles, read_files_unchecked};
-use crate::metadata::records::{MetadataRecord, ProducerIdsRecord};
+use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::record::{BatchBuilder, BatchView};
 use crate::storage::{self, LogOrigin, RecoveryPoint};
-use crate::types::{
-    BrokerEpoch, BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs,
-};
+use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, TimestampMs};
 use openraft::EntryPayload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// More elections than the lost voters can have had without this one, in the quorum or in a partition.
 const SKIPPED_EPOCHS: i32 = 10_000;
-/// More producer ids than the lost part of a log can have allocated. Brokers would take the batches of two producers with one id for
-/// duplicates.
-const SKIPPED_PRODUCER_IDS: i64 = 100_000_000;
 const BATCH_RECORDS_MAX: usize = 2000;
 
 /// The metadata log of a stopped controller, which can become the only voter.
@@ -173,16 +168,10 @@ pub(super) fn find_divergence(origin: &LogOrigin, position: OffsetAndEpoch) -> O
     (position.offset > shared.offset || position.epoch > shared.epoch).then_some(shared)
 }
 
-/// The record that skips, `skips` times, the producer ids that a later state of this metadata may have given out.
-pub fn skipped_producer_ids(image: &ClusterImage, broker_id: BrokerId, skips: i32) -> MetadataRecord {
-    let next_producer_id = ProducerId(image.next_producer_id.0.saturating_add(SKIPPED_PRODUCER_IDS * i64::from(skips)));
-    ProducerIdsRecord { broker_id, broker_epoch: BrokerEpoch(-1), next_producer_id }.into()
-}
-
 /// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.
 fn skipping_records(image: &ClusterImage, broker_id: BrokerId, skips: i32) -> Vec<MetadataRecord> {
     let epochs = SKIPPED_EPOCHS.saturating_mul(skips);
-    let mut records = vec![skipped_producer_ids(image, broker_id, skips)];
+    let mut records = vec![image.skip_producer_ids(broker_id, skips)];
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             let mut record = partition.to_record(topic.id, index);

@@ -120,10 +120,16 @@ impl TransactionCoordinator {
     ) -> Result<ProducerIdAndEpoch, TransactionError> {
         self.check_timeout(timeout_ms)?;
         let protocol = self.protocol();
-        self.update_and_end(id, |known, now| match state::begin(known, timeout_ms, expected, new_id, now.time)? {
-            BeginOutcome::Ready(next) => Ok((Some(next.clone()), Ok(next.producer))),
-            BeginOutcome::Ongoing(known) => {
-                Ok((Some(known.fenced(protocol, now.time)), Err(TransactionError::Concurrent)))
+        let image = self.groups.images.load_full();
+        self.update_and_end(id, |known, now| {
+            // After a restore, partitions may have later epochs of this producer id, and would drop new batches as duplicates.
+            let outdated = known.filter(|known| expected.is_none() && image.may_precede_restore(known.producer.id));
+            let exhausted = outdated.and_then(Transaction::exhausted);
+            match state::begin(exhausted.as_ref().or(known), timeout_ms, expected, new_id, now.time)? {
+                BeginOutcome::Ready(next) => Ok((Some(next.clone()), Ok(next.producer))),
+                BeginOutcome::Ongoing(known) => {
+                    Ok((Some(known.fenced(protocol, now.time)), Err(TransactionError::Concurrent)))
+                }
             }
         })
         .await?

@@ -238,6 +238,12 @@ pub(super) fn begin(
 }
 
 impl Transaction {
+    /// The same state with exhausted epochs, so that the next producer gets a new id; `None` while a transaction is open.
+    pub(super) fn exhausted(&self) -> Option<Transaction> {
+        let is_open = self.state == TransactionState::Ongoing || self.state.ending().is_some();
+        (!is_open).then(|| Transaction { producer: self.producer.at(FENCE_EPOCH.0), ..self.clone() })
+    }
+
     fn check_producer(&self, producer: ProducerIdAndEpoch) -> Result<(), TransactionError> {
         if self.producer.id != producer.id {
             return Err(TransactionError::InvalidProducerIdMapping);

@@ -16,7 +16,7 @@ use crate::support::broker::{self, Broker};
 use crate::support::directory::{LATEST, offset, records};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
-use crate::support::transactions::{abort_commit_and_begin, find_coordinator};
+use crate::support::transactions::{abort_commit_and_begin, find_coordinator, init};
 
 const SETTINGS: [&str; 4] = [
     "offsets.topic.num.partitions=1",
@@ -157,6 +157,32 @@ fn a_restored_broker_does_not_repeat_the_producer_ids_that_followed_the_backup()
     let mut restored = Broker::start_in(directory, &[]);
     restored.kill_and_restart(&[]);
     assert!(requests::new_producer(&mut Client::connect(restored.address())) > later);
+}
+
+#[test]
+fn after_a_restore_a_transactional_id_gets_a_new_producer_id_once() {
+    let (broker, directory) = (Broker::start_ours(&[]), tempfile::tempdir().unwrap());
+    let topic = Topic::create(&mut broker.client(), 1, &[]);
+    let name = TransactionalId(requests::text("pay"));
+    let begin = |broker: &Broker| {
+        let mut producer = None;
+        wait_until("the open transaction is aborted", || {
+            let response = broker.client().call(&init(&name, 60_000), 4);
+            producer = (response.error_code == 0).then_some((response.producer_id.0, response.producer_epoch));
+            producer.is_some()
+        });
+        producer.unwrap()
+    };
+    abort_commit_and_begin(&mut broker.client(), &topic);
+    let mut backup = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    backup.arg("backup").arg(broker.data()).arg(directory.path().join("data"));
+    assert!(backup.output().unwrap().status.success());
+    let (old_id, _) = begin(&broker);
+
+    let restored = Broker::start_in(directory, &[]);
+    let (id, epoch) = begin(&restored);
+    assert!(id > old_id && epoch == 0, "{id} in epoch {epoch} follows {old_id}");
+    assert_eq!(begin(&restored), (id, 1));
 }
 
 #[test]
