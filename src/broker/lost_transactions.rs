@@ -5,8 +5,9 @@
 
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::handlers::Services;
-use crate::kraft::ClusterMembership;
+use crate::kraft::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
+use crate::partition::PartitionManager;
 use std::time::Duration;
 use tokio::time::timeout;
 use tracing::warn;
@@ -14,13 +15,20 @@ use tracing::warn;
 /// How long to wait for the elections. A damaged partition gets no leader.
 const ELECTIONS_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Whether this broker is the only one, coordinates all transactions, and may have lost records.
-pub(super) fn may_exist(member: &ClusterMembership) -> bool {
+/// Whether this broker is the only one, coordinates all transactions, and may have lost one of them.
+pub(super) fn may_exist(member: &ClusterMembership, partitions: &PartitionManager) -> bool {
     let (image, membership) = (member.image(), member.membership());
     let Some(topic) = image.topic(TRANSACTIONS_TOPIC) else { return false };
-    membership.may_lack_records
-        && image.brokers.keys().all(|id| *id == membership.node_id)
+    // Only the first start knows of a power failure, and it may have ended early. Stored metadata may lack other brokers.
+    let may_be_left = || member.state() != BrokerState::Alone && has_open_transaction(partitions);
+    image.brokers.keys().all(|id| *id == membership.node_id)
         && topic.partitions.iter().all(|partition| partition.replicas.contains(&membership.node_id))
+        && (membership.may_lack_records || may_be_left())
+}
+
+fn has_open_transaction(partitions: &PartitionManager) -> bool {
+    let online = partitions.online();
+    online.iter().flat_map(|partition| partition.producers()).any(|producer| producer.transaction_start.is_some())
 }
 
 /// Waits until the broker leads its partitions, and aborts the transactions. The broker must be unfenced. It must serve no clients yet, and

@@ -214,7 +214,8 @@ impl Broker {
         repeat(checkpoints, Maintenance::move_recovery_points);
         let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
         repeat(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk());
-        let recovering = broker.metadata.member().filter(|member| lost_transactions::may_exist(member));
+        let recovering =
+            broker.metadata.member().filter(|member| lost_transactions::may_exist(member, &broker.partitions));
         let leads_early = recovering.is_some();
         if let (Some(member), Some(cluster)) = (recovering, &broker.config.cluster) {
             // No other broker sends clients here. Those that connect wait until the listeners are served.

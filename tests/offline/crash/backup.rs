@@ -11,7 +11,7 @@ use kafka_protocol::messages::{GroupId, OffsetFetchRequest, TransactionalId};
 use tempfile::TempDir;
 
 use super::{entries_of, wait_until};
-use crate::support::batch::{Batch, Record};
+use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::{self, Broker};
 use crate::support::directory::{LATEST, offset, records};
 use crate::support::raw::Client;
@@ -216,6 +216,38 @@ fn the_only_broker_of_a_cluster_aborts_a_transaction_that_its_coordinator_has_lo
     let fetched = requests::the_partition(restored.client().call(&request, 12), 12, &topic);
     assert_eq!(fetched.last_stable_offset, fetched.high_watermark, "the transaction is still open");
     assert_eq!(requests::committed_values(&fetched), ["committed"]);
+}
+
+/// A start after a power failure can be stopped before it has aborted anything. The next one follows a clean stop.
+#[test]
+fn the_only_broker_of_a_cluster_aborts_an_unknown_transaction_also_after_a_clean_stop() {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = [
+        "controller.listener.names=CONTROLLER",
+        "transaction.state.log.num.partitions=1",
+        "transaction.partition.verification.enable=false",
+    ];
+    let mut command = broker::command(&directory.path().join("data"), &settings);
+    command.args(["--listen", "CONTROLLER://127.0.0.1:0"]);
+    let mut broker = Broker::start_by(directory, command).0;
+    let (mut client, name) = (broker.client(), TransactionalId(requests::text("pay")));
+    let topic = Topic::create(&mut client, 1, &[]);
+    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+    wait_until("it has a folder", || broker.data().join("__transaction_state-0").exists());
+    let batch = Batch::of(&["lost"]).by(requests::new_producer(&mut client), 0, 0).with_attributes(TRANSACTIONAL);
+    let mut produce = requests::produce_request(9, &topic, &[(0, batch.build())]);
+    produce.transactional_id = Some(name);
+    wait_until("the record is written", || {
+        client.call(&produce, 9).responses[0].partition_responses[0].error_code == 0
+    });
+    drop(client);
+    broker.stop();
+
+    broker.restart();
+    let request = requests::fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
+    let fetched = requests::the_partition(broker.client().call(&request, 12), 12, &topic);
+    assert_eq!((fetched.last_stable_offset, fetched.high_watermark), (2, 2), "the transaction is still open");
+    assert!(requests::committed_values(&fetched).is_empty());
 }
 
 #[test]
