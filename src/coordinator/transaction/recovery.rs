@@ -2,21 +2,24 @@
 //!
 //! A power failure may lose the record that adds a partition to a transaction, but not the records that the producer wrote to the
 //! partition. Such a transaction is aborted as a whole, and its producer is fenced. Otherwise the producer could commit the rest of it.
+//!
+//! It may also lose epochs that partitions have seen. The coordinator continues after these. Otherwise the partitions would refuse its
+//! markers, and take the batches of the next producer for duplicates.
 
 use super::markers::RETRY_PAUSE;
-use super::{TransactionCoordinator, TransactionError};
+use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, TransactionError, TransactionState};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::partition::ActiveProducer;
 use crate::record::{EndMarker, TransactionEnd};
-use crate::types::{ProducerId, TopicPartition, TransactionalId};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use crate::types::{ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tracing::warn;
 
 impl TransactionCoordinator {
-    /// Aborts transactions that are open in a partition which the coordinator's log does not know of.
+    /// Aborts transactions that are open in a partition which the coordinator's log does not know of, and fences lost epochs.
     pub(super) async fn abort_unknown_transactions(self: &Arc<Self>, mut groups: Vec<JoinHandle<()>>) {
         let Some(known) = self.by_producer() else { return };
         let mut unknown: BTreeMap<ProducerId, Vec<(TopicPartition, ActiveProducer)>> = BTreeMap::new();
@@ -24,14 +27,18 @@ impl TransactionCoordinator {
         for partition in self.runtime.partitions().online() {
             let topic_partition = partition.topic_partition();
             let is_unknown = |producer: &ActiveProducer| {
-                let of_producer = known.get(&producer.id);
-                producer.transaction_start.is_some()
-                    && of_producer.is_none_or(|(_, all)| !all.contains(topic_partition))
+                known.get(&producer.id).map_or(producer.transaction_start.is_some(), |(_, transaction)| {
+                    has_lost(transaction, topic_partition, producer)
+                })
             };
             for producer in partition.producers().into_iter().filter(is_unknown) {
                 let TopicPartition { topic, partition } = topic_partition;
                 let (producer_id, offset) = (producer.id, producer.transaction_start);
-                warn!(%topic, %partition, %producer_id, ?offset, "aborting an open transaction that its coordinator does not know");
+                if offset.is_some() {
+                    warn!(%topic, %partition, %producer_id, ?offset, "aborting an open transaction that its coordinator does not know");
+                } else {
+                    warn!(%topic, %partition, %producer_id, "fencing an epoch of a producer that its coordinator does not know");
+                }
                 unknown.entry(producer.id).or_default().push((topic_partition.clone(), producer));
             }
         }
@@ -45,18 +52,20 @@ impl TransactionCoordinator {
                 open.iter().for_each(|(partition, producer)| self.abort_in_partition(partition, producer));
                 continue;
             };
+            let epoch = open.iter().map(|(_, producer)| producer.epoch).max().unwrap_or(ProducerEpoch::NONE);
+            let seen = ProducerIdAndEpoch { id: producer_id, epoch };
             let partitions: Vec<TopicPartition> = open.into_iter().map(|(partition, _)| partition).collect();
-            if self.abort_with(id, &partitions).await.is_ok() {
+            if self.abort_with(id, seen, &partitions).await.is_ok() {
                 tokio::spawn(self.clone().complete_transaction(id.clone()));
             } else {
                 // A previous transaction is being completed.
-                tokio::spawn(self.clone().abort_later(id.clone(), partitions));
+                tokio::spawn(self.clone().abort_later(id.clone(), seen, partitions));
             }
         }
     }
 
-    /// The transactional ids and the partitions of their transactions by producer; `None` if a shard could not be loaded.
-    fn by_producer(&self) -> Option<HashMap<ProducerId, (TransactionalId, BTreeSet<TopicPartition>)>> {
+    /// The transactional ids and their states by producer; `None` if a shard could not be loaded.
+    fn by_producer(&self) -> Option<HashMap<ProducerId, (TransactionalId, Transaction)>> {
         let mut known = HashMap::new();
         for slot in self.runtime.slots().iter() {
             known.extend(slot.as_ref()?.read(|shard, _| shard.by_producer()).ok()?);
@@ -82,21 +91,47 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Adds partitions to a transaction, and aborts it.
-    async fn abort_with(&self, id: &TransactionalId, partitions: &[TopicPartition]) -> Result<(), TransactionError> {
+    /// Adds partitions to a transaction, and aborts it in a later epoch than they have `seen`.
+    async fn abort_with(
+        &self,
+        id: &TransactionalId,
+        seen: ProducerIdAndEpoch,
+        partitions: &[TopicPartition],
+    ) -> Result<(), TransactionError> {
         let protocol = self.protocol();
         self.update(id, |known, now| {
             let known = known.ok_or(TransactionError::InvalidProducerIdMapping)?;
-            let next = known.with_partitions(known.producer, partitions, known.protocol, now.time)?;
-            Ok((Some(next.as_ref().unwrap_or(known).fenced(protocol, now.time)), ()))
+            let mut next = known
+                .with_partitions(known.producer, partitions, known.protocol, now.time)?
+                .unwrap_or_else(|| known.clone());
+            if next.producer.id == seen.id {
+                next.producer.epoch = next.producer.epoch.max(seen.epoch);
+            }
+            Ok((Some(next.fenced(protocol, now.time)), ()))
         })
         .await
     }
 
-    async fn abort_later(self: Arc<Self>, id: TransactionalId, partitions: Vec<TopicPartition>) {
-        while let Err(TransactionError::Concurrent) = self.abort_with(&id, &partitions).await {
+    async fn abort_later(
+        self: Arc<Self>,
+        id: TransactionalId,
+        seen: ProducerIdAndEpoch,
+        partitions: Vec<TopicPartition>,
+    ) {
+        while let Err(TransactionError::Concurrent) = self.abort_with(&id, seen, &partitions).await {
             sleep(RETRY_PAUSE).await;
         }
         self.complete_transaction(id).await;
     }
+}
+
+/// Whether a partition has an open transaction or an epoch of a producer that the coordinator's state lacks.
+fn has_lost(known: &Transaction, partition: &TopicPartition, producer: &ActiveProducer) -> bool {
+    let epoch = known.producer.epoch;
+    if producer.transaction_start.is_some() {
+        return producer.epoch > epoch || !known.partitions.contains(partition);
+    }
+    // The next epoch may be the marker of this very transaction, whose producer can still repeat the commit for the other partitions.
+    let marker_epochs = i16::from(known.state == TransactionState::Ongoing);
+    producer.epoch.0 > epoch.0.saturating_add(marker_epochs)
 }

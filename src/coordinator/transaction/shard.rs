@@ -4,8 +4,8 @@ use super::schema::TransactionRecord;
 use super::state::{ProducerIdAndEpoch, Transaction, TransactionState};
 use crate::coordinator::shard::{JavaHash, Now, Shard};
 use crate::record::EndMarker;
-use crate::types::{Offset, ProducerId, TimestampMs, TopicPartition, TransactionalId};
-use std::collections::{BTreeSet, HashMap};
+use crate::types::{Offset, ProducerId, TimestampMs, TransactionalId};
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -112,10 +112,10 @@ impl Transactions {
         ending.map(|(id, _)| id.clone()).collect()
     }
 
-    /// The transactional ids and the partitions of their transactions by producer.
-    pub(super) fn by_producer(&self) -> Vec<(ProducerId, (TransactionalId, BTreeSet<TopicPartition>))> {
+    /// The transactional ids and their states by producer.
+    pub(super) fn by_producer(&self) -> Vec<(ProducerId, (TransactionalId, Transaction))> {
         let of = |(id, entry): (&TransactionalId, &Entry)| {
-            (entry.transaction.producer.id, (id.clone(), entry.transaction.partitions.clone()))
+            (entry.transaction.producer.id, (id.clone(), entry.transaction.clone()))
         };
         self.0.iter().map(of).collect()
     }

@@ -251,6 +251,38 @@ fn the_only_broker_of_a_cluster_aborts_an_unknown_transaction_also_after_a_clean
 }
 
 #[test]
+fn a_transaction_is_aborted_although_its_coordinator_has_lost_its_epoch() {
+    let settings = ["transaction.state.log.num.partitions=1"];
+    let (original, directory) = (Broker::start_ours(&settings), tempfile::tempdir().unwrap());
+    let back_up = |name: &str| {
+        let (mut backup, target) = (Command::new(env!("CARGO_BIN_EXE_klamm")), directory.path().join(name));
+        assert!(backup.arg("backup").arg(original.data()).arg(&target).output().unwrap().status.success());
+        target
+    };
+    let mut client = original.client();
+    let topic = Topic::create(&mut client, 1, &[]);
+    let name = TransactionalId(requests::text("pay"));
+    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+    wait_until("the producer is initialized", || client.call(&init(&name, 60_000), 4).error_code == 0);
+    let earlier = back_up("data");
+    assert_eq!(client.call(&init(&name, 60_000), 4).error_code, 0);
+    abort_commit_and_begin(&mut client, &topic);
+    let (later, folder) = (back_up("later"), format!("{}-0", topic.name.as_str()));
+    fs::remove_dir_all(earlier.join(&folder)).unwrap();
+    fs::rename(later.join(&folder), earlier.join(&folder)).unwrap();
+    drop(original);
+
+    let restored = Broker::start_in(directory, &settings);
+    let request = requests::fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
+    let fetch = || requests::the_partition(restored.client().call(&request, 12), 12, &topic);
+    wait_until("the transaction has ended", || {
+        let fetched = fetch();
+        fetched.error_code == 0 && fetched.last_stable_offset == fetched.high_watermark
+    });
+    assert_eq!(requests::committed_values(&fetch()), ["committed"]);
+}
+
+#[test]
 fn a_plain_copy_of_a_running_broker_is_recognized_and_served() {
     // Without the cleaner: it may remove a record whose successor was not copied.
     let settings = [SETTINGS[0], "log.cleaner.enable=false", SETTINGS[2], SETTINGS[3]];
