@@ -6,7 +6,8 @@
 
 use super::shard::{LogRecord, Now, Shard, Unavailable};
 use crate::partition::{
-    Acks, AppendError, Bound, LeaderBatch, Outcome, Partition, Read, ReadError, ReadOutcome, TransactionRole,
+    Acks, AppendError, Bound, LeaderBatch, MarkerError, Outcome, Partition, ProducerRefusal, Read, ReadError,
+    ReadOutcome, TransactionRole,
 };
 use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicPartition};
@@ -62,13 +63,17 @@ pub(super) fn append<R: LogRecord>(
     append_batches(partition, batches, now)
 }
 
-/// Appends the end marker of a transaction.
+/// Appends the end marker of a transaction. The inner error is final: the partition knows a newer producer or coordinator.
 pub(super) fn append_marker(
     partition: &Arc<Partition>,
     marker: &EndMarker,
     now: TimestampMs,
-) -> Result<(), Unavailable> {
-    append_batches(partition, vec![batch_of(&marker.build(now), TransactionRole::Marker(*marker))], now)
+) -> Result<Result<(), ProducerRefusal>, Unavailable> {
+    match partition.append_marker(marker, now) {
+        Ok(_) => Ok(Ok(())),
+        Err(MarkerError::Refused(refusal)) => Ok(Err(refusal)),
+        Err(MarkerError::Append(error)) => Err(report_failure(partition, &error)),
+    }
 }
 
 fn batch_of(bytes: &[u8], role: TransactionRole) -> LeaderBatch<'_> {
@@ -82,23 +87,27 @@ fn append_batches(
     now: TimestampMs,
 ) -> Result<(), Unavailable> {
     let appended = partition.append_as_leader(&mut batches, Acks::All, now);
-    let TopicPartition { topic, partition } = partition.topic_partition();
     let refused = batches.iter().find_map(|batch| match batch.outcome {
         Outcome::Refused(refusal) => Some(refusal),
         Outcome::Pending | Outcome::Appended { .. } | Outcome::Duplicate { .. } => None,
     });
     if let Some(refusal) = refused {
+        let TopicPartition { topic, partition } = partition.topic_partition();
         warn!(%topic, %partition, error = %refusal, "refused a producer's records for the coordinator");
         return Err(Unavailable::NotAvailable);
     }
-    appended.map_err(|error| {
-        warn!(%topic, %partition, %error, "could not append coordinator records");
-        match error {
-            AppendError::NotLeader | AppendError::Offline | AppendError::DiskFull(_) => Unavailable::NotCoordinator,
-            AppendError::NotEnoughReplicas { .. } => Unavailable::NotAvailable,
-            AppendError::LargerThanSegment { .. } => Unavailable::TooLarge,
-        }
-    })
+    appended.map_err(|error| report_failure(partition, &error))
+}
+
+/// Logs why an append failed, and returns what clients are told.
+fn report_failure(partition: &Partition, error: &AppendError) -> Unavailable {
+    let TopicPartition { topic, partition } = partition.topic_partition();
+    warn!(%topic, %partition, %error, "could not append coordinator records");
+    match error {
+        AppendError::NotLeader | AppendError::Offline | AppendError::DiskFull(_) => Unavailable::NotCoordinator,
+        AppendError::NotEnoughReplicas { .. } => Unavailable::NotAvailable,
+        AppendError::LargerThanSegment { .. } => Unavailable::TooLarge,
+    }
 }
 
 /// Why the log of a coordinator could not be loaded.

@@ -8,7 +8,7 @@ use super::runtime::Done;
 use super::schema::CommittedOffset;
 use super::transaction::ProducerIdAndEpoch;
 use super::{GroupCoordinator, GroupError, Unavailable};
-use crate::partition::{Partition, TransactionRole};
+use crate::partition::{Partition, ProducerRefusal, TransactionRole};
 use crate::record::EndMarker;
 use crate::types::{GroupId, Offset, PartitionIndex, TopicPartition};
 use std::sync::Arc;
@@ -65,7 +65,8 @@ impl GroupCoordinator {
         Ok(value)
     }
 
-    /// Ends a producer's transaction in a partition of `__consumer_offsets`. Returns the log end offset after the marker.
+    /// Ends a producer's transaction in a partition of `__consumer_offsets`. Returns the log end offset after the marker, or why the
+    /// partition refuses it for good.
     ///
     /// # Errors
     /// This broker does not lead the partition, or the append failed.
@@ -73,10 +74,10 @@ impl GroupCoordinator {
         &self,
         partition: PartitionIndex,
         marker: &EndMarker,
-    ) -> Result<(Arc<Partition>, Offset), Unavailable> {
+    ) -> Result<Result<(Arc<Partition>, Offset), ProducerRefusal>, Unavailable> {
         let slot = self.runtime.slot_at(partition)?;
         let Done { value, end } = self.runtime.run(&slot, None, |shard, log, _| log.end_transaction(shard, marker))?;
-        value.map(|()| (slot.partition.clone(), end))
+        Ok(value?.map(|()| (slot.partition.clone(), end)))
     }
 
     /// The committed offset of each partition.

@@ -16,7 +16,7 @@ use super::journal::{self, Writer};
 use super::reminders::Reminders;
 use super::result::CoordinatorResult;
 use super::shard::{JavaHash, Now, Shard, Unavailable};
-use crate::partition::{Acks, Partition, PartitionManager, Unacknowledged};
+use crate::partition::{Acks, Partition, PartitionManager, ProducerRefusal, Unacknowledged};
 use crate::record::EndMarker;
 use crate::runtime::{Clock, DiskMutex};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
@@ -73,14 +73,20 @@ impl ShardLog<'_> {
         Ok(())
     }
 
-    /// Appends the end marker of a transaction, and applies it.
+    /// Appends the end marker of a transaction, and applies it, unless the partition refuses it.
     ///
     /// # Errors
     /// The append failed, and the shard has not changed.
-    pub(super) fn end_transaction<S: Shard>(&self, shard: &mut S, marker: &EndMarker) -> Result<(), Unavailable> {
-        journal::append_marker(self.partition, marker, self.now.time)?;
-        shard.end_transaction(marker, self.now);
-        Ok(())
+    pub(super) fn end_transaction<S: Shard>(
+        &self,
+        shard: &mut S,
+        marker: &EndMarker,
+    ) -> Result<Result<(), ProducerRefusal>, Unavailable> {
+        let appended = journal::append_marker(self.partition, marker, self.now.time)?;
+        if appended.is_ok() {
+            shard.end_transaction(marker, self.now);
+        }
+        Ok(appended)
     }
 }
 

@@ -65,7 +65,10 @@ pub(super) async fn handle(
 
 async fn write(services: &Services, topic: &str, index: PartitionIndex, marker: &EndMarker) -> Result<(), ErrorCode> {
     let (partition, end) = match topic {
-        OFFSETS_TOPIC => services.groups.end_transaction(index, marker).map_err(unavailable)?,
+        OFFSETS_TOPIC => {
+            let appended = services.groups.end_transaction(index, marker).map_err(unavailable)?;
+            appended.map_err(|refusal| producer_refusal(&refusal))?
+        }
         _ => {
             let partition = services.partitions.find(topic, index).map_err(lookup_error)?;
             let end = partition.append_marker(marker, services.clock.now()).map_err(|error| match error {

@@ -96,7 +96,7 @@ impl TransactionCoordinator {
             return self
                 .groups
                 .end_transaction(to.partition, marker)
-                .map(Some)
+                .map(Result::ok)
                 .map_err(|error| format!("{to}: {error}"));
         }
         match self.runtime.partitions().find(to.topic.as_str(), to.partition) {

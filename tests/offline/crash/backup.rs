@@ -7,7 +7,10 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{GroupId, OffsetFetchRequest, TransactionalId};
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::{
+    FindCoordinatorRequest, GroupId, OffsetFetchRequest, ProducerId, TopicName, TransactionalId, WriteTxnMarkersRequest,
+};
 use tempfile::TempDir;
 
 use super::{entries_of, wait_until};
@@ -280,6 +283,28 @@ fn a_transaction_is_aborted_although_its_coordinator_has_lost_its_epoch() {
         fetched.error_code == 0 && fetched.last_stable_offset == fetched.high_watermark
     });
     assert_eq!(requests::committed_values(&fetch()), ["committed"]);
+}
+
+/// A restored coordinator sends such markers, and repeats them until it gets a final answer.
+#[test]
+fn the_offsets_topic_refuses_a_marker_of_an_earlier_epoch_for_good() {
+    let broker = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
+    let mut client = broker.client();
+    let find = FindCoordinatorRequest::default().with_key(requests::text("group"));
+    wait_until("the coordinator is available", || client.call(&find, 3).error_code == 0);
+    let mut abort = |epoch: i16| {
+        let topic = WritableTxnMarkerTopic::default()
+            .with_name(TopicName(requests::text("__consumer_offsets")))
+            .with_partition_indexes(vec![0]);
+        let marker = WritableTxnMarker::default()
+            .with_producer_id(ProducerId(7))
+            .with_producer_epoch(epoch)
+            .with_topics(vec![topic]);
+        let response = client.call(&WriteTxnMarkersRequest::default().with_markers(vec![marker]), 1);
+        response.markers[0].topics[0].partitions[0].error_code
+    };
+    wait_until("the later marker is written", || abort(2) == 0);
+    assert_eq!(abort(1), ResponseError::InvalidProducerEpoch.code());
 }
 
 #[test]
