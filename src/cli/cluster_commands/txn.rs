@@ -126,7 +126,7 @@ async fn hanging(
                 let idle_ms = position::now() - open.last_timestamp_ms;
                 let is_old = u128::try_from(idle_ms).is_ok_and(|idle| idle >= older.as_millis());
                 if is_old
-                    && !coordinated.iter().any(|known| known.covers(open.producer_id, &key))
+                    && !coordinated.iter().any(|known| known.covers(open.producer_id, open.producer_epoch, &key))
                     && admin.is_hanging(partition.leader_id.0, &key, &open).await?
                 {
                     table.row([
@@ -182,7 +182,9 @@ async fn abort(
     let open =
         open.ok_or_else(|| usage(format!("producer {producer_id} has no open transaction in {topic}-{index}")))?;
     let coordinated = admin.coordinated_transactions().await;
-    if let Some(known) = coordinated.found.iter().find(|known| known.covers(producer_id, &partition)) {
+    if let Some(known) =
+        coordinated.found.iter().find(|known| known.covers(producer_id, open.producer_epoch, &partition))
+    {
         return Err(usage(format!(
             "the transaction of producer {producer_id} is not hanging: its coordinator will end it, and a commit would lack the \
              aborted records. To end it in all partitions, restart the producer with the transactional ID {}, or abort it in the console",

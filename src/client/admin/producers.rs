@@ -49,7 +49,7 @@ impl Admin {
     /// one that begins or ends between the requests would look hanging.
     pub async fn is_hanging(&self, leader: i32, partition: &Partition, open: &OpenTransaction) -> Result<bool, Error> {
         let coordinated = self.coordinated_transactions().await.found;
-        if coordinated.iter().any(|known| known.covers(open.producer_id, partition)) {
+        if coordinated.iter().any(|known| known.covers(open.producer_id, open.producer_epoch, partition)) {
             return Ok(false);
         }
         Ok(open.is_among(&self.open_transactions(leader, partition).await?))

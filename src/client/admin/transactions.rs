@@ -38,9 +38,12 @@ impl Transaction {
         self.state == ONGOING
     }
 
-    /// Whether this is the producer's transaction, and its coordinator has yet to end it in the partition.
-    pub fn covers(&self, producer_id: i64, partition: &Partition) -> bool {
-        self.producer_id.0 == producer_id && self.partitions.iter().any(|own| partition_key(own) == *partition)
+    /// Whether this is the producer's transaction, and its coordinator has yet to end it in the partition. After a restore, the partition
+    /// can have a later epoch of the producer, and then refuses the coordinator's marker. So the partition must be asked first.
+    pub fn covers(&self, producer_id: i64, producer_epoch: i32, partition: &Partition) -> bool {
+        self.producer_id.0 == producer_id
+            && i32::from(self.producer_epoch.0) >= producer_epoch
+            && self.partitions.iter().any(|own| partition_key(own) == *partition)
     }
 
     /// How long the transaction has been open; `None` if none is open.
@@ -155,8 +158,16 @@ mod tests {
     fn a_transaction_covers_only_its_own_partitions() {
         let found = TransactionState::default().with_producer_id(messages::ProducerId(7));
         let open = Transaction { partitions: topic_partitions("t", &[1]), ..transaction(&found).unwrap() };
-        let covers = |producer_id, index| open.covers(producer_id, &("t".to_owned(), index));
+        let covers = |producer_id, index| open.covers(producer_id, 0, &("t".to_owned(), index));
         assert_eq!([covers(7, 1), covers(7, 0), covers(8, 1)], [true, false, false]);
+    }
+
+    #[test]
+    fn a_transaction_covers_no_later_epoch() {
+        let found = TransactionState::default().with_producer_id(messages::ProducerId(7)).with_producer_epoch(3);
+        let open = Transaction { partitions: topic_partitions("t", &[1]), ..transaction(&found).unwrap() };
+        let covered = [2, 3, 4].map(|epoch| open.covers(7, epoch, &("t".to_owned(), 1)));
+        assert_eq!(covered, [true, true, false]);
     }
 
     #[test]
