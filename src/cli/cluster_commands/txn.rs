@@ -3,6 +3,7 @@
 use super::offline::{Offline, await_transaction_coordinators, missing_transactions};
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, position, usage, with_cluster};
+use crate::client::admin::Suspects;
 use crate::client::{Cluster, Error, check};
 use crate::types::{TimestampMs, parse_duration};
 use clap::Subcommand;
@@ -111,7 +112,7 @@ async fn hanging(
     let missing = missing_transactions(cluster).await?;
     let coordinated = admin.coordinated_transactions().await.complete()?;
     let mut skipped = Vec::new();
-    let mut table = Table::new(&["topic", "partition", "producer id", "epoch", "first offset", "idle seconds"]);
+    let mut suspects = Vec::new();
     for found in cluster.metadata(topic.map(|topic| vec![topic])).await?.topics {
         let name = found.name.map(|name| name.to_string()).unwrap_or_default();
         check(found.error_code, None, format!("topic {name}"))?;
@@ -122,23 +123,30 @@ async fn hanging(
                 skipped.push(key);
                 continue;
             }
-            for open in admin.open_transactions(partition.leader_id.0, &key).await? {
-                let idle_ms = position::now() - open.last_timestamp_ms;
+            let leader = partition.leader_id.0;
+            let mut open = admin.open_transactions(leader, &key).await?;
+            open.retain(|one| {
+                let idle_ms = position::now() - one.last_timestamp_ms;
                 let is_old = u128::try_from(idle_ms).is_ok_and(|idle| idle >= older.as_millis());
-                if is_old
-                    && !coordinated.iter().any(|known| known.covers(open.producer_id, open.producer_epoch, &key))
-                    && admin.is_hanging(partition.leader_id.0, &key, &open).await?
-                {
-                    table.row([
-                        name.clone().into(),
-                        index.into(),
-                        open.producer_id.into(),
-                        open.producer_epoch.into(),
-                        open.first_offset.into(),
-                        (idle_ms / 1000).into(),
-                    ]);
-                }
+                is_old && !coordinated.iter().any(|known| known.covers(one.producer_id, one.producer_epoch, &key))
+            });
+            if !open.is_empty() {
+                suspects.push(Suspects { leader, partition: key, open });
             }
+        }
+    }
+    admin.retain_hanging(&mut suspects).await?;
+    let mut table = Table::new(&["topic", "partition", "producer id", "epoch", "first offset", "idle seconds"]);
+    for Suspects { partition: (name, index), open, .. } in suspects {
+        for one in open {
+            table.row([
+                name.clone().into(),
+                index.into(),
+                one.producer_id.into(),
+                one.producer_epoch.into(),
+                one.first_offset.into(),
+                ((position::now() - one.last_timestamp_ms) / 1000).into(),
+            ]);
         }
     }
     output.print(&table)?;

@@ -20,6 +20,7 @@ pub use committed::{Commits, Committer};
 pub use groups::{Group, Member};
 pub use lag::{GroupLag, ONLY_MARKERS, PartitionLag};
 pub use offsets::{OffsetSpec, Position};
+pub use producers::Suspects;
 pub use records::BatchRead;
 pub use share_groups::ShareStatuses;
 pub use transactions::{OPEN_STATES, Transaction};

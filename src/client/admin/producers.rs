@@ -7,6 +7,7 @@ use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, Wri
 use kafka_protocol::messages::{DescribeProducersRequest, ProducerId, WriteTxnMarkersRequest};
 
 /// A transaction that is open in a partition.
+#[derive(Clone, Copy)]
 pub struct OpenTransaction {
     pub producer_id: i64,
     pub producer_epoch: i32,
@@ -21,6 +22,13 @@ impl OpenTransaction {
     fn is_among(&self, all: &[OpenTransaction]) -> bool {
         all.iter().any(|other| other.producer_id == self.producer_id && other.first_offset == self.first_offset)
     }
+}
+
+/// Transactions that were open in a partition, and may be hanging.
+pub struct Suspects {
+    pub leader: i32,
+    pub partition: Partition,
+    pub open: Vec<OpenTransaction>,
 }
 
 impl Admin {
@@ -45,14 +53,30 @@ impl Admin {
         Ok(all)
     }
 
-    /// Whether a transaction that was open is unknown to the coordinators that respond, and is still open afterwards. In another order,
-    /// one that begins or ends between the requests would look hanging.
-    pub async fn is_hanging(&self, leader: i32, partition: &Partition, open: &OpenTransaction) -> Result<bool, Error> {
-        let coordinated = self.coordinated_transactions().await.found;
-        if coordinated.iter().any(|known| known.covers(open.producer_id, open.producer_epoch, partition)) {
-            return Ok(false);
+    /// Keeps the transactions that are unknown to the coordinators that respond, and are still open afterwards. In another order,
+    /// one that begins or ends between the requests would look hanging. Asks each coordinator and each partition at most once.
+    pub async fn retain_hanging(&self, all: &mut [Suspects]) -> Result<(), Error> {
+        if all.is_empty() {
+            return Ok(());
         }
-        Ok(open.is_among(&self.open_transactions(leader, partition).await?))
+        let coordinated = self.coordinated_transactions().await.found;
+        for Suspects { leader, partition, open } in all {
+            open.retain(|one| {
+                !coordinated.iter().any(|known| known.covers(one.producer_id, one.producer_epoch, partition))
+            });
+            if !open.is_empty() {
+                let still_open = self.open_transactions(*leader, partition).await?;
+                open.retain(|one| one.is_among(&still_open));
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`retain_hanging`](Admin::retain_hanging), for one transaction.
+    pub async fn is_hanging(&self, leader: i32, partition: &Partition, open: &OpenTransaction) -> Result<bool, Error> {
+        let mut suspects = [Suspects { leader, partition: partition.clone(), open: vec![*open] }];
+        self.retain_hanging(&mut suspects).await?;
+        Ok(!suspects[0].open.is_empty())
     }
 
     /// Aborts a transaction in one partition, without its coordinator.

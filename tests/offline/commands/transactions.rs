@@ -2,6 +2,7 @@
 
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
+use crate::support::console::Console;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_request, text};
 use crate::support::shell::Shell;
@@ -23,6 +24,27 @@ fn a_hanging_transaction_is_found_and_aborted() {
     assert_eq!(shell.json("klamm txn hanging --older 0s")[0]["producer_id"], 7);
     shell.output(&format!("klamm txn abort {} 0 --producer-id 7 -y", topic.name.as_str()));
     assert_eq!(shell.json("klamm txn hanging --older 0s"), json!([]));
+}
+
+#[test]
+fn the_coordinators_are_not_asked_for_each_hanging_transaction() {
+    const PRODUCERS: i64 = 20;
+    let broker = Broker::start_ours(&["transaction.partition.verification.enable=false"]);
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    for producer in 0..PRODUCERS {
+        let batch = Batch::of(&["hanging"]).by(producer, 0, 0).with_attributes(TRANSACTIONAL);
+        let mut request = produce_request(9, &topic, &[(0, batch.build())]);
+        request.transactional_id = Some(TransactionalId(text("pay")));
+        assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+    }
+    let listed = Shell::new(broker.address()).json("klamm txn hanging --older 0s");
+    assert_eq!(listed.as_array().unwrap().len(), PRODUCERS as usize);
+    let (_, metrics) = Console::of(&broker).get("/metrics");
+    let prefix = r#"kafka_network_requestmetrics_requests_total{request="ListTransactions","#;
+    let lines = metrics.lines().filter(|line| line.starts_with(prefix));
+    let count: i64 = lines.map(|line| line.rsplit(' ').next().unwrap().parse::<i64>().unwrap()).sum();
+    assert!((1..PRODUCERS).contains(&count), "{count}");
 }
 
 #[test]
