@@ -126,8 +126,7 @@ async fn hanging(
             let leader = partition.leader_id.0;
             let mut open = admin.open_transactions(leader, &key).await?;
             open.retain(|one| {
-                let idle_ms = position::now() - one.last_timestamp_ms;
-                let is_old = u128::try_from(idle_ms).is_ok_and(|idle| idle >= older.as_millis());
+                let is_old = u128::try_from(one.idle_ms(position::now())).is_ok_and(|idle| idle >= older.as_millis());
                 is_old && !coordinated.iter().any(|known| known.covers(one.producer_id, one.producer_epoch, &key))
             });
             if !open.is_empty() {
@@ -145,7 +144,7 @@ async fn hanging(
                 one.producer_id.into(),
                 one.producer_epoch.into(),
                 one.first_offset.into(),
-                ((position::now() - one.last_timestamp_ms) / 1000).into(),
+                (one.idle_ms(position::now()) / 1000).into(),
             ]);
         }
     }

@@ -18,6 +18,11 @@ pub struct OpenTransaction {
 }
 
 impl OpenTransaction {
+    /// The time since the last record; 0 if the producer's clock is ahead.
+    pub fn idle_ms(&self, now_ms: i64) -> i64 {
+        now_ms.saturating_sub(self.last_timestamp_ms).max(0)
+    }
+
     /// Whether this transaction is one of these. A producer can use one epoch for many transactions.
     fn is_among(&self, all: &[OpenTransaction]) -> bool {
         all.iter().any(|other| other.producer_id == self.producer_id && other.first_offset == self.first_offset)
@@ -100,6 +105,18 @@ impl Admin {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_record_from_the_future_counts_as_new() {
+        let open = OpenTransaction {
+            producer_id: 7,
+            producer_epoch: 0,
+            first_offset: 0,
+            last_timestamp_ms: 50,
+            coordinator_epoch: 0,
+        };
+        assert_eq!([open.idle_ms(80), open.idle_ms(20)], [30, 0]);
+    }
 
     #[test]
     fn the_next_transaction_of_a_producer_is_another_one() {
