@@ -308,12 +308,16 @@ async fn delete(
             .filter(|p| p.leader_id.0 >= 0)
             .map(|p| (name.to_owned(), p.partition_index))
             .collect();
+        let unknown = match topic.partitions.len() - partitions.len() {
+            0 => String::new(),
+            count => format!(", and an unknown number in {} without a leader", counted(count, "partition")),
+        };
         let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
         // The records after an open transaction are deleted, too.
         let ends = partitions.into_iter().map(|partition| (partition, OffsetSpec::End));
         let ends = BTreeMap::from_iter(cluster.offsets(ends, Isolation::ReadUncommitted).await?);
         let records = plural(offsets_between(&starts, &ends), "record");
-        preview += &format!("  {name}: {}, up to {records}\n", plural(topic.partitions.len(), "partition"));
+        preview += &format!("  {name}: {}, up to {records}{unknown}\n", plural(topic.partitions.len(), "partition"));
     }
     if !confirmation.confirm(&preview, "Delete these topics?")? {
         return Ok(());

@@ -63,6 +63,7 @@ fn commands_name_partitions_without_a_leader_and_use_the_others() {
             ("klamm consume t -e -p 0", 0, "up\n", ""),
             ("klamm topic copy t copy", 1, "", "with --only 1"),
             ("klamm topic copy first t", 1, "", "nothing is copied"),
+            ("klamm topic delete t --dry-run 2>&1", 0, "an unknown number in 1 partition", ""),
             ("klamm bench consume t", 1, "RECORDS", missing),
             ("klamm bench produce w --time 10ms --rate 100 --batch 1", 1, "RECORDS", "no leader for w-1"),
             ("echo x | klamm produce w; echo x | klamm produce w -p 0", 0, "", ""),
