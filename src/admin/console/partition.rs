@@ -91,6 +91,20 @@ impl AnyPartition {
         }
     }
 
+    /// Like [`Self::reaching`], but fails if the record may exist although it cannot be read. That is so without a leader, and while a
+    /// new leader waits for its replicas.
+    pub(super) fn try_reaching(self, visit: &Visit, offset: Offset) -> Result<AnyPartition, Problem> {
+        let reached = self.reaching(visit, offset);
+        if let Location::Local(partition) = &reached.location
+            && partition.latest(Bound::HighWatermark, None).is_err()
+            && offset >= reached.offsets().end
+        {
+            let sentence = format!("The end of {} is not known yet. See Overview for what to do.", reached.name);
+            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+        }
+        Ok(reached)
+    }
+
     pub(super) fn index(&self) -> i32 {
         self.name.partition.0
     }

@@ -112,6 +112,29 @@ fn groups_and_transactions_without_a_coordinator_are_not_taken_for_absent() {
 }
 
 #[test]
+fn records_that_a_new_leader_hides_are_not_taken_for_absent() {
+    let cluster = new_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let mut one = cluster.node(1).start();
+    let shell = Shell::new(one.address());
+    shell.output("klamm topic create d -p 1; klamm group seek g -t d --to end -y");
+    let mut two = cluster.node(2).start();
+    let request = create_request_on(&topic_name("t"), &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
+    shell.output(&(dead_letter("d", "", 0) + "klamm group seek g -t t --to start -y"));
+    two.stop();
+    // As after a crash, the next leader starts with a high watermark before this record.
+    shell.output("echo hidden | klamm produce t -X acks=1");
+    one.stop();
+    let (one, console) = start_with_console(cluster.node(1).in_directory(one.into_directory()));
+    let shell = Shell::new(one.address());
+
+    wait_until("the redrive stops", || shell.run("klamm redrive d -y").errors.contains("t-0: OFFSET_NOT_AVAILABLE"));
+    let (_, preview) = console.get("/topics/d/redrive");
+    assert!(preview.contains("is not known yet"), "{preview}");
+}
+
+#[test]
 fn a_commit_beyond_the_end_of_a_partition_causes_a_warning() {
     let broker = Broker::start_ours(&[]);
     let mut client = broker.client();

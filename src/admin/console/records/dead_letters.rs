@@ -209,6 +209,7 @@ impl<'a> Selection<'a> {
         }
         self.visit.authorize(Operation::Read, Resource::Topic(&origin.topic))?;
         let found = find_partition(self.visit, &origin.topic, origin.partition).and_then(|partition| {
+            let partition = partition.try_reaching(self.visit, Offset(origin.offset))?;
             with_record(&partition, Offset(origin.offset), |batch, record| {
                 let is_origin = batch.base_offset.0 + i64::from(record.offset_delta) == origin.offset;
                 (is_origin && redrive::can_be_origin(record.timestamp(batch).0, letter, time.0))

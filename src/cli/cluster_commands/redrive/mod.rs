@@ -25,6 +25,7 @@ use crate::redrive::{self, GROUP, Header, Origin, Progress, TOO_MANY_MISSING};
 use crate::wire::ErrorCode;
 use clap::Args;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::process::ExitCode;
 use targets::Targets;
 
@@ -104,6 +105,8 @@ struct Redrive<'a> {
     origins: Option<Chunk>,
     /// The leaders of the origins that were looked up. They may have moved since.
     origin_leaders: LeaderIds,
+    /// The offsets of the origins in which a record was not found.
+    origin_offsets: BTreeMap<Partition, Range<i64>>,
     /// The number of dead letters that cannot be sent.
     skipped: usize,
     /// The first of them, with their reasons.
@@ -175,6 +178,7 @@ impl<'a> Redrive<'a> {
             limits: BTreeMap::new(),
             origins: None,
             origin_leaders: LeaderIds::new(),
+            origin_offsets: BTreeMap::new(),
             skipped: 0,
             skip_reasons: Vec::new(),
             targets: Targets::default(),

@@ -1,11 +1,13 @@
 //! Reads the dead letters of a redrive, and ends each partition at the first one that must wait for a leader or a transaction.
 
 use super::select::GONE;
-use super::transactions::{Candidate, Uncommitted};
+use super::transactions::{Candidate, Uncommitted, offsets_of};
 use super::{Letter, Redrive};
 use crate::cli::cluster_commands::{Failure, report_wait};
-use crate::client::{Chunk, Cluster, Isolation, Partition, Reader};
+use crate::client::admin::Admin;
+use crate::client::{Chunk, Cluster, Error, Isolation, Partition, Reader};
 use crate::redrive::ABORTED;
+use crate::wire::ErrorCode;
 
 impl Redrive<'_> {
     /// Calls `handle` with the selected dead letters of each response, their partition, and the offset up to which it was read.
@@ -36,7 +38,8 @@ impl Redrive<'_> {
             // Reading stops at each dead letter whose origin must be fetched first.
             while let Some((offset, origin)) = self.select(&chunk, from..end, &mut letters)? {
                 let partition = (origin.topic, origin.partition);
-                match cluster.admin().fetch_at(&partition, origin.offset, Isolation::ReadUncommitted).await {
+                let fetched = self.fetch_origin(&cluster.admin(), &partition, origin.offset).await;
+                match fetched {
                     Err(error) if error.is_no_leader() => {
                         blocked = Some((offset, partition));
                         break;
@@ -70,6 +73,32 @@ impl Redrive<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The records from an offset on; `None` if they are gone. An empty response does not prove that, because a new leader hides
+    /// committed records until enough replicas follow it. It refuses to name its end in that time, and this function fails.
+    async fn fetch_origin(
+        &mut self,
+        admin: &Admin,
+        partition: &Partition,
+        offset: i64,
+    ) -> Result<Option<Chunk>, Error> {
+        if self.origin_offsets.get(partition).is_some_and(|known| !known.contains(&offset)) {
+            return Ok(None);
+        }
+        let found = admin.fetch_at(partition, offset, Isolation::ReadUncommitted).await?;
+        if found.is_some() {
+            return Ok(found);
+        }
+        let offsets = match offsets_of(admin, partition).await {
+            Err(error) if error.error_code() == Some(ErrorCode::UnknownTopicOrPartition) => 0..0,
+            // The topic has no such partition.
+            Err(Error::Usage(_)) => 0..0,
+            known => known?,
+        };
+        let is_readable_now = offsets.contains(&offset);
+        self.origin_offsets.insert(partition.clone(), offsets);
+        if is_readable_now { admin.fetch_at(partition, offset, Isolation::ReadUncommitted).await } else { Ok(None) }
     }
 
     /// Skips the dead letters of aborted records. Returns the offset of the first one that must wait for a transaction, and ends there.

@@ -132,7 +132,7 @@ impl Uncommitted {
 }
 
 /// The offsets of one partition, or the reason why they are unknown.
-async fn offsets_of(admin: &Admin, partition: &Partition) -> Result<Range<i64>, Error> {
+pub(super) async fn offsets_of(admin: &Admin, partition: &Partition) -> Result<Range<i64>, Error> {
     let starts = admin.offsets([(partition.clone(), OffsetSpec::Start)], Isolation::ReadUncommitted).await?;
     let ends = admin.offsets([(partition.clone(), OffsetSpec::End)], Isolation::ReadUncommitted).await?;
     Ok(starts.get(partition).copied().unwrap_or(0)..ends.get(partition).copied().unwrap_or(i64::MAX))
