@@ -7,7 +7,7 @@
 use crate::client::admin::{GroupLag, ONLY_MARKERS, PartitionLag};
 use crate::config::TimestampType;
 use crate::coordinator::{GroupCoordinator, ListedGroup};
-use crate::partition::{HostedTopics, Partition, Read, ReadOutcome, Replica, Slice};
+use crate::partition::{Bound, HostedTopics, Partition, Read, ReadError, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{GroupId, Offset, TimestampMs, TopicPartition};
 use crate::wire::assigned_partitions;
@@ -85,9 +85,15 @@ fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<P
     lags
 }
 
-/// Adds the start and the end of a replica on this broker.
+/// Adds the start and the end of a replica on this broker, unless its high watermark may be far behind the committed records.
 pub(super) fn add_offsets(lag: &mut PartitionLag, replica: &Partition) {
     let positions = replica.positions();
+    if positions.high_watermark.offset < positions.log_end.offset
+        && (replica.leadership().leader.is_none()
+            || matches!(replica.latest(Bound::HighWatermark, None), Err(ReadError::HighWatermarkUnknown)))
+    {
+        return;
+    }
     lag.start = Some(positions.log_start);
     lag.end = Some(positions.high_watermark.offset);
 }

@@ -132,6 +132,8 @@ fn records_that_a_new_leader_hides_are_not_taken_for_absent() {
     wait_until("the redrive stops", || shell.run("klamm redrive d -y").errors.contains("t-0: OFFSET_NOT_AVAILABLE"));
     let (_, preview) = console.get("/topics/d/redrive");
     assert!(preview.contains("is not known yet"), "{preview}");
+    let unknown = r#"klamm_consumergroup_unknown_partitions{consumergroup="g"} 1"#;
+    wait_until("the lag is unknown", || console.get("/metrics").1.contains(unknown));
 }
 
 #[test]
