@@ -2,7 +2,7 @@
 
 use std::ffi::CStr;
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::thread::JoinHandle;
@@ -11,6 +11,7 @@ pub struct Terminal {
     path: String,
     /// Reading ends when no process has the device open.
     device: File,
+    keyboard: File,
     reading: JoinHandle<Vec<u8>>,
 }
 
@@ -27,18 +28,23 @@ impl Terminal {
         assert!(is_named, "the terminal has a name");
         let path = CStr::from_bytes_until_nul(&name).expect("the name ends").to_string_lossy().into_owned();
         let device = options.open(&path).expect("the terminal can be opened");
+        let keyboard = master.try_clone().expect("the descriptor can be duplicated");
         let reading = std::thread::spawn(move || {
             let mut shown = Vec::new();
             // The end of a terminal is an error, EIO.
             let _ = master.read_to_end(&mut shown);
             shown
         });
-        Terminal { path, device, reading }
+        Terminal { path, device, keyboard, reading }
     }
 
     /// The device, for a program to open.
     pub fn path(&self) -> &str {
         &self.path
+    }
+
+    pub fn type_line(&mut self, line: &str) {
+        writeln!(self.keyboard, "{line}").expect("the terminal takes input");
     }
 
     /// Waits until all programs have closed the terminal, and returns what they wrote.

@@ -6,6 +6,7 @@ use crate::support::console::{record, start};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
 use crate::support::shell::Shell;
+use crate::support::terminal::Terminal;
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use serde_json::json;
@@ -194,6 +195,29 @@ fn a_redrive_skips_aborted_records_and_waits_for_open_transactions() {
     shell.output("klamm redrive dlq --to retry -y");
     shell.output("klamm redrive dlq --to retry --again --where value=aborted -X isolation.level=read_uncommitted -y");
     assert_eq!(sent(), "other committed plain open committed aborted aborted ");
+}
+
+#[test]
+fn a_redrive_skips_an_aborted_record_whose_origin_is_gone_after_the_preview() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    abort_commit_and_begin(&mut client, &topic);
+    let name = &*topic.name;
+    shell.output("klamm topic create dlq retry -p 1");
+    for (value, offset) in [("aborted", 0), ("committed", 2)] {
+        let origin =
+            format!("-H __dlq.errors.topic={name} -H __dlq.errors.partition=0 -H __dlq.errors.offset={offset}");
+        shell.output(&format!("echo {value} | klamm produce dlq {origin}"));
+    }
+    let mut terminal = Terminal::open();
+    let redrive = shell.start(&format!("klamm redrive dlq --to retry < {} 2>&1; echo ended", terminal.path()));
+    while !redrive.next_line().starts_with("This sends 1 dead letter") {}
+    shell.output(&format!("klamm topic delete {name} -y"));
+    terminal.type_line("y");
+    while !redrive.next_line().ends_with("ended") {}
+    assert_eq!(shell.output("klamm consume retry -e -f '%s '"), "committed ");
 }
 
 #[test]

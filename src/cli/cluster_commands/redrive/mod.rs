@@ -111,6 +111,8 @@ struct Redrive<'a> {
     skipped: usize,
     /// The first of them, with their reasons.
     skip_reasons: Vec<String>,
+    /// The offsets of the dead letters whose records were found to be aborted.
+    aborted: BTreeMap<Partition, BTreeSet<i64>>,
     targets: Targets,
     /// For each partition, the topics that no longer exist. Their dead letters are left for a later run.
     missing: BTreeMap<Partition, BTreeSet<String>>,
@@ -181,6 +183,7 @@ impl<'a> Redrive<'a> {
             origin_offsets: BTreeMap::new(),
             skipped: 0,
             skip_reasons: Vec::new(),
+            aborted: BTreeMap::new(),
             targets: Targets::default(),
             missing: BTreeMap::new(),
             is_incomplete: !offline.is_empty(),

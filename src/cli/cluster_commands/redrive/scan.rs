@@ -115,7 +115,10 @@ impl Redrive<'_> {
             Uncommitted::among(cluster, &mut self.origin_leaders, candidates.collect()).await?;
         let end = pending.first().copied();
         let is_before_end = |offset: i64| end.is_none_or(|end| offset < end);
-        letters.retain(|letter| is_before_end(letter.offset) && !aborted.contains(&letter.offset));
+        // An origin that the preview has read may be offline or deleted during the run.
+        let all_aborted = self.aborted.entry(chunk.partition.clone()).or_default();
+        all_aborted.extend(&aborted);
+        letters.retain(|letter| is_before_end(letter.offset) && !all_aborted.contains(&letter.offset));
         aborted
             .into_iter()
             .filter(|offset| is_before_end(*offset))
