@@ -73,6 +73,14 @@ impl PartitionLag {
         Some(self.position()?..self.end?).filter(|unread| !unread.is_empty())
     }
 
+    /// Like [`unread`](PartitionLag::unread), but with room for all unfinished records of a share group. After the log has lost its end,
+    /// the group's start offset can be above them until the next fetch.
+    fn pending(&self) -> Option<Range<Offset>> {
+        let end = self.end?;
+        let first = self.position()?.min(Offset(end.0.saturating_sub(self.unfinished.unwrap_or(0))));
+        Some(first..end).filter(|pending| !pending.is_empty())
+    }
+
     /// The lag in records: the offsets from the position to the end, without those that a share group has finished.
     pub fn records(&self) -> Option<i64> {
         self.unfinished.or_else(|| Some(self.end?.0.saturating_sub(self.position()?.0).max(0)))
@@ -250,7 +258,7 @@ impl Admin {
     /// Adds the timestamps of the first unread records. It needs the permission to read the topics.
     pub async fn add_times(&self, group: &mut GroupLag) -> Result<(), Error> {
         let unread = group.partitions.iter().filter_map(|lag| {
-            let unread = lag.unread()?;
+            let unread = lag.pending()?;
             Some((partition_key(&lag.partition), unread.start.0..unread.end.0))
         });
         let unread: BTreeMap<Partition, Range<i64>> = unread.collect();
@@ -265,5 +273,22 @@ impl Admin {
             };
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_unfinished_records_of_a_share_group_can_be_below_its_start() {
+        let pending = |start, unfinished| {
+            let position = PartitionLag::new(topic_partition("t", 0).unwrap(), Some(Offset(start)));
+            PartitionLag { end: Some(Offset(5)), unfinished, ..position }.pending()
+        };
+        assert_eq!(pending(10, Some(3)), Some(Offset(2)..Offset(5)));
+        assert_eq!(pending(1, Some(3)), Some(Offset(1)..Offset(5)));
+        assert_eq!(pending(10, Some(0)), None);
+        assert_eq!(pending(10, None), None);
     }
 }
