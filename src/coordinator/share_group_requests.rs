@@ -13,7 +13,7 @@ use super::runtime::Done;
 use super::schema::Record;
 use super::share_group::record::ShareGroupRecord;
 use super::share_group::{DescribedShareGroup, ShareGroup, ShareGroupContext, ShareHeartbeat};
-use super::share_state::{ShareKey, StateError, StateStore};
+use super::share_state::{ShareKey, ShareState, StateError, StateStore};
 use super::{DetailedGroupError, GroupCoordinator, GroupError, Unavailable};
 use crate::config::{LogConfig, RecordSelection};
 use crate::metadata::ClusterImage;
@@ -136,9 +136,32 @@ impl GroupCoordinator {
         let epoch = begun.await?;
         let initialize = |key: ShareKey| async move {
             let start = starts.get(&(key.topic, key.partition)).copied().filter(|start| start.0 >= 0);
-            states.initialize(&key, epoch, start).await
+            states.initialize(&key, epoch, start).await?;
+            if let Some(start) = start.filter(|start| *start > Offset::ZERO) {
+                self.store_log_epoch(&key, epoch, start, states).await;
+            }
+            Ok::<_, StateError>(())
         };
         self.initialize_states(group, &partitions, initialize).await
+    }
+
+    /// Stores the leader epoch to which a new start offset refers, so that a later leader notices if the log has lost records below it.
+    /// The reset is valid without it.
+    async fn store_log_epoch(&self, key: &ShareKey, state_epoch: i32, start: Offset, states: &StateStore) {
+        let image = self.images.load_full();
+        let partition = image.topic_by_id(key.topic).and_then(|topic| topic.partition(key.partition));
+        let Some(leader_epoch) = partition.map(|partition| partition.leader_epoch) else { return };
+        let state = ShareState {
+            state_epoch,
+            leader_epoch,
+            start: Some(start),
+            finished: 0,
+            ranges: Vec::new(),
+            log_epoch: Some(leader_epoch),
+        };
+        if let Err(error) = states.write(key, &state).await {
+            warn!(group = %key.group, %error, "could not store the leader epoch of a share group's new start offset");
+        }
     }
 
     /// Deletes the states of the chosen topics in a share group without members. Returns an outcome for the partitions that had one.

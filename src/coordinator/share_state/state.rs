@@ -63,7 +63,7 @@ pub struct ShareState {
     pub finished: i32,
     /// The records above the start offset that have a state.
     pub ranges: Vec<StateRange>,
-    /// The epoch of the leader whose log the offsets refer to. `None` if an operator has set them, or if Apache Kafka has stored them.
+    /// The epoch of the leader whose log the offsets refer to. `None` after an initialization, or if Apache Kafka has stored them.
     pub log_epoch: Option<LeaderEpoch>,
 }
 

@@ -14,6 +14,8 @@ use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, batches, fetch_request, metadata_request, produce_at, the_partition, topic_name, values, wait_until_led,
 };
+use crate::support::shell::Shell;
+use crate::support::wait_until;
 
 /// The leader epoch and end offset of a successful response.
 fn end_of(client: &mut Client, topic: &Topic, epoch: i32) -> (i32, i64) {
@@ -120,4 +122,19 @@ fn kip_320_a_consumer_of_lost_records_gets_the_offset_of_the_divergence() {
     assert_eq!((diverged.diverging_epoch.epoch, diverged.diverging_epoch.end_offset), (0, 1), "{diverged:?}");
     assert_eq!(end_of(&mut client, &topic, 0), (0, 1));
     assert_eq!(values(&fetch_at(&mut client, &topic, 1, 1, 0)), ["new", "new", "new"]);
+}
+
+#[test]
+fn a_share_group_that_was_reset_to_lost_records_lacks_the_new_ones() {
+    let (mut broker, topic, log, kept_bytes) = before_power_failure();
+    Shell::new(broker.address()).output(&format!("klamm group seek g --share --to end -t {} -y", &*topic.name));
+    broker.kill();
+    let file = File::options().write(true).open(&log).expect("the segment can be opened");
+    file.set_len(kept_bytes).expect("the segment can be cut");
+    simulate_machine_crash(&broker.data());
+
+    broker.start_again(&[]);
+    produce_at(&mut Client::connect(broker.address()), &topic, 0, Batch::of(&["new"]).build(), 1);
+    let shell = Shell::new(broker.address());
+    wait_until("the new record is unfinished", || shell.run("klamm lag g --max 0").errors.contains("1 record behind"));
 }
