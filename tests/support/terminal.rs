@@ -43,6 +43,7 @@ impl Terminal {
         &self.path
     }
 
+    /// Types a line for the program that reads from the terminal.
     pub fn type_line(&mut self, line: &str) {
         writeln!(self.keyboard, "{line}").expect("the terminal takes input");
     }

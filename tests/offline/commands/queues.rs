@@ -221,6 +221,22 @@ fn a_redrive_skips_an_aborted_record_whose_origin_is_gone_after_the_preview() {
 }
 
 #[test]
+fn a_topic_that_is_created_again_during_the_question_gets_no_progress() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create dlq retry -p 1; seq 3 | klamm produce dlq; klamm topic trim dlq --before 2 -y");
+    let mut terminal = Terminal::open();
+    let redrive = shell.start(&format!("klamm redrive dlq --to retry <{} 2>&1", terminal.path()));
+    while !redrive.next_line().starts_with("This sends") {}
+    shell.output("klamm topic delete dlq -y; klamm topic create dlq -p 1; seq 4 6 | klamm produce dlq");
+    terminal.type_line("y");
+    let refusal = redrive.next_line();
+    assert!(refusal.contains("dlq was deleted and created again"), "{refusal}");
+    shell.output("klamm redrive dlq --to retry -y");
+    assert_eq!(shell.output("klamm consume retry -e -f '%s '"), "4 5 6 ");
+}
+
+#[test]
 fn produce_keeps_its_batches_within_the_limit_of_the_topic() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());
