@@ -7,6 +7,10 @@ use crate::client::admin::{Admin, GroupLag, PartitionLag};
 use crate::client::{Error, check};
 use crate::types::{GroupKind, TimestampMs};
 use crate::wire::ErrorCode;
+use std::time::Duration;
+
+/// How long a time that the user has not asked for may wait for a quota.
+const QUOTA_WAIT: Duration = Duration::from_millis(500);
 
 /// Checks that a group exists.
 ///
@@ -64,9 +68,9 @@ pub(super) fn seconds(lag: &PartitionLag, now: TimestampMs) -> Option<u64> {
     lag.unread_since.and(lag.time(now)).map(|time| time.as_secs())
 }
 
-/// Adds the times of the first unread records, or leaves them unknown if a broker refuses to return records.
+/// Adds the times of the first unread records, or leaves them unknown if a broker refuses or throttles the fetch.
 pub(super) async fn add_times_if_allowed(admin: &Admin, lag: &mut GroupLag) -> Result<(), Error> {
-    match admin.add_times(lag).await {
+    match admin.with_quota_wait(QUOTA_WAIT).add_times(lag).await {
         Err(Error::Refused(_) | Error::Damaged(_)) => Ok(()),
         other => other,
     }

@@ -51,6 +51,8 @@ pub type LeaderIds = HashMap<Partition, i32>;
 pub struct Admin {
     router: Router,
     unreachable: Arc<Mutex<HashMap<i32, Error>>>,
+    /// How long a fetch waits for the client's quota; `None` for the router's timeout.
+    quota_wait: Option<Duration>,
 }
 
 /// The result of requests to several brokers.
@@ -111,7 +113,13 @@ impl Cluster {
 
 impl Admin {
     pub fn new(router: Router) -> Admin {
-        Admin { router, unreachable: Arc::default() }
+        Admin { router, unreachable: Arc::default(), quota_wait: None }
+    }
+
+    /// A clone whose fetches wait at most this long for the client's quota.
+    #[must_use]
+    pub fn with_quota_wait(&self, wait: Duration) -> Admin {
+        Admin { quota_wait: Some(wait), ..self.clone() }
     }
 
     /// Makes later operations try the brokers again that did not respond.

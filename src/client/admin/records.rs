@@ -110,7 +110,7 @@ impl Admin {
     }
 
     /// Repeats a request while the client exceeds its quota. Such a response has no topics and no error, as if the records were gone.
-    /// Fails if the throttling outlasts the router's timeout.
+    /// Fails if the throttling outlasts `quota_wait`.
     async fn fetch_within_quota(&self, leader: i32, request: FetchRequest) -> Result<FetchResponse, Error> {
         let since = Instant::now();
         loop {
@@ -121,7 +121,7 @@ impl Admin {
             }
             let pause = Duration::from_millis(u64::try_from(response.throttle_time_ms).unwrap_or(0));
             let pause = pause.max(THROTTLE_PAUSE_MIN);
-            if since.elapsed() + pause >= self.router.timeout() {
+            if since.elapsed() + pause >= self.quota_wait.unwrap_or_else(|| self.router.timeout()) {
                 let what = format!("could not read from broker {leader}");
                 check(ErrorCode::ThrottlingQuotaExceeded.code(), Some("a quota of this client is too low"), what)?;
             }

@@ -13,6 +13,7 @@ use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{GroupId, JoinGroupRequest, SyncGroupRequest};
 use serde_json::json;
+use std::time::{Duration, Instant};
 
 #[test]
 fn lag_is_measured_in_seconds() {
@@ -127,4 +128,19 @@ fn a_throttled_fetch_does_not_count_as_no_records() {
     let lag = "klamm lag g --max 60min";
     wait_until("the quota applies", || shell.run(lag).code != Some(0));
     shell.fails(lag, 1, "THROTTLING_QUOTA_EXCEEDED");
+}
+
+#[test]
+fn a_description_does_not_wait_for_a_quota() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("printf '%05000d\\n' 1 | klamm produce t");
+    shell.output("klamm group seek g -t t --to start -y");
+    shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=400");
+    wait_until("the quota applies", || {
+        let since = Instant::now();
+        let shown = shell.on_terminal("klamm group describe g");
+        assert!(since.elapsed() < Duration::from_secs(20), "the timeout is 30 seconds");
+        shown.contains("t 0 0 1 1 - -")
+    });
 }
