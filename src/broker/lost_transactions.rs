@@ -15,20 +15,22 @@ use tracing::warn;
 /// How long to wait for the elections. A damaged partition gets no leader.
 const ELECTIONS_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Whether this broker is the only one, coordinates all transactions, and may have lost one of them.
+/// Whether this broker is the only one, coordinates all transactions, and may have lost one of them or an epoch of a producer.
 pub(super) fn may_exist(member: &ClusterMembership, partitions: &PartitionManager) -> bool {
     let (image, membership) = (member.image(), member.membership());
     let Some(topic) = image.topic(TRANSACTIONS_TOPIC) else { return false };
     // Only the first start knows of a power failure, and it may have ended early. Stored metadata may lack other brokers.
-    let may_be_left = || member.state() != BrokerState::Alone && has_open_transaction(partitions);
+    let may_be_left = || member.state() != BrokerState::Alone && may_be_ahead(partitions);
     image.brokers.keys().all(|id| *id == membership.node_id)
         && topic.partitions.iter().all(|partition| partition.replicas.contains(&membership.node_id))
         && (membership.may_lack_records || may_be_left())
 }
 
-fn has_open_transaction(partitions: &PartitionManager) -> bool {
+/// Whether a partition has something that a coordinator can lack: an open transaction, or an epoch after a producer's first.
+fn may_be_ahead(partitions: &PartitionManager) -> bool {
     let online = partitions.online();
-    online.iter().flat_map(|partition| partition.producers()).any(|producer| producer.transaction_start.is_some())
+    let mut producers = online.iter().flat_map(|partition| partition.producers());
+    producers.any(|producer| producer.transaction_start.is_some() || producer.epoch.0 > 0)
 }
 
 /// Waits until the broker leads its partitions, and aborts the transactions. The broker must be unfenced. It must serve no clients yet, and

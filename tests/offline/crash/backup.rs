@@ -253,6 +253,40 @@ fn the_only_broker_of_a_cluster_aborts_an_unknown_transaction_also_after_a_clean
     assert!(requests::committed_values(&fetched).is_empty());
 }
 
+/// As above, but no transaction is open. The partition would take the first batches in a repeated epoch for duplicates.
+#[test]
+fn the_only_broker_of_a_cluster_skips_an_unknown_epoch_also_after_a_clean_stop() {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = ["controller.listener.names=CONTROLLER", "transaction.state.log.num.partitions=1"];
+    let mut command = broker::command(&directory.path().join("data"), &settings);
+    command.args(["--listen", "CONTROLLER://127.0.0.1:0"]);
+    let mut broker = Broker::start_by(directory, command).0;
+    let (mut client, name) = (broker.client(), TransactionalId(requests::text("pay")));
+    let topic = Topic::create(&mut client, 1, &[]);
+    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+    let begin = |broker: &Broker| {
+        let mut producer = None;
+        wait_until("the producer is initialized", || {
+            let response = broker.client().call(&init(&name, 60_000), 4);
+            producer = (response.error_code == 0).then_some((response.producer_id, response.producer_epoch));
+            producer.is_some()
+        });
+        producer.unwrap()
+    };
+    let (id, _) = begin(&broker);
+    let partition = WritableTxnMarkerTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+    let marker = WritableTxnMarker::default().with_producer_id(id).with_producer_epoch(5).with_topics(vec![partition]);
+    let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
+    wait_until("the marker is written", || client.call(&request, 1).markers[0].topics[0].partitions[0].error_code == 0);
+    drop(client);
+    broker.stop();
+
+    broker.restart();
+    let (next_id, epoch) = begin(&broker);
+    assert_eq!(next_id, id);
+    assert!(epoch > 5, "the producer got epoch {epoch}");
+}
+
 #[test]
 fn a_transaction_is_aborted_although_its_coordinator_has_lost_its_epoch() {
     let settings = ["transaction.state.log.num.partitions=1"];
