@@ -129,7 +129,8 @@ impl TransactionCoordinator {
 fn has_lost(known: &Transaction, partition: &TopicPartition, producer: &ActiveProducer) -> bool {
     let epoch = known.producer.epoch;
     if producer.transaction_start.is_some() {
-        return producer.epoch > epoch || !known.partitions.contains(partition);
+        let is_later = producer.epoch > epoch || (producer.epoch == epoch && known.ends_in_new_epoch());
+        return is_later || !known.partitions.contains(partition);
     }
     // The next epoch may be the marker of this very transaction, whose producer can still repeat the commit for the other partitions.
     let marker_epochs = i16::from(known.state == TransactionState::Ongoing);

@@ -436,6 +436,11 @@ impl Transaction {
         })
     }
 
+    /// Whether the transaction is ending in an epoch in which it has written nothing. Records of that epoch belong to the next one.
+    pub(super) fn ends_in_new_epoch(&self) -> bool {
+        self.state.ending().is_some() && self.protocol == TransactionProtocol::V2 && self.producer.epoch != FENCE_EPOCH
+    }
+
     /// When an open transaction times out.
     pub(super) fn expires_at(&self) -> Option<TimestampMs> {
         (self.state == TransactionState::Ongoing)

@@ -19,7 +19,9 @@ use crate::support::broker::{self, Broker};
 use crate::support::directory::{LATEST, offset, records};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
-use crate::support::transactions::{abort_commit_and_begin, find_coordinator, init};
+use crate::support::transactions::{
+    END_BUMPS, PRODUCE_ADDS, Transactor, abort_commit_and_begin, find_coordinator, init,
+};
 
 const SETTINGS: [&str; 4] = [
     "offsets.topic.num.partitions=1",
@@ -312,6 +314,52 @@ fn a_transaction_is_aborted_although_its_coordinator_has_lost_its_epoch() {
     let restored = Broker::start_in(directory, &settings);
     let request = requests::fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
     let fetch = || requests::the_partition(restored.client().call(&request, 12), 12, &topic);
+    wait_until("the transaction has ended", || {
+        let fetched = fetch();
+        fetched.error_code == 0 && fetched.last_stable_offset == fetched.high_watermark
+    });
+    assert_eq!(requests::committed_values(&fetch()), ["committed"]);
+}
+
+#[test]
+fn a_repeated_commit_does_not_include_the_next_transaction() {
+    let mut broker = Broker::start_ours(&["transaction.state.log.num.partitions=1"]);
+    let (mut client, name) = (broker.client(), TransactionalId(requests::text("pay")));
+    let topic = Topic::create(&mut client, 1, &[]);
+    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+    let mut initialized = None;
+    wait_until("the producer is initialized", || {
+        initialized.insert(client.call(&init(&name, 60_000), 4)).error_code == 0
+    });
+    let initialized = initialized.unwrap();
+    let producer = Transactor { name, id: initialized.producer_id, epoch: initialized.producer_epoch };
+    let write = |client: &mut Client, value: &str, epoch: i16| {
+        let batch = Batch::of(&[value]).by(producer.id.0, epoch, 0).with_attributes(TRANSACTIONAL);
+        let mut produce = requests::produce_request(PRODUCE_ADDS, &topic, &[(0, batch.build())]);
+        produce.transactional_id = Some(producer.name.clone());
+        wait_until("the record is written", || {
+            client.call(&produce, PRODUCE_ADDS).responses[0].partition_responses[0].error_code == 0
+        });
+    };
+    write(&mut client, "committed", producer.epoch);
+    let ended = client.call(&producer.end(true), END_BUMPS);
+    assert_eq!(ended.error_code, 0);
+    write(&mut client, "open", ended.producer_epoch);
+    broker.kill();
+
+    // The coordinator loses two batches: the completion of the commit, and the start of the next transaction.
+    let segment = broker.data().join("__transaction_state-0/00000000000000000000.log");
+    let bytes = fs::read(&segment).unwrap();
+    let next = |&start: &usize| {
+        let length = u32::from_be_bytes(bytes.get(start + 8..start + 12)?.try_into().unwrap());
+        (length > 0).then(|| start + 12 + usize::try_from(length).unwrap())
+    };
+    let boundaries: Vec<usize> = std::iter::successors(Some(0), next).collect();
+    fs::write(&segment, &bytes[..boundaries[boundaries.len() - 3]]).unwrap();
+
+    broker.restart();
+    let request = requests::fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
+    let fetch = || requests::the_partition(broker.client().call(&request, 12), 12, &topic);
     wait_until("the transaction has ended", || {
         let fetched = fetch();
         fetched.error_code == 0 && fetched.last_stable_offset == fetched.high_watermark
