@@ -14,9 +14,14 @@ use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
+
+/// How long the start waits, in all, for transactions that were being completed. One with an offline partition does not end.
+const COMPLETION_WAIT_MAX: Duration = Duration::from_secs(5);
+const COMPLETION_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl TransactionCoordinator {
     /// Aborts transactions that are open in a partition which the coordinator's log does not know of, and fences lost epochs.
@@ -42,11 +47,15 @@ impl TransactionCoordinator {
                 unknown.entry(producer.id).or_default().push((topic_partition.clone(), producer));
             }
         }
-        if unknown.values().flatten().any(|(partition, _)| partition.topic.as_str() == OFFSETS_TOPIC) {
+        let added = unknown.keys().filter_map(|id| known.get(id)).flat_map(|(_, transaction)| &transaction.partitions);
+        let found = unknown.values().flatten().map(|(partition, _)| partition);
+        let needs_groups = added.chain(found).any(|partition| partition.topic.as_str() == OFFSETS_TOPIC);
+        if needs_groups {
             for loading in groups.drain(..) {
                 loading.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
             }
         }
+        let deadline = Instant::now() + COMPLETION_WAIT_MAX;
         for (producer_id, open) in unknown {
             let Some((id, _)) = known.get(&producer_id) else {
                 open.iter().for_each(|(partition, producer)| self.abort_in_partition(partition, producer));
@@ -55,7 +64,13 @@ impl TransactionCoordinator {
             let epoch = open.iter().map(|(_, producer)| producer.epoch).max().unwrap_or(ProducerEpoch::NONE);
             let seen = ProducerIdAndEpoch { id: producer_id, epoch };
             let partitions: Vec<TopicPartition> = open.into_iter().map(|(partition, _)| partition).collect();
-            if self.abort_with(id, seen, &partitions).await.is_ok() {
+            // Once clients are served, a producer could get a lost epoch between the end of the previous transaction and this abort.
+            let mut aborted = self.abort_with(id, seen, &partitions).await;
+            while aborted == Err(TransactionError::Concurrent) && Instant::now() < deadline {
+                sleep(COMPLETION_CHECK_INTERVAL).await;
+                aborted = self.abort_with(id, seen, &partitions).await;
+            }
+            if aborted.is_ok() {
                 tokio::spawn(self.clone().complete_transaction(id.clone()));
             } else {
                 // A previous transaction is being completed.

@@ -20,7 +20,7 @@ use crate::support::directory::{LATEST, offset, records};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
 use crate::support::transactions::{
-    END_BUMPS, PRODUCE_ADDS, Transactor, abort_commit_and_begin, find_coordinator, init,
+    END_BUMPS, PRODUCE_ADDS, Transactor, abort_commit_and_begin, find_coordinator, init, partitions,
 };
 
 const SETTINGS: [&str; 4] = [
@@ -387,6 +387,42 @@ fn the_offsets_topic_refuses_a_marker_of_an_earlier_epoch_for_good() {
     };
     wait_until("the later marker is written", || abort(2) == 0);
     assert_eq!(abort(1), ResponseError::InvalidProducerEpoch.code());
+}
+
+/// The start repeats the markers of that commit, and their syncs take a while.
+#[test]
+fn a_lost_epoch_is_not_given_out_again_after_an_unfinished_commit() {
+    let mut broker = Broker::start_ours(&["transaction.state.log.num.partitions=1"]);
+    let (mut client, name) = (broker.client(), TransactionalId(requests::text("pay")));
+    let topic = Topic::create(&mut client, 20, &[("flush.messages", "1")]);
+    let begin = |client: &mut Client| {
+        wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+        let mut response = None;
+        wait_until("the producer is initialized", || {
+            response.insert(client.call(&init(&name, 60_000), 4)).error_code == 0
+        });
+        let response = response.unwrap();
+        Transactor { name: name.clone(), id: response.producer_id, epoch: response.producer_epoch }
+    };
+    let first = begin(&mut client);
+    let all: Vec<i32> = (0..20).collect();
+    client.call(&first.add(3, vec![partitions(&topic, &all)]), 3);
+    assert_eq!(client.call(&first.end(true), 3).error_code, 0);
+    let lost = abort_commit_and_begin(&mut client, &topic);
+    broker.kill();
+
+    // A power failure leaves three batches: the producer, its partitions, and the decision to commit.
+    let segment = broker.data().join("__transaction_state-0/00000000000000000000.log");
+    let bytes = fs::read(&segment).unwrap();
+    let end = (0..3).fold(0, |at: usize, _| {
+        let length = u32::from_be_bytes(bytes[at + 8..at + 12].try_into().unwrap());
+        at + 12 + usize::try_from(length).unwrap()
+    });
+    fs::write(&segment, &bytes[..end]).unwrap();
+    broker.restart();
+
+    let next = begin(&mut broker.client());
+    assert!(next.epoch > lost.epoch, "{next:?} follows {lost:?}");
 }
 
 #[test]
