@@ -48,11 +48,29 @@ impl Admin {
         offset: i64,
         isolation: Isolation,
     ) -> Result<Option<Chunk>, Error> {
-        let leader = match self.leaders([partition].into_iter()).await {
+        self.fetch_and_keep_leaders(&mut LeaderIds::new(), partition, offset, isolation).await
+    }
+
+    /// Like [`fetch_with_leaders`](Admin::fetch_with_leaders), but adds the result of a lookup to `known`.
+    pub async fn fetch_and_keep_leaders(
+        &self,
+        known: &mut LeaderIds,
+        partition: &Partition,
+        offset: i64,
+        isolation: Isolation,
+    ) -> Result<Option<Chunk>, Error> {
+        if let Some(leader @ 0..) = known.get(partition).copied() {
+            match self.fetch_chunk(leader, partition, offset, isolation).await {
+                Err(error) if error.error_code() != Some(ErrorCode::ThrottlingQuotaExceeded) => {}
+                found => return found,
+            }
+        }
+        let leaders = match self.leaders([partition].into_iter()).await {
             Err(error) if error.error_code() == Some(ErrorCode::UnknownTopicOrPartition) => return Ok(None),
-            leaders => leaders?.get(partition).copied(),
+            leaders => leaders?,
         };
-        let Some(leader) = leader else { return Ok(None) };
+        let Some(leader) = leaders.get(partition).copied() else { return Ok(None) };
+        known.extend(leaders);
         if leader < 0 {
             return Err(Error::no_leader(&partition.0, partition.1));
         }
@@ -68,13 +86,8 @@ impl Admin {
         offset: i64,
         isolation: Isolation,
     ) -> Result<Option<Chunk>, Error> {
-        if let Some(leader @ 0..) = known.get(partition).copied() {
-            match self.fetch_chunk(leader, partition, offset, isolation).await {
-                Err(error) if error.error_code() != Some(ErrorCode::ThrottlingQuotaExceeded) => {}
-                found => return found,
-            }
-        }
-        self.fetch_at(partition, offset, isolation).await
+        let mut own: LeaderIds = known.get(partition).map(|leader| (partition.clone(), *leader)).into_iter().collect();
+        self.fetch_and_keep_leaders(&mut own, partition, offset, isolation).await
     }
 
     async fn fetch_chunk(

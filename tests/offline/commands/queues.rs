@@ -1,6 +1,6 @@
 //! Delays and dead letters on the command line.
 
-use crate::support::batch::{Batch, GZIP};
+use crate::support::batch::{Batch, GZIP, Record};
 use crate::support::broker::Broker;
 use crate::support::console::{record, start};
 use crate::support::raw::Client;
@@ -99,6 +99,7 @@ fn a_redrive_does_not_request_metadata_for_each_partition() {
     let mut client = Client::connect(broker.address());
     let origin = Topic::create(&mut client, PARTITIONS as i32, &[]);
     let letters = Topic::create(&mut client, PARTITIONS as i32, &[]);
+    let pointers = Topic::create(&mut client, PARTITIONS as i32, &[]);
     for index in 0..PARTITIONS as i32 {
         produce_at(&mut client, &origin, index, Batch::of(&["v"]).build(), 0);
         let partition = index.to_string();
@@ -107,7 +108,10 @@ fn a_redrive_does_not_request_metadata_for_each_partition() {
             ("__dlq.errors.partition", partition.as_str()),
             ("__dlq.errors.offset", "0"),
         ];
-        let records = vec![record("k", "v", &headers)];
+        let whole = record("k", "v", &headers);
+        let records = vec![Record { key: None, value: None, ..whole.clone() }];
+        produce_at(&mut client, &pointers, index, Batch { records, ..Batch::of(&[""]) }.build(), 0);
+        let records = vec![whole];
         produce_at(&mut client, &letters, index, Batch { records, ..Batch::of(&[""]) }.build(), 0);
     }
     let requests = || -> u64 {
@@ -117,12 +121,19 @@ fn a_redrive_does_not_request_metadata_for_each_partition() {
         lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
     };
     let (origin, letters) = (origin.name.as_str(), letters.name.as_str());
-    for arguments in [letters.to_owned(), format!("{origin} --to {letters}")] {
+    let pointers = pointers.name.as_str();
+    for arguments in [letters.to_owned(), pointers.to_owned(), format!("{origin} --to {letters}")] {
         let before = requests();
         assert_eq!(shell.json(&format!("klamm redrive {arguments} --dry-run"))[0]["records"], PARTITIONS);
         let count = requests() - before;
         assert!((1..PARTITIONS).contains(&count), "{arguments}: {count}");
     }
+
+    shell.output(&format!("klamm topic trim {origin} --before end -y"));
+    let before = requests();
+    shell.fails(&format!("klamm redrive {pointers} --dry-run"), 1, "40 dead letters cannot be sent");
+    let count = requests() - before;
+    assert!((1..PARTITIONS).contains(&count), "{count}");
 }
 
 #[test]

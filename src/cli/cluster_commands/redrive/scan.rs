@@ -83,12 +83,22 @@ impl Redrive<'_> {
         partition: &Partition,
         offset: i64,
     ) -> Result<Option<Chunk>, Error> {
-        if self.origin_offsets.get(partition).is_some_and(|known| !known.contains(&offset)) {
+        if self.is_known_to_be_gone(partition, offset) {
             return Ok(None);
         }
-        let found = admin.fetch_at(partition, offset, Isolation::ReadUncommitted).await?;
+        let found = admin
+            .fetch_and_keep_leaders(&mut self.origin_leaders, partition, offset, Isolation::ReadUncommitted)
+            .await?;
         if found.is_some() {
             return Ok(found);
+        }
+        if !self.origin_offsets.keys().any(|(topic, _)| *topic == partition.0) {
+            // One lookup serves all partitions of the topic. If it fails for this one, the next lookup tells why.
+            let leaders = admin.leaders([partition].into_iter()).await.unwrap_or_default();
+            self.origin_offsets.extend(admin.offset_ranges(&leaders).await.found);
+            if self.is_known_to_be_gone(partition, offset) {
+                return Ok(None);
+            }
         }
         let offsets = match offsets_of(admin, partition).await {
             Err(error) if error.error_code() == Some(ErrorCode::UnknownTopicOrPartition) => 0..0,
@@ -99,6 +109,10 @@ impl Redrive<'_> {
         let is_readable_now = offsets.contains(&offset);
         self.origin_offsets.insert(partition.clone(), offsets);
         if is_readable_now { admin.fetch_at(partition, offset, Isolation::ReadUncommitted).await } else { Ok(None) }
+    }
+
+    fn is_known_to_be_gone(&self, partition: &Partition, offset: i64) -> bool {
+        self.origin_offsets.get(partition).is_some_and(|known| !known.contains(&offset))
     }
 
     /// Skips the dead letters of aborted records. Returns the offset of the first one that must wait for a transaction, and ends there.
