@@ -9,7 +9,7 @@ use crate::config::TimestampType;
 use crate::coordinator::{GroupCoordinator, ListedGroup};
 use crate::partition::{Bound, HostedTopics, Partition, Read, ReadError, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
-use crate::types::{GroupId, Offset, TimestampMs, TopicPartition};
+use crate::types::{BrokerId, GroupId, Offset, TimestampMs, TopicPartition};
 use crate::wire::assigned_partitions;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -26,13 +26,18 @@ pub(super) struct Lags {
 
 impl Lags {
     /// The lag of all loaded groups, ordered by name.
-    pub(super) fn update(&mut self, groups: &GroupCoordinator, hosted: &HostedTopics) -> Vec<GroupLag> {
+    pub(super) fn update(
+        &mut self,
+        groups: &GroupCoordinator,
+        hosted: &HostedTopics,
+        broker: BrokerId,
+    ) -> Vec<GroupLag> {
         let mut last = std::mem::take(&mut self.last);
         let mut listed = groups.list().unwrap_or_default();
         listed.sort_unstable_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
         let lag = |listed: ListedGroup| {
             let (members, offsets) = offsets_of(&listed.id, groups)?;
-            let partitions = lags(offsets, &last.remove(&listed.id).unwrap_or_default(), hosted);
+            let partitions = lags(offsets, &last.remove(&listed.id).unwrap_or_default(), hosted, broker);
             self.last.insert(listed.id.clone(), partitions.clone());
             Some(GroupLag { id: listed.id, kind: listed.kind, state: listed.state.into(), members, partitions })
         };
@@ -64,7 +69,7 @@ fn offsets_of(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offsets
 }
 
 /// The lag of a group with these offsets. `last` is its previous lag, ordered by partition.
-fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<PartitionLag> {
+fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics, broker: BrokerId) -> Vec<PartitionLag> {
     let mut last = last.iter().peekable();
     let mut lags = Vec::with_capacity(offsets.len());
     for (name, committed) in offsets {
@@ -73,7 +78,7 @@ fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<P
         let known = last.next_if(|lag| lag.partition == name);
         let mut lag = PartitionLag::new(name, committed);
         if let Some(found) = found {
-            add_offsets(&mut lag, found);
+            add_offsets(&mut lag, found, broker);
         }
         if let (Some(found), Some(unread)) = (found, lag.unread()) {
             let known =
@@ -86,16 +91,27 @@ fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics) -> Vec<P
 }
 
 /// Adds the start and the end of a replica on this broker, unless its high watermark may be far behind the committed records.
-pub(super) fn add_offsets(lag: &mut PartitionLag, replica: &Partition) {
-    let positions = replica.positions();
-    if positions.high_watermark.offset < positions.log_end.offset
-        && (replica.leadership().leader.is_none()
-            || matches!(replica.latest(Bound::HighWatermark, None), Err(ReadError::HighWatermarkUnknown)))
-    {
+pub(super) fn add_offsets(lag: &mut PartitionLag, replica: &Partition, broker: BrokerId) {
+    if trails_leader(replica, broker) || hides_records(replica) {
         return;
     }
+    let positions = replica.positions();
     lag.start = Some(positions.log_start);
     lag.end = Some(positions.high_watermark.offset);
+}
+
+/// Whether the replica on this broker is out of sync with a leader.
+pub(super) fn trails_leader(replica: &Partition, broker: BrokerId) -> bool {
+    let leadership = replica.leadership();
+    leadership.leader.is_some() && !leadership.isr.contains(&broker)
+}
+
+/// Whether the replica may have committed records above its high watermark, as after a crash.
+pub(super) fn hides_records(replica: &Partition) -> bool {
+    let positions = replica.positions();
+    positions.high_watermark.offset < positions.log_end.offset
+        && (replica.leadership().leader.is_none()
+            || matches!(replica.latest(Bound::HighWatermark, None), Err(ReadError::HighWatermarkUnknown)))
 }
 
 /// [`first_unread_time`] in a partition on this broker.

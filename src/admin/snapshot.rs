@@ -74,7 +74,7 @@ pub(super) fn partitions(parts: &Parts) -> (Vec<PartitionState>, Vec<TopicPartit
 /// All groups with their lag, ordered by name.
 pub(super) fn groups(running: &RunningBroker) -> Vec<GroupLag> {
     let services = &running.parts.services;
-    running.history.lock().lags.update(&services.groups, &services.partitions.hosted())
+    running.history.lock().lags.update(&services.groups, &services.partitions.hosted(), services.config.node_id)
 }
 
 /// The state of a broker.

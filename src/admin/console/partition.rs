@@ -99,10 +99,17 @@ impl AnyPartition {
             && partition.latest(Bound::HighWatermark, None).is_err()
             && offset >= reached.offsets().end
         {
-            let sentence = format!("The end of {} is not known yet. See Overview for what to do.", reached.name);
-            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+            return Err(unknown_end(&reached.name));
         }
         Ok(reached)
+    }
+
+    /// Fails if the replica on this broker may have committed records after [`Self::offsets`].
+    pub(super) fn check_end(&self) -> Result<(), Problem> {
+        match &self.location {
+            Location::Local(partition) if lag::hides_records(partition) => Err(unknown_end(&self.name)),
+            Location::Local(_) | Location::Remote(..) => Ok(()),
+        }
     }
 
     pub(super) fn index(&self) -> i32 {
@@ -204,10 +211,16 @@ impl AnyPartition {
 /// The replica on this broker, unless it lags behind a leader.
 fn local_replica(visit: &Visit, name: &TopicPartition) -> Option<Arc<Partition>> {
     let services = visit.services();
-    services.partitions.find(name.topic.as_str(), name.partition).ok().filter(|partition| {
-        let leadership = partition.leadership();
-        leadership.leader.is_none() || leadership.isr.contains(&services.config.node_id)
-    })
+    services
+        .partitions
+        .find(name.topic.as_str(), name.partition)
+        .ok()
+        .filter(|partition| !lag::trails_leader(partition, services.config.node_id))
+}
+
+fn unknown_end(name: &TopicPartition) -> Problem {
+    let sentence = format!("The end of {name} is not known yet. See Overview for what to do.");
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
 }
 
 /// Reads from a partition that another broker leads.

@@ -134,6 +134,7 @@ fn records_that_a_new_leader_hides_are_not_taken_for_absent() {
     assert!(preview.contains("is not known yet"), "{preview}");
     let unknown = r#"klamm_consumergroup_unknown_partitions{consumergroup="g"} 1"#;
     wait_until("the lag is unknown", || console.get("/metrics").1.contains(unknown));
+    assert_eq!(console.json("/groups")["groups"][0]["unknown_partitions"], 1);
 }
 
 #[test]

@@ -122,7 +122,7 @@ fn add_local_state(visit: &Visit, group: &mut GroupLag) {
             for lag in &mut group.partitions {
                 let found = visit.services().partitions.find(lag.partition.topic.as_str(), lag.partition.partition);
                 let Ok(replica) = found else { continue };
-                add_offsets(lag, &replica);
+                add_offsets(lag, &replica, visit.services().config.node_id);
                 lag.unread_since = lag.unread().and_then(|unread| time_of(&replica, unread.start));
             }
         }
@@ -160,7 +160,8 @@ fn complete(visit: &Visit, mut groups: Vec<GroupLag>) -> Groups {
         consumers.iter_mut().flat_map(|group| &mut group.partitions).filter(|lag| lag.end.is_none()).collect();
     let names: BTreeSet<TopicPartition> = unknown.iter().map(|lag| lag.partition.clone()).collect();
     let found = AnyPartition::available(visit, names.into_iter().collect());
-    let found: HashMap<&TopicPartition, &AnyPartition> = found.iter().map(|one| (&one.name, one)).collect();
+    let found: HashMap<&TopicPartition, &AnyPartition> =
+        found.iter().filter(|one| one.check_end().is_ok()).map(|one| (&one.name, one)).collect();
     for lag in &mut unknown {
         let offsets = found.get(&lag.partition).map(|found| found.offsets());
         lag.start = offsets.as_ref().map(|offsets| offsets.start);
