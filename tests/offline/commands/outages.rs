@@ -117,11 +117,13 @@ fn records_that_a_new_leader_hides_are_not_taken_for_absent() {
     let _controller = cluster.node(CONTROLLER).start();
     let mut one = cluster.node(1).start();
     let shell = Shell::new(one.address());
-    shell.output("klamm topic create d -p 1; klamm group seek g -t d --to end -y");
+    shell.output("klamm topic create d full -p 1; klamm group seek g -t d --to end -y");
     let mut two = cluster.node(2).start();
     let request = create_request_on(&topic_name("t"), &[&[1, 2]], &[("min.insync.replicas", "2")]);
     assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
-    shell.output(&(dead_letter("d", "", 0) + "klamm group seek g -t t --to start -y"));
+    shell.output(
+        &(dead_letter("d", "", 0) + &dead_letter("full", "hidden", 0) + "klamm group seek g -t t --to start -y"),
+    );
     two.stop();
     // As after a crash, the next leader starts with a high watermark before this record.
     shell.output("echo hidden | klamm produce t -X acks=1");
@@ -130,8 +132,10 @@ fn records_that_a_new_leader_hides_are_not_taken_for_absent() {
     let shell = Shell::new(one.address());
 
     wait_until("the redrive stops", || shell.run("klamm redrive d -y").errors.contains("t-0: OFFSET_NOT_AVAILABLE"));
-    let (_, preview) = console.get("/topics/d/redrive");
-    assert!(preview.contains("is not known yet"), "{preview}");
+    for topic in ["d", "full", "t"] {
+        let (_, preview) = console.get(&format!("/topics/{topic}/redrive"));
+        assert!(preview.contains("is not known yet"), "{topic}: {preview}");
+    }
     let unknown = r#"klamm_consumergroup_unknown_partitions{consumergroup="g"} 1"#;
     wait_until("the lag is unknown", || console.get("/metrics").1.contains(unknown));
     assert_eq!(console.json("/groups")["groups"][0]["unknown_partitions"], 1);

@@ -120,6 +120,8 @@ impl<'a> Selection<'a> {
         let source = |index: i32| {
             let partition = available.next_if(|partition| partition.index() == index);
             let partition = partition.map_or_else(|| find_partition(self.visit, self.topic, index), Ok)?;
+            // Hidden dead letters would count as lost, and their progress with them.
+            partition.check_end()?;
             let stored = committed.get(&partition_key(&partition.name));
             let mut progress = stored.map(|(offset, metadata)| Progress::load(*offset, metadata)).unwrap_or_default();
             let epoch_at = async |offset| {

@@ -4,13 +4,15 @@
 
 use super::outcomes::{Outcome, Outcomes};
 use super::read::{find_partition, with_record};
+use crate::admin::console::brokers;
 use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::record::{BatchInfo, HEADER_BYTES, RecordView};
 use crate::redrive::Origin;
-use crate::types::Offset;
+use crate::types::{Offset, PartitionIndex};
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 
 /// The partitions in which records have failed; `None` for those that the viewer cannot read.
 #[derive(Default)]
@@ -30,17 +32,33 @@ impl Origins {
         origin: &Origin,
         content: &RecordView<'_>,
     ) -> Result<Option<Outcome>, Problem> {
-        let found = self.0.entry((origin.topic.clone(), origin.partition)).or_insert_with(|| {
-            let partition = find_partition(visit, &origin.topic, origin.partition).ok()?;
-            Some(Readable { partition: partition.reaching(visit, Offset(origin.offset)), last: None })
-        });
+        let found = match self.0.entry((origin.topic.clone(), origin.partition)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(Readable::find(visit, origin)?),
+        };
         found.as_mut().map_or(Ok(None), |readable| readable.outcome(Offset(origin.offset), content))
     }
 }
 
 impl Readable {
+    /// Fails if the partition has a leader that does not name its end, because the record may be hidden.
+    fn find(visit: &Visit, origin: &Origin) -> Result<Option<Readable>, Problem> {
+        let found = find_partition(visit, &origin.topic, origin.partition)
+            .and_then(|partition| partition.try_reaching(visit, Offset(origin.offset)));
+        let has_leader = || brokers::leader(visit, &origin.topic, PartitionIndex(origin.partition)).is_some();
+        match found {
+            Ok(partition) => Ok(Some(Readable { partition, last: None })),
+            Err(problem) if problem.status.is_server_error() && has_leader() => Err(problem),
+            Err(_) => Ok(None),
+        }
+    }
+
     fn outcome(&mut self, offset: Offset, content: &RecordView<'_>) -> Result<Option<Outcome>, Problem> {
-        if !self.partition.offsets().contains(&offset) {
+        let offsets = self.partition.offsets();
+        if offset >= offsets.end {
+            self.partition.check_end()?;
+        }
+        if !offsets.contains(&offset) {
             return Ok(None);
         }
         if self.last.is_none_or(|(batch, _)| !(batch.base_offset..batch.next_offset()).contains(&offset)) {
