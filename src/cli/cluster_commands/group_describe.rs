@@ -15,8 +15,9 @@ pub(super) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
     about.row([name.into(), group.state.clone().into(), group.assignor.clone().into(), group.members.len().into()]);
     let mut lag = admin.lag(&group).await?;
     let mut partitions = partitions(&group, &lag);
+    let statuses = if group.kind == GroupKind::Share { admin.share_statuses(name).await } else { ShareStatuses::new() };
     if output.is_for_people() {
-        add_times_if_allowed(&admin, &mut lag).await?;
+        add_times_if_allowed(&admin, vec![&mut lag]).await?;
         let now = TimestampMs(position::now());
         partitions.column("lag seconds", lag.partitions.iter().map(|lag| seconds(lag, now).into()));
     }
@@ -25,7 +26,6 @@ pub(super) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
         report_gaps(&lag);
         return Ok(());
     }
-    let statuses = admin.share_statuses(name).await;
     let rows: Vec<Vec<_>> = lag.partitions.iter().map(|lag| Vec::from_iter(statuses.get(&lag.partition))).collect();
     share_group::add_columns(&mut partitions, &rows);
     output.print_all(&[

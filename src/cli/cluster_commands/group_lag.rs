@@ -69,11 +69,18 @@ pub(super) fn seconds(lag: &PartitionLag, now: TimestampMs) -> Option<u64> {
 }
 
 /// Adds the times of the first unread records, or leaves them unknown if a broker refuses or throttles the fetch.
-pub(super) async fn add_times_if_allowed(admin: &Admin, lag: &mut GroupLag) -> Result<(), Error> {
-    match admin.with_quota_wait(QUOTA_WAIT).add_times(lag).await {
-        Err(Error::Refused(_) | Error::Damaged(_)) => Ok(()),
-        other => other,
+///
+/// Call it after all other requests. A broker does not read from a throttled connection, so the remaining groups are skipped.
+pub(super) async fn add_times_if_allowed(admin: &Admin, groups: Vec<&mut GroupLag>) -> Result<(), Error> {
+    let admin = admin.with_quota_wait(QUOTA_WAIT);
+    for lag in groups {
+        match admin.add_times(lag).await {
+            Err(error) if error.error_code() == Some(ErrorCode::ThrottlingQuotaExceeded) => break,
+            Ok(()) | Err(Error::Refused(_) | Error::Damaged(_)) => {}
+            Err(error) => return Err(error),
+        }
     }
+    Ok(())
 }
 
 #[cfg(test)]

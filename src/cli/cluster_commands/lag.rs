@@ -224,8 +224,6 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
         }
         if arguments.asks_for_seconds() {
             admin.add_times(&mut lag).await?;
-        } else if arguments.output.is_for_people() {
-            add_times_if_allowed(admin, &mut lag).await?;
         }
         let at = TimestampMs(position::now());
         let mut statuses = ShareStatuses::new();
@@ -235,6 +233,9 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
         all.push(Reading { lag, at, statuses });
     }
     all.sort_by_key(|group| std::cmp::Reverse(group.records()));
+    if arguments.output.is_for_people() && !arguments.asks_for_seconds() {
+        add_times_if_allowed(admin, all.iter_mut().map(|group| &mut group.lag).collect()).await?;
+    }
     Ok(all)
 }
 

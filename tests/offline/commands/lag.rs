@@ -144,3 +144,19 @@ fn a_description_does_not_wait_for_a_quota() {
         shown.contains("t 0 0 1 1 - -")
     });
 }
+
+#[test]
+fn the_lag_of_several_groups_does_not_wait_for_a_quota() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("printf '%050000d\\n' 1 | klamm produce t");
+    shell.output("klamm group seek g -t t --to start -y");
+    shell.output("klamm group seek h -t t --to start -y");
+    shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=400");
+    wait_until("the quota applies", || {
+        let since = Instant::now();
+        let shown = shell.on_terminal("klamm lag g h");
+        assert!(since.elapsed() < Duration::from_secs(20), "the throttle time is about two minutes");
+        shown.contains("h t 0 0 1 1 -")
+    });
+}
