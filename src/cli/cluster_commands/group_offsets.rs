@@ -3,6 +3,7 @@
 use super::group_lag::check_exists;
 use super::output::{Output, Table, report_done};
 use super::position::{Position, offsets_at};
+use super::previewed::PreviewedTopics;
 use super::{Confirmation, Failure, offsets_file, usage};
 use crate::cli::printable;
 use crate::cli::units::{counted, plural};
@@ -144,6 +145,8 @@ async fn reset(
     options: ResetOptions,
 ) -> Result<(), Failure> {
     let (found, committed) = offsets_of(cluster, group).await?;
+    let topics: BTreeSet<&str> = targets.keys().map(|(topic, _)| topic.as_str()).collect();
+    let previewed = PreviewedTopics::look_up(cluster, Vec::from_iter(topics)).await?;
     let is_share_group = options.share || found.kind == GroupKind::Share;
     let members = found.members.len();
     if members > 0 {
@@ -164,6 +167,7 @@ async fn reset(
         preview += " It has none yet, and will be a consumer group; for a share group, add --share.";
     }
     if options.confirmation.confirm(&preview, "Reset these offsets?")? {
+        previewed.check_unchanged(cluster).await?;
         if is_share_group {
             cluster.admin().reset_start_offsets(group, targets).await?;
         } else {

@@ -36,6 +36,7 @@ mod offsets_file;
 mod output;
 mod password_input;
 mod position;
+mod previewed;
 mod produce;
 pub(super) mod profile;
 mod profile_files;

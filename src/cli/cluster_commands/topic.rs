@@ -3,6 +3,7 @@
 use super::create_topic::{NewTopic, TIMEOUT_MS, create};
 use super::output::{Output, Table, named, report_done};
 use super::position::{Position, offsets_at};
+use super::previewed::PreviewedTopics;
 use super::settings::{self, ResourceType, alter, settings_of};
 use super::subscription::pattern;
 use super::topic_list::{self, name_of};
@@ -251,6 +252,7 @@ async fn trim(
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
     let found = cluster.current_topic(topic).await?;
+    let previewed = PreviewedTopics::look_up(cluster, vec![topic]).await?;
     let indexes = found.partitions.iter().map(|partition| partition.partition_index);
     let partitions: Vec<Partition> = indexes
         .filter(|index| wanted.is_empty() || wanted.contains(index))
@@ -267,6 +269,7 @@ async fn trim(
     if !confirmation.confirm(&preview, "Delete these records?")? {
         return Ok(());
     }
+    previewed.check_unchanged(cluster).await?;
     let admin = cluster.admin();
     admin.delete_records(&to, &admin.leaders(to.keys()).await?, TIMEOUT_MS).await.complete()?;
     report_done(format_args!("deleted up to {} of {topic}", counted(count as usize, "record")));

@@ -15,6 +15,7 @@ mod transactions;
 use super::offline::{Offline, check_coordinator, partitions_of};
 use super::output::{Output, Table, report_done};
 use super::position::{Position, offsets_at};
+use super::previewed::PreviewedTopics;
 use super::{Confirmation, ConnectionOptions, Failure, usage, with_cluster};
 use crate::cli::FAILED;
 use crate::cli::units::counted;
@@ -123,7 +124,7 @@ struct Redrive<'a> {
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         let mut redrive = Redrive::new(cluster, arguments).await?;
-        let topic_id = cluster.current_topic(&arguments.topic).await?.topic_id;
+        let previewed = PreviewedTopics::look_up(cluster, vec![&arguments.topic]).await?;
         let counts = redrive.preview(cluster).await?;
         let mut table = Table::new(&["to", "records"]);
         counts.iter().for_each(|(topic, count)| table.row([topic.as_str().into(), (*count).into()]));
@@ -145,10 +146,7 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
             .confirmation
             .confirm(&format!("This sends {total} of {}.", arguments.topic), "Send them?")?
         {
-            // The offsets of the preview would be stored as the progress in the new topic.
-            if cluster.current_topic(&arguments.topic).await?.topic_id != topic_id {
-                return Err(usage(format!("{} was deleted and created again: repeat the command", arguments.topic)));
-            }
+            previewed.check_unchanged(cluster).await?;
             let sent = redrive.send(cluster).await?;
             report_done(format_args!("sent {}", counted(sent, "dead letter")));
         }

@@ -1,0 +1,26 @@
+//! Notices a topic that is created again while a command waits for its confirmation. The offsets of the preview would apply to other
+//! records.
+
+use super::{Failure, usage};
+use crate::client::Cluster;
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// The IDs of the topics in a preview.
+pub(super) struct PreviewedTopics(BTreeMap<String, Uuid>);
+
+impl PreviewedTopics {
+    /// Missing topics are left out.
+    pub(super) async fn look_up(cluster: &mut Cluster, names: Vec<&str>) -> Result<PreviewedTopics, Failure> {
+        let found = cluster.metadata(Some(names)).await?.topics.into_iter().filter(|topic| !topic.topic_id.is_nil());
+        Ok(PreviewedTopics(found.filter_map(|topic| Some((topic.name?.to_string(), topic.topic_id))).collect()))
+    }
+
+    pub(super) async fn check_unchanged(&self, cluster: &mut Cluster) -> Result<(), Failure> {
+        let current = PreviewedTopics::look_up(cluster, self.0.keys().map(String::as_str).collect()).await?;
+        match current.0.iter().find(|(name, id)| self.0.get(*name) != Some(id)) {
+            Some((name, _)) => Err(usage(format!("{name} was deleted and created again: repeat the command"))),
+            None => Ok(()),
+        }
+    }
+}
