@@ -167,6 +167,9 @@ impl Broker {
         let services = Services::new(config.clone(), clock, partitions.clone(), controller, role);
         let (quotas, groups) = (services.quotas.clone(), services.groups.clone());
         let transactions = services.transactions.clone();
+        let maintenance = Arc::new(Maintenance::new(partitions.clone()));
+        // The markers that the coordinator writes at its start may wait for a sync.
+        supervisor.run(housekeeping::flush_due(maintenance.clone()));
         match authority.member() {
             None => transactions.start(groups.host()).await,
             Some(_) => {
@@ -178,7 +181,6 @@ impl Broker {
         share_states.host();
         apply_quotas(&quotas, authority.image()).await;
         let server = Server::new(services.clone(), broker_config, stop.clone());
-        let maintenance = Arc::new(Maintenance::new(partitions.clone()));
         let broker = Broker {
             config,
             cluster_id,
@@ -233,7 +235,6 @@ impl Broker {
         broker.supervisor.run(shares.follow(broker.metadata.subscribe()));
         broker.supervisor.run(housekeeping::delete_due(maintenance.clone()));
         broker.supervisor.run(housekeeping::clean_logs(maintenance.clone()));
-        broker.supervisor.run(housekeeping::flush_due(maintenance.clone()));
         broker.supervisor.run(housekeeping::sync_old(maintenance.clone()));
         broker.supervisor.run(housekeeping::checkpoint_recovery_points(maintenance.clone()));
         if let Some(quorum) = broker.controller().quorum().filter(|_| !is_standalone) {
