@@ -67,7 +67,7 @@ impl TransactionCoordinator {
         epoch: LeaderEpoch,
     ) -> Result<(), String> {
         let ProducerIdAndEpoch { id: producer_id, epoch: producer_epoch } = transaction.producer;
-        let needs_new_epoch = transaction.ends_in_new_epoch();
+        let needs_new_epoch = transaction.commits_in_new_epoch();
         let marker = EndMarker { producer_id, producer_epoch, end, coordinator_epoch: epoch.0, needs_new_epoch };
         let others = self.led_by_others(transaction.partitions.iter().cloned())?;
         let mut written = Vec::with_capacity(transaction.partitions.len());

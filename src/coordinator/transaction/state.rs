@@ -441,6 +441,12 @@ impl Transaction {
         self.state.ending().is_some() && self.protocol == TransactionProtocol::V2 && self.producer.epoch != FENCE_EPOCH
     }
 
+    /// Whether its markers must leave an open transaction of their epoch alone. Those of an abort end it: if the coordinator has lost that
+    /// epoch, nothing else would, and the next commit would include the records.
+    pub(super) fn commits_in_new_epoch(&self) -> bool {
+        self.state == TransactionState::PrepareCommit && self.ends_in_new_epoch()
+    }
+
     /// When an open transaction times out.
     pub(super) fn expires_at(&self) -> Option<TimestampMs> {
         (self.state == TransactionState::Ongoing)

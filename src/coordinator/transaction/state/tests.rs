@@ -75,6 +75,16 @@ fn an_open_transaction_is_aborted_before_another_producer_begins() {
 }
 
 #[test]
+fn only_a_commit_leaves_an_open_transaction_of_its_epoch_alone() {
+    use TransactionProtocol::{V1, V2};
+    let ending = |end, protocol| prepared(&ongoing(protocol), of(7, 3), end, protocol);
+    assert!(ending(TransactionEnd::Commit, V2).commits_in_new_epoch());
+    assert!(!ending(TransactionEnd::Commit, V1).commits_in_new_epoch());
+    assert!(!ending(TransactionEnd::Abort, V2).commits_in_new_epoch());
+    assert!(!ongoing(V1).fenced(V2, NOW).commits_in_new_epoch());
+}
+
+#[test]
 fn only_the_current_producer_may_add_partitions() {
     let transaction = ongoing(TransactionProtocol::V1);
     let add = |producer| transaction.with_partitions(producer, &[partition(0)], TransactionProtocol::V1, NOW);
