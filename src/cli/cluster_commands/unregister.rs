@@ -33,10 +33,7 @@ pub(in crate::cli) struct Arguments {
 pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Arguments { id, confirmation } = *arguments;
     if is_running(cluster, id).await? {
-        eprintln!(
-            "klamm: cannot unregister broker {id}: it is running. Run `klamm cluster rebalance --drain {id}`, and stop it"
-        );
-        return Ok(ExitCode::from(FAILED));
+        return Ok(refuse_running(id));
     }
     let partitions = partition_states(cluster.metadata(None).await?.topics);
     let held = || partitions.values().filter(|partition| partition.replicas.contains(&id));
@@ -49,6 +46,11 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
         );
         if !confirmation.confirm(&preview, "Unregister it anyway?")? {
             return Ok(ExitCode::SUCCESS);
+        }
+        // The broker may have returned during the question.
+        cluster.metadata(Some(Vec::new())).await?;
+        if is_running(cluster, id).await? {
+            return Ok(refuse_running(id));
         }
     } else if confirmation.dry_run {
         eprintln!("broker {id} has no replicas, and can be unregistered");
@@ -68,6 +70,13 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn refuse_running(id: i32) -> ExitCode {
+    eprintln!(
+        "klamm: cannot unregister broker {id}: it is running. Run `klamm cluster rebalance --drain {id}`, and stop it"
+    );
+    ExitCode::from(FAILED)
 }
 
 /// Whether a broker is unfenced. One that does not respond may have crashed a moment ago, so this waits for the end of its session.

@@ -14,6 +14,8 @@ use crate::support::nodes::quick_cluster;
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
 use crate::support::requests::{create_request_on, metadata_request, topic_name};
+use crate::support::shell::Shell;
+use crate::support::terminal::Terminal;
 use crate::support::wait_until;
 
 fn klamm(brokers: &str, line: &str, timeout: Duration) -> Finished {
@@ -181,6 +183,23 @@ fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is no longer registered\n");
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is not registered\n");
     expect_healthy(&one);
+}
+
+#[test]
+fn a_broker_that_returns_during_the_question_is_not_unregistered() {
+    let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    create(&one, "a", &[&[1, 2]], &[]);
+    expect_healthy(&one);
+    two.stop();
+    let shell = Shell::new(one.address());
+    let mut terminal = Terminal::open();
+    let running = shell.start(&format!("klamm cluster unregister 2 <{} 2>&1", terminal.path()));
+    while !running.next_line().starts_with("Broker 2 still has") {}
+    two.restart();
+    expect_healthy(&one);
+    terminal.type_line("y");
+    let refusal = running.next_line();
+    assert!(refusal.contains("cannot unregister broker 2: it is running"), "{refusal}");
 }
 
 #[test]
