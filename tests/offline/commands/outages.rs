@@ -141,6 +141,28 @@ fn records_that_a_new_leader_hides_are_not_taken_for_absent() {
     assert_eq!(console.json("/groups")["groups"][0]["unknown_partitions"], 1);
 }
 
+/// It would wait for such a leader if that hangs.
+#[test]
+fn a_redrive_asks_no_leader_that_has_none_of_its_origins() {
+    let cluster = new_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let [(one, console), (_two, other)] = [1, 2].map(|id| start_with_console(cluster.node(id)));
+    for request in
+        [create_request_on(&topic_name("t"), &[&[1], &[2]], &[]), create_request_on(&topic_name("d"), &[&[1]], &[])]
+    {
+        assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
+    }
+    let shell = Shell::new(one.address());
+    shell.output(&dead_letter("d", "", 0));
+    shell.fails("klamm redrive d --dry-run", 1, "its record no longer exists");
+    let has_listed_offsets = |metrics: &str| {
+        let prefix = r#"kafka_network_requestmetrics_requests_total{request="ListOffsets","#;
+        metrics.lines().any(|line| line.starts_with(prefix) && !line.ends_with(" 0"))
+    };
+    wait_until("the origin's leader counts the request", || has_listed_offsets(&console.get("/metrics").1));
+    assert!(!has_listed_offsets(&other.get("/metrics").1));
+}
+
 #[test]
 fn a_commit_beyond_the_end_of_a_partition_causes_a_warning() {
     let broker = Broker::start_ours(&[]);

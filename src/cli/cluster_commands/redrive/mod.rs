@@ -106,7 +106,7 @@ struct Redrive<'a> {
     origins: Option<Chunk>,
     /// The leaders of the origins that were looked up. They may have moved since.
     origin_leaders: LeaderIds,
-    /// The offsets of the partitions of each origin topic in which a record was not found.
+    /// The offsets of the origins in which a record was not found, and of their topics' other partitions on the same leaders.
     origin_offsets: BTreeMap<Partition, Range<i64>>,
     /// The number of dead letters that cannot be sent.
     skipped: usize,

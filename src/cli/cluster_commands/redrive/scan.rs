@@ -92,9 +92,12 @@ impl Redrive<'_> {
         if found.is_some() {
             return Ok(found);
         }
-        if !self.origin_offsets.keys().any(|(topic, _)| *topic == partition.0) {
-            // One lookup serves all partitions of the topic. If it fails for this one, the next lookup tells why.
-            let leaders = admin.leaders([partition].into_iter()).await.unwrap_or_default();
+        if !self.origin_offsets.contains_key(partition) {
+            // One lookup serves all partitions of the topic on this leader. If it fails for this one, the next lookup tells why.
+            let mut leaders = admin.leaders([partition].into_iter()).await.unwrap_or_default();
+            // Another leader may hang, and may have no origins.
+            let leader = leaders.get(partition).copied();
+            leaders.retain(|_, other| Some(*other) == leader);
             self.origin_offsets.extend(admin.offset_ranges(&leaders).await.found);
             if self.is_known_to_be_gone(partition, offset) {
                 return Ok(None);
