@@ -179,10 +179,15 @@ impl AnyPartition {
 
     /// The header of the batch that contains an offset, or of the next batch.
     pub(super) fn header_at(&self, offset: Offset) -> Option<BatchInfo> {
-        match &self.location {
+        self.try_header_at(offset).ok()?
+    }
+
+    /// Like [`Self::header_at`], but fails if another broker does not answer, or refuses or throttles the read.
+    pub(super) fn try_header_at(&self, offset: Offset) -> Result<Option<BatchInfo>, ReadFailure> {
+        Ok(match &self.location {
             Location::Local(partition) => lag::header_at(partition, offset),
-            Location::Remote(..) => BatchInfo::parse_header(&self.read(offset, HEADER_BYTES).ok()?).ok(),
-        }
+            Location::Remote(..) => BatchInfo::parse_header(&self.read(offset, HEADER_BYTES)?).ok(),
+        })
     }
 
     /// The timestamp of the record at an offset, approximated by its batch.

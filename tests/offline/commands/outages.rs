@@ -164,6 +164,22 @@ fn a_redrive_asks_no_leader_that_has_none_of_its_origins() {
 }
 
 #[test]
+fn a_redrive_in_the_console_stops_if_another_broker_throttles_it() {
+    let cluster = new_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let one = cluster.node(1).start();
+    let shell = Shell::new(one.address());
+    shell.output("klamm topic create t -p 1; echo a | klamm produce t; klamm group seek g -t t --to start -y");
+    let (_two, console) = start_with_console(cluster.node(2));
+    let request = create_request_on(&topic_name("d"), &[&[2]], &[]);
+    assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
+    shell.output(&dead_letter("d", "a", 0));
+    shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=1");
+    // The original could belong to an aborted transaction.
+    wait_until("the redrive stops", || console.get("/topics/d/redrive").1.contains("could not be read at offset 0"));
+}
+
+#[test]
 fn a_commit_beyond_the_end_of_a_partition_causes_a_warning() {
     let broker = Broker::start_ours(&[]);
     let mut client = broker.client();

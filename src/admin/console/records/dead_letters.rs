@@ -6,7 +6,7 @@ use super::conditions::FILTERS_MAX;
 use super::origins::Origins;
 use super::outcomes::Outcome;
 use super::presenter::Presenter;
-use super::read::{each_record, find_partition, with_record};
+use super::read::{each_record, find_partition, read_header, with_record};
 use super::record::RecordContent;
 use super::send::message_bytes_max;
 use crate::admin::console::address::Fields;
@@ -25,7 +25,6 @@ use axum::http::StatusCode;
 use futures_util::FutureExt;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 /// Of the conditions of all partitions together.
@@ -125,11 +124,11 @@ impl<'a> Selection<'a> {
             let stored = committed.get(&partition_key(&partition.name));
             let mut progress = stored.map(|(offset, metadata)| Progress::load(*offset, metadata)).unwrap_or_default();
             let epoch_at = async |offset| {
-                Ok::<_, Infallible>(partition.header_at(Offset(offset)).map(|batch| batch.leader_epoch.0))
+                read_header(&partition, Offset(offset)).map(|found| found.map(|batch| batch.leader_epoch.0))
             };
             let offsets = partition.offsets();
             let fitted = progress.fit_to_log(offsets.start.0..offsets.end.0, epoch_at).now_or_never();
-            let Ok(()) = fitted.expect("reads of the console block instead of waiting");
+            fitted.expect("reads of the console block instead of waiting")?;
             // Drops runs whose dead letters were deleted.
             progress.add(&[], partition.offsets().start.0);
             let mut after = progress.clone();

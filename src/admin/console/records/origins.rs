@@ -3,7 +3,7 @@
 //! Invariant: a record counts as the origin of a dead letter only if it has its key and value, because a new topic reuses offsets.
 
 use super::outcomes::{Outcome, Outcomes};
-use super::read::{find_partition, with_record};
+use super::read::{find_partition, read_header, with_record};
 use crate::admin::console::brokers;
 use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::visit::Visit;
@@ -62,7 +62,7 @@ impl Readable {
             return Ok(None);
         }
         if self.last.is_none_or(|(batch, _)| !(batch.base_offset..batch.next_offset()).contains(&offset)) {
-            let Some(batch) = self.partition.header_at(offset) else { return Ok(None) };
+            let Some(batch) = read_header(&self.partition, offset)? else { return Ok(None) };
             self.last = Some((batch, Outcomes::default().of(&self.partition, &batch, HEADER_BYTES)?));
         }
         let outcome = self.last.and_then(|(_, outcome)| outcome);
