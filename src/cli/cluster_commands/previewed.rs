@@ -1,5 +1,5 @@
-//! Notices a topic that is created again while a command waits for its confirmation. The offsets of the preview would apply to other
-//! records.
+//! Notices a topic that is created again while a command waits for its confirmation. The command would change other records than
+//! those of its preview.
 
 use super::{Failure, usage};
 use crate::client::Cluster;

@@ -302,6 +302,7 @@ async fn delete(
         wanted.iter().any(|wanted| wanted.is_match(name_of(topic))) && !(regex && topic.is_internal)
     };
     let topics: Vec<&MetadataResponseTopic> = all.iter().filter(is_wanted).collect();
+    let previewed = PreviewedTopics::look_up(cluster, topics.iter().map(|topic| name_of(topic)).collect()).await?;
     let mut preview = String::from("This deletes topics with all their records:\n");
     for topic in &topics {
         let name = name_of(topic);
@@ -325,6 +326,7 @@ async fn delete(
     if !confirmation.confirm(&preview, "Delete these topics?")? {
         return Ok(());
     }
+    previewed.check_unchanged(cluster).await?;
     for some in topics.chunks(DELETIONS_PER_REQUEST) {
         let names = some.iter().map(|topic| topic_name(name_of(topic)));
         let request = |version| match version {

@@ -232,15 +232,16 @@ fn a_redrive_skips_an_aborted_record_whose_origin_is_gone_after_the_preview() {
 }
 
 #[test]
-fn a_topic_that_is_created_again_during_the_question_is_neither_trimmed_nor_skipped() {
+fn a_topic_that_is_created_again_during_the_question_is_left_alone() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());
     let create = "klamm topic create jobs -p 1; seq 3 | klamm produce jobs";
     shell.output(create);
-    for command in ["topic trim jobs --before 2", "group seek workers --topic jobs --to end"] {
+    for command in ["topic trim jobs --before 2", "group seek workers --topic jobs --to end", "topic delete jobs"] {
         let mut terminal = Terminal::open();
         let running = shell.start(&format!("klamm {command} <{} 2>&1", terminal.path()));
-        while !running.next_line().starts_with("This ") {}
+        let last_line = if command.contains("delete") { "  jobs: " } else { "This " };
+        while !running.next_line().starts_with(last_line) {}
         shell.output(&format!("klamm topic delete jobs -y; {create}"));
         terminal.type_line("y");
         let refusal = running.next_line();
