@@ -28,7 +28,7 @@ pub enum Used {
 }
 
 /// Whether the request counts against a quota of the client. If so, its processor time must be measured.
-#[inline]
+#[inline(always)]
 pub fn is_limited(services: &Services, call: &Call<'_>, kind: QuotaKind) -> bool {
     let limits = |kind| services.quotas.has(kind) && services.quotas.limits(kind, call.identity());
     services.quotas.are_any() && (limits(kind) || limits(QuotaKind::Request))

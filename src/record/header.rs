@@ -186,6 +186,7 @@ fn field<const N: usize>(header: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
 ///
 /// # Panics
 /// `batch` is not a whole batch, as [`validate_produced`](super::validate_produced) or a [`BatchView`](super::BatchView) returns it.
+#[inline(always)]
 pub fn stamp(
     headers: &mut Vec<u8>,
     batch: &[u8],

@@ -149,7 +149,7 @@ pub fn validate_produced(bytes: &[u8], rules: &Rules<'_>) -> Result<BatchInfo, I
 }
 
 /// Checks everything except the records. `parsed` is the result of [`BatchView::parse`] for `bytes`.
-#[inline]
+#[inline(always)]
 pub(super) fn check_batch<'p, 'a>(
     bytes: &[u8],
     parsed: &'p Result<BatchView<'a>, Malformed>,
@@ -377,7 +377,7 @@ impl<'a> RecordChecker<'a> {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn record(&mut self, index: i32, record: &RecordView<'_>) -> Result<(), InvalidBatch> {
         if record.offset_delta != index {
             let fault = "its offset delta does not match its position in the batch";

@@ -207,6 +207,7 @@ pub(super) struct PendingProducers {
 
 impl Producers {
     /// Checks a batch against the log and the batches in `pending`.
+    #[inline(always)]
     pub(super) fn check(
         &self,
         pending: &PendingProducers,
@@ -280,6 +281,7 @@ impl Producers {
     }
 
     /// Adds a batch to `pending`, so that later batches of the same append are checked against it.
+    #[inline(always)]
     pub(super) fn prepare(&self, pending: &mut PendingProducers, batch: &BatchInfo) {
         if !batch.is_idempotent() {
             return;

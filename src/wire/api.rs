@@ -264,6 +264,7 @@ macro_rules! apis {
 
             /// The index of the API in [`APIS`].
             #[must_use]
+            #[inline]
             pub fn row(self) -> usize {
                 // `Row` numbers the variants in the order of the table.
                 enum Row { $($name,)* }
@@ -273,6 +274,7 @@ macro_rules! apis {
 
             /// The API with this key, if it is supported.
             #[must_use]
+            #[inline]
             pub const fn from_code(code: i16) -> Option<ApiKey> {
                 match code { $($code => Some(ApiKey::$name),)* _ => None }
             }

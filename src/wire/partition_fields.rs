@@ -52,6 +52,7 @@ impl Writer<'_> {
     }
 
     /// Writes the tagged fields at the end of a response: the endpoints of brokers with tag 0, if there are any.
+    #[inline]
     pub(super) fn node_endpoints(&mut self, endpoints: &[NodeEndpoint<'_>]) {
         if endpoints.is_empty() {
             return self.no_tagged_fields();

@@ -186,6 +186,7 @@ pub fn encode(out: &mut Vec<u8>, head: &Head<'_>, partitions: &[Partition<'_>], 
     end_frame(out, start, 0);
 }
 
+#[inline(always)]
 fn write_partition(writer: &mut Writer<'_>, version: i16, partition: &Partition<'_>, is_explained: bool) {
     let answer = &partition.answer;
     let fixed: &mut [u8; 22] = writer.block();

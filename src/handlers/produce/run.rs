@@ -222,6 +222,7 @@ impl<'a> Run<'a> {
     }
 
     /// Checks the batches of a request, from the partition at `from` on.
+    #[inline(always)]
     fn check_request(&mut self, acks: i16, partitions: &mut [produce::Partition<'a>], from: usize) -> Progress {
         self.batches.reserve(partitions.len() - from);
         for at in from..partitions.len() {
@@ -309,7 +310,7 @@ impl<'a> Run<'a> {
     }
 
     /// Queues a checked batch for appending.
-    #[inline]
+    #[inline(always)]
     fn queue(&mut self, at: usize, acks: Acks, bytes: Cow<'a, [u8]>, info: &BatchInfo) -> Result<(), Unfit> {
         let Some(Target { partition, config, .. }) = &self.target else { unreachable!("the partition was found") };
         check_size(info, partition, config)?;
@@ -325,6 +326,7 @@ impl<'a> Run<'a> {
     }
 
     /// Finds the partition of a batch, and makes it the target.
+    #[inline(always)]
     pub(super) fn find(&mut self, data: &produce::Partition<'a>) -> Result<(), ErrorCode> {
         if self.topic.as_ref().is_none_or(|(topic, _)| *topic != data.topic) {
             let found = find_topic(self.call, self.hosted, data.topic, Operation::Write);

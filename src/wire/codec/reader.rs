@@ -153,10 +153,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a compact length, which is encoded as one more than the length; 0 is null.
+    #[inline]
     fn compact_length(&mut self, what: &'static str) -> Result<Option<usize>, Malformed> {
         Ok(self.unsigned_varint(what)?.checked_sub(1).map(|length| length as usize))
     }
 
+    #[inline]
     fn null_or_length(&self, length: i32, what: &'static str) -> Result<Option<usize>, Malformed> {
         match usize::try_from(length) {
             Ok(length) => Ok(Some(length)),
@@ -166,7 +168,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the number of bytes or elements that follow, which may be more than there are.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn nullable_length(&mut self, what: &'static str) -> Result<Option<usize>, Malformed> {
         if self.format.is_flexible {
             return self.compact_length(what);
@@ -176,7 +178,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Like [`nullable_length`](Reader::nullable_length), for a required field.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn length(&mut self, what: &'static str) -> Result<usize, Malformed> {
         match self.nullable_length(what)? {
             Some(length) => Ok(length),
@@ -186,7 +188,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the number of elements, and checks that the remaining bytes can hold `element_bytes_min` for each.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn count(&mut self, element_bytes_min: usize, what: &'static str) -> Result<usize, Malformed> {
         let count = self.length(what)?;
         if count.saturating_mul(element_bytes_min) > self.remaining() {
@@ -200,13 +202,13 @@ impl<'a> Reader<'a> {
         if self.dialect == Dialect::Message { count.min(self.remaining()) } else { 0 }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn nullable_bytes(&mut self, what: &'static str) -> Result<Option<&'a [u8]>, Malformed> {
         self.nullable_length(what)?.map(|length| self.take(length, what)).transpose()
     }
 
     /// Reads a string without checking that it is UTF-8.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn nullable_string_bytes(&mut self, what: &'static str) -> Result<Option<&'a [u8]>, Malformed> {
         let length = if self.format.is_flexible {
             self.compact_length(what)?
