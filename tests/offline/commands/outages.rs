@@ -136,6 +136,8 @@ fn records_that_a_new_leader_hides_are_not_taken_for_absent() {
         let (_, preview) = console.get(&format!("/topics/{topic}/redrive"));
         assert!(preview.contains("is not known yet"), "{topic}: {preview}");
     }
+    let (status, download) = console.get("/topics/t/download?format=jsonl");
+    assert!(status == 503 && download.contains("is not known yet"), "{status}: {download}");
     let unknown = r#"klamm_consumergroup_unknown_partitions{consumergroup="g"} 1"#;
     wait_until("the lag is unknown", || console.get("/metrics").1.contains(unknown));
     assert_eq!(console.json("/groups")["groups"][0]["unknown_partitions"], 1);

@@ -67,6 +67,9 @@ pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: D
 
 /// A sentence on the partitions that a search should cover, but cannot.
 pub(super) fn missing_partitions(visit: &Visit, topic: &str, query: &Fields, search: &Search) -> Option<String> {
+    if let Some(hiding) = search.partitions.iter().find(|partition| partition.check_end().is_err()) {
+        return Some(format!("The end of partition {} is not known yet, so records may be missing.", hiding.index()));
+    }
     let (all, read) = (visit.services().image().topic(topic)?.partitions.len(), search.partitions.len());
     let is_incomplete = query.get("partition").trim().is_empty() && read < all;
     is_incomplete.then(|| format!("Only {read} of {all} partitions are available."))
