@@ -157,6 +157,23 @@ fn a_redrive_skips_aborted_records_and_waits_for_open_transactions() {
 }
 
 #[test]
+fn a_redrive_sends_only_committed_dead_letters() {
+    let (broker, console) = start("");
+    let mut client = Client::connect(broker.address());
+    let producer = abort_commit_and_begin(&mut client, &topic_with(&broker, "dlq.t", Vec::new()));
+    topic_with(&broker, "retry", Vec::new());
+    let sent = || each(&console.json("/topics/retry/messages?from=oldest")["records"], "payload");
+    let preview = redrive(&console, "to=retry");
+    assert_eq!(json!([preview["skipped"], preview["until"], preview["is_complete"]]), json!([0, [4], false]));
+    console.change("/topics/dlq.t/redrive", "question=to%3Dretry&until=5");
+    assert_eq!(sent(), json!(["committed"]));
+    assert_eq!(client.call(&producer.end(true), 3).error_code, 0);
+    wait_until("the marker is written", || console.json("/topics/dlq.t/0/4")["transaction"] == "committed");
+    redrive(&console, "to=retry");
+    assert_eq!(sent(), json!(["committed", "open"]));
+}
+
+#[test]
 fn redrives_and_copies_keep_header_names_that_are_not_utf8() {
     let (broker, console) = start("");
     let mut client = Client::connect(broker.address());

@@ -4,9 +4,9 @@
 
 use super::conditions::FILTERS_MAX;
 use super::origins::Origins;
-use super::outcomes::Outcome;
+use super::outcomes::{Outcome, Outcomes};
 use super::presenter::Presenter;
-use super::read::{each_record, find_partition, read_header, with_record};
+use super::read::{READ_BYTES, each_record, find_partition, read_header, with_record};
 use super::record::RecordContent;
 use super::send::message_bytes_max;
 use crate::admin::console::address::Fields;
@@ -35,7 +35,7 @@ pub(super) enum Selected {
     Letter(Letter),
     /// It cannot be sent, for this reason.
     Skipped(&'static str),
-    /// The transaction of its record may be open. It is left for a later redrive, with those after it in its partition.
+    /// Its transaction, or that of its record, may be open. It is left for a later redrive, with those after it in its partition.
     Pending,
     /// It is left for a later redrive, because its topic no longer exists.
     MissingTopic(String),
@@ -154,8 +154,14 @@ impl<'a> Selection<'a> {
     ) -> Result<(), Problem> {
         *next = if self.includes_sent { 0 } else { progress.next_offset() };
         let (from, mut is_complete) = (Offset(*next), true);
+        let mut outcomes = Outcomes::default();
         each_record(partition, from..Offset(end), |offset, batch, letter| {
-            let selected = self.select(progress, offset.0, letter, letter.timestamp(batch))?;
+            // Applications can write their own dead letters in transactions.
+            let selected = match outcomes.of(partition, batch, READ_BYTES)? {
+                Some(Outcome::Aborted) => None,
+                Some(Outcome::Pending) => Some(Selected::Pending),
+                Some(Outcome::Committed) | None => self.select(progress, offset.0, letter, letter.timestamp(batch))?,
+            };
             if let Some(Selected::MissingTopic(topic)) = &selected
                 && missing.insert(topic.clone())
                 && !progress.has_room_for(&redrive::except_topics(&self.conditions, missing), end)
