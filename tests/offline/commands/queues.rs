@@ -209,6 +209,34 @@ fn a_redrive_skips_aborted_records_and_waits_for_open_transactions() {
 }
 
 #[test]
+fn a_redrive_skips_an_aborted_record_between_damaged_batches() {
+    let mut broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let name = &*topic.name;
+    shell.output(&format!("klamm topic create dlq retry -p 1; echo plain | klamm produce {name}"));
+    abort_commit_and_begin(&mut client, &topic);
+    for (value, offset) in [("plain", 0), ("aborted", 1)] {
+        let origin =
+            format!("-H __dlq.errors.topic={name} -H __dlq.errors.partition=0 -H __dlq.errors.offset={offset}");
+        shell.output(&format!("echo {value} | klamm produce dlq {origin}"));
+    }
+    broker.stop();
+    let segment = broker.data().join(format!("{name}-0/00000000000000000000.log"));
+    let mut bytes = std::fs::read(&segment).unwrap();
+    for value in ["plain", "committed"] {
+        let at = memchr::memmem::find(&bytes, value.as_bytes()).unwrap();
+        bytes[at] = b'#';
+    }
+    std::fs::write(&segment, bytes).unwrap();
+    broker.start_again_in_place();
+
+    shell.fails("klamm redrive dlq --to retry -y", 1, "dlq-0 at offset 1: the transaction of its record was aborted");
+    assert_eq!(shell.output("klamm consume retry -e"), "plain\n");
+}
+
+#[test]
 fn a_redrive_skips_an_aborted_record_whose_origin_is_gone_after_the_preview() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());

@@ -5,7 +5,7 @@
 //! * a dead letter whose origin is deleted, offline, damaged or not permitted counts as committed.
 
 use crate::client::admin::{Admin, LeaderIds};
-use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
+use crate::client::{Chunk, Cluster, Error, Isolation, OffsetSpec, Partition};
 use crate::redrive::Origin;
 use crate::wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,23 +86,26 @@ impl Uncommitted {
         let mut next = offsets.start;
         // In a topic that was created again, most offsets are beyond the end. Each would cost a request.
         while let Some((&from, _)) = letters.range(next..).next().filter(|(from, _)| **from < offsets.end) {
-            let Some(chunk) = admin.fetch_with_leaders(leaders, partition, from, Isolation::ReadUncommitted).await?
-            else {
+            let fetched = match admin.fetch_with_leaders(leaders, partition, from, Isolation::ReadUncommitted).await {
+                Err(Error::Damaged(_)) => None,
+                fetched => fetched?,
+            };
+            let Some(chunk) = fetched else {
                 let Some(after) = from.checked_add(1) else { break };
                 next = after;
                 continue;
             };
             let mut transactional: ByOrigin<i64> = BTreeMap::new();
-            chunk.each(|offset, batch, record| {
+            let read = chunk.each(|offset, batch, record| {
                 for letter in letters.get(&offset.0).into_iter().flatten() {
                     if batch.attributes.is_transactional() && (letter.key, letter.value) == (record.key, record.value) {
                         transactional.entry(offset.0).or_default().push(letter.offset);
                     }
                 }
                 ControlFlow::Continue(())
-            })?;
+            });
+            next = offset_after(&chunk, read)?;
             self.add_transactional(admin, leaders, partition, transactional).await?;
-            next = chunk.next_offset;
         }
         Ok(())
     }
@@ -120,14 +123,23 @@ impl Uncommitted {
                 self.pending.extend(letters.into_values().flatten());
                 break;
             };
-            committed.each(|offset, _, _| {
+            let read = committed.each(|offset, _, _| {
                 letters.remove(&offset.0);
                 ControlFlow::Continue(())
-            })?;
-            let later = letters.split_off(&committed.next_offset);
+            });
+            let later = letters.split_off(&offset_after(&committed, read)?);
             self.aborted.extend(std::mem::replace(&mut letters, later).into_values().flatten());
         }
         Ok(())
+    }
+}
+
+/// The offset at which to continue after reading a chunk. A damaged batch must not hide the transactions of other records.
+fn offset_after(chunk: &Chunk, read: Result<(), Error>) -> Result<i64, Error> {
+    match read {
+        // The last offset in its header may be damaged, too.
+        Err(Error::Damaged(damaged)) => Ok(damaged.offset.saturating_add(1)),
+        read => read.map(|()| chunk.next_offset),
     }
 }
 
