@@ -182,12 +182,15 @@ impl AnyPartition {
         self.try_header_at(offset).ok()?
     }
 
-    /// Like [`Self::header_at`], but fails if another broker does not answer, or refuses or throttles the read.
+    /// Like [`Self::header_at`], but fails if the log is unreadable, or if another broker does not answer, refuses or throttles.
     pub(super) fn try_header_at(&self, offset: Offset) -> Result<Option<BatchInfo>, ReadFailure> {
-        Ok(match &self.location {
-            Location::Local(partition) => lag::header_at(partition, offset),
-            Location::Remote(..) => BatchInfo::parse_header(&self.read(offset, HEADER_BYTES)?).ok(),
-        })
+        if let Location::Local(partition) = &self.location
+            && let Some(header) = lag::header_at(partition, offset)
+        {
+            return Ok(Some(header));
+        }
+        // Only a read of the whole batch tells a failure from the end of the partition.
+        Ok(BatchInfo::parse_header(&self.read(offset, HEADER_BYTES)?).ok())
     }
 
     /// The timestamp of the record at an offset, approximated by its batch.

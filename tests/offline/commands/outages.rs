@@ -10,6 +10,8 @@ use crate::support::wait_until;
 use kafka_protocol::messages::FindCoordinatorRequest;
 use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 
 /// The command that writes a dead letter of a partition of the topic `t`. Without a value, it has no content.
 fn dead_letter(topic: &str, value: &str, origin: i32) -> String {
@@ -179,6 +181,20 @@ fn a_redrive_in_the_console_stops_if_another_broker_throttles_it() {
     shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=1");
     // The original could belong to an aborted transaction.
     wait_until("the redrive stops", || console.get("/topics/d/redrive").1.contains("could not be read at offset 0"));
+}
+
+#[test]
+fn a_redrive_in_the_console_stops_if_the_header_of_an_original_is_damaged() {
+    const MAGIC_POSITION: u64 = 16;
+    let (broker, console) = start("");
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t d -p 1; echo a | klamm produce t");
+    shell.output(&dead_letter("d", "a", 0));
+    let segment = File::options().write(true).open(broker.data().join("t-0/00000000000000000000.log")).unwrap();
+    segment.write_all_at(&[7], MAGIC_POSITION).unwrap();
+    // The original could belong to an aborted transaction.
+    let (_, page) = console.get("/topics/d/redrive");
+    assert!(page.contains("Partition 0 is damaged at offset 0"), "{page}");
 }
 
 #[test]

@@ -65,7 +65,7 @@ pub(super) fn read(partition: &AnyPartition, from: Offset, bytes_max: usize) -> 
     partition.read(from, bytes_max).map_err(|failure| Unreadable::failed(partition, from, failure))
 }
 
-/// The header of the batch that contains an offset, or of the next batch. Fails if another broker does not return it.
+/// The header of the batch that contains an offset, or of the next batch. Fails if it cannot be read.
 pub(super) fn read_header(partition: &AnyPartition, offset: Offset) -> Result<Option<BatchInfo>, Unreadable> {
     partition.try_header_at(offset).map_err(|failure| Unreadable::failed(partition, offset, failure))
 }
