@@ -224,18 +224,21 @@ fn request(partitions: &[&Offline]) -> ElectLeadersRequest {
 async fn elect(cluster: &mut Cluster, partitions: &[&Offline]) -> Result<bool, Failure> {
     let response = cluster.ask(Destination::AnyBroker, |_| request(partitions)).await?;
     check(response.error_code, None, "could not elect leaders")?;
-    let mut led = 0;
+    let mut elected = 0;
+    let mut returned = 0;
     for topic in response.replica_election_results {
         for result in topic.partition_result {
             let what = format!("could not elect a leader for {}-{}", topic.topic.as_str(), result.partition_id);
             match check(result.error_code, result.error_message.as_deref(), what) {
-                Err(error) if result.error_code != ErrorCode::ElectionNotNeeded.code() => {
-                    eprintln!("klamm: {}", printable(error));
-                }
-                Ok(()) | Err(_) => led += 1,
+                Ok(()) => elected += 1,
+                Err(_) if result.error_code == ErrorCode::ElectionNotNeeded.code() => returned += 1,
+                Err(error) => eprintln!("klamm: {}", printable(error)),
             }
         }
     }
-    eprintln!("elected the leaders of {}", units::counted(led, "partition"));
-    Ok(led == partitions.len())
+    eprintln!("elected the leaders of {}", units::counted(elected, "partition"));
+    if returned > 0 {
+        eprintln!("{} had a leader again, and needed no election", units::counted(returned, "partition"));
+    }
+    Ok(elected + returned == partitions.len())
 }
