@@ -11,7 +11,7 @@ use crate::client::topic_name;
 use crate::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::types::{PartitionIndex, TopicId};
-use crate::wire::replica_logs::ReplicaLog;
+use crate::wire::replica_logs::{ReplicaLog, TAG};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -25,9 +25,12 @@ pub(super) const ELECTIONS_MAX: usize = 1000;
 struct Requested {
     election: Election,
     logs: HashMap<(TopicId, PartitionIndex), Vec<ReplicaLog>>,
+    /// The operator has chosen the logs, so a partition without any is not the one that was meant.
+    needs_log: bool,
 }
 
-/// Decides ElectLeaders. An unclean election takes the best of a partition's `logs`; without any, its first running replica.
+/// Decides ElectLeaders. An unclean election takes the best of a partition's `logs`; without any, its first running replica, unless
+/// the request lists the logs that it accepts.
 pub(super) fn decide(
     image: &ClusterImage,
     settings: &ClusterSettings,
@@ -39,7 +42,9 @@ pub(super) fn decide(
         1 => Election::Forced,
         other => return Err(Refusal::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"))),
     };
-    let mut requested = Requested { election, logs: HashMap::new() };
+    let accepted = request.unknown_tagged_fields.get(&TAG).and_then(|field| ReplicaLog::decode(field));
+    let needs_log = election == Election::Forced && accepted.is_some();
+    let mut requested = Requested { election, logs: HashMap::new(), needs_log };
     for log in logs.iter().filter(|_| election == Election::Forced) {
         requested.logs.entry((log.topic, log.index)).or_default().push(*log);
     }
@@ -100,6 +105,9 @@ fn elect(changes: &mut Changes<'_>, name: &str, index: i32, requested: &Requeste
         return Err(Refusal::new(ErrorCode::ElectionNotNeeded, text));
     }
     let election = match requested.logs.get(&(topic.id, index)) {
+        None if requested.needs_log => {
+            return Err(Refusal::new(code, format!("{name} was deleted and created again: repeat the command")));
+        }
         None => requested.election,
         Some(logs) => {
             let current = logs.iter().filter(|log| log.leader_epoch == partition.leader_epoch);

@@ -279,6 +279,20 @@ fn unclean_elections_take_the_best_running_replica() {
 }
 
 #[test]
+fn a_choice_among_the_logs_of_a_deleted_topic_elects_nobody_in_its_successor() {
+    let mut outage = Outage::new();
+    (1..=2).for_each(|id| outage.restart(id, None));
+    let current = outage.log(2, 1, 80);
+    let deleted = ReplicaLog { topic: TopicId(Uuid::from_u128(u128::MAX)), ..current };
+    for (log, leader) in [(deleted, NO_LEADER), (current, 2)] {
+        let request = leaders::request(1, "a").with_unknown_tagged_field(replica_logs::TAG, ReplicaLog::encode(&[log]));
+        let decision = elections::decide(&outage.cluster.image, &outage.cluster.settings, &request, &[log]);
+        outage.cluster.apply(decision.unwrap());
+        assert_eq!(outage.cluster.state("a").0, leader);
+    }
+}
+
+#[test]
 fn an_unclean_election_is_counted_while_the_partition_recovers_from_another_one() {
     let mut outage = Outage::new();
     outage.restart(2, None);
