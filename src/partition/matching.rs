@@ -44,6 +44,16 @@ impl Partition {
         }
     }
 
+    /// Whether a replica that this new metadata removes can be deleted. After a cancelled move, fewer than `min.insync.replicas` others may
+    /// have the records that were acknowledged with its help.
+    pub(super) fn is_redundant_after(&self, next: &PartitionRegistration, local: BrokerId) -> bool {
+        let was_electable = {
+            let leadership = self.leadership();
+            leadership.is_eligible || leadership.isr.contains(&local)
+        };
+        self.matches_after(next) && (!was_electable || self.has_min_insync_replicas(&Leadership::new(next, local)))
+    }
+
     /// Whether the leader in this new metadata has all committed records of the local replica.
     pub(super) fn matches_after(&self, next: &PartitionRegistration) -> bool {
         let leadership = self.leadership();

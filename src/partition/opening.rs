@@ -120,7 +120,7 @@ impl PartitionManager {
     }
 
     /// Removes the local replica of a partition that was reassigned to other brokers. Its records are deleted only if the leader is known
-    /// to have them.
+    /// to have them, and enough copies remain.
     fn remove_reassigned(
         &self,
         directory: &DataDirectory,
@@ -132,7 +132,8 @@ impl PartitionManager {
         match hosted {
             HostedPartition::NotHosted => return HostedPartition::NotHosted,
             HostedPartition::Online(partition)
-                if record_count(partition) == 0 || partition.matches_after(&topic.partitions[index]) =>
+                if record_count(partition) == 0
+                    || partition.is_redundant_after(&topic.partitions[index], self.local) =>
             {
                 info!(
                     topic = %topic.name, partition = %topic_partition.partition,
@@ -211,7 +212,7 @@ fn report_kept(topic_partition: &TopicPartition, kept: Result<Option<PathBuf>, s
         Ok(Some(path)) => warn!(
             %topic, %partition, path = %path.display(),
             "partition was reassigned to other brokers; set the local replica aside, because they may lack its records after an unclean \
-             election. Compare it with the topic by `klamm log cat`, then remove the folder"
+             election, or too few of them are in sync. Compare it with the topic by `klamm log cat`, then remove the folder"
         ),
         Err(error) => error!(%topic, %partition, %error, "could not set aside the replica of a reassigned partition"),
     }

@@ -216,3 +216,23 @@ fn a_moved_replica_is_kept_if_it_has_a_later_epoch_than_the_metadata() {
     partition.apply_metadata(&state(1, &[2, 1]), LOCAL).unwrap();
     assert!(!partition.matches_after(&state(2, &[2])));
 }
+
+#[test]
+fn a_replica_in_sync_is_kept_if_its_removal_leaves_fewer_than_min_insync_replicas() {
+    let (_root, partition) = follower();
+    let config = Arc::new(LogConfig { insync_replicas_min: 2, ..LogConfig::default() });
+    let moving = |isr: &[i32], eligible| PartitionRegistration {
+        isr: state(4, isr).isr,
+        placement: Arc::new(Placement { adding: vec![LOCAL], eligible, ..Placement::default() }),
+        ..state(4, &[2, 1, 3])
+    };
+    let cancelled = PartitionRegistration { isr: state(5, &[2]).isr, ..state(5, &[2, 3]) };
+    for (before, is_redundant) in
+        [(moving(&[2, 1], Vec::new()), false), (moving(&[2], vec![LOCAL]), false), (moving(&[2], Vec::new()), true)]
+    {
+        partition.apply_config_and_metadata(config.clone(), &before, LOCAL).unwrap();
+        assert_eq!(partition.is_redundant_after(&cancelled, LOCAL), is_redundant);
+        assert!(partition.is_redundant_after(&state(5, &[2, 3]), LOCAL));
+        assert!(partition.is_redundant_after(&state(5, &[2]), LOCAL), "one replica is all that the partition has");
+    }
+}
