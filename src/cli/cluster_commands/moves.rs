@@ -118,12 +118,24 @@ async fn expect_existing(cluster: &mut Cluster, name: &str, partition: Option<i3
 
 /// The partitions among these moves that have no earlier replica in sync, as TOPIC-INDEX. Cancelling their moves may lose records.
 pub(super) async fn find_unclean(cluster: &mut Cluster, moves: &[Ongoing]) -> Result<BTreeSet<String>, Error> {
+    find_by_isr(cluster, moves, |one, isr| isr.iter().all(|id| one.adding.contains(id))).await
+}
+
+/// Whether a new replica is in sync while an earlier one is not. Records may have been acknowledged with its help.
+fn relies_on_new_replica(one: &Ongoing, isr: &[i32]) -> bool {
+    let earlier = one.replicas_without(&one.adding);
+    one.adding.iter().any(|id| isr.contains(id)) && !earlier.iter().all(|id| isr.contains(id))
+}
+
+async fn find_by_isr(
+    cluster: &mut Cluster,
+    moves: &[Ongoing],
+    is_wanted: fn(&Ongoing, &[i32]) -> bool,
+) -> Result<BTreeSet<String>, Error> {
     let topics: BTreeSet<&str> = moves.iter().map(|one| one.partition.0.as_str()).collect();
     let states = partition_states(cluster.metadata(Some(topics.into_iter().collect())).await?.topics);
-    let is_unclean = |one: &&Ongoing| {
-        states.get(&one.partition).is_some_and(|state| state.isr.iter().all(|id| one.adding.contains(id)))
-    };
-    Ok(moves.iter().filter(is_unclean).map(|one| format!("{}-{}", one.partition.0, one.partition.1)).collect())
+    let found = moves.iter().filter(|one| states.get(&one.partition).is_some_and(|state| is_wanted(one, &state.isr)));
+    Ok(found.map(|one| format!("{}-{}", one.partition.0, one.partition.1)).collect())
 }
 
 /// Returns partitions to their earlier replicas, if the user confirms that. Returns whether the user did.
@@ -133,7 +145,7 @@ pub(super) async fn cancel(
     confirmation: Confirmation,
 ) -> Result<bool, Failure> {
     let (count, targets) = (plural(moves.len(), "move"), moves.iter().flat_map(|one| &one.adding).copied().collect());
-    let mut preview = format!("This cancels {count}, and deletes the new replicas on {}.", brokers(&targets));
+    let mut preview = format!("This cancels {count}, and removes the new replicas on {}.", brokers(&targets));
     let unclean = find_unclean(cluster, moves).await?;
     if !unclean.is_empty() {
         preview += &format!(
@@ -141,6 +153,15 @@ pub(super) async fn cancel(
              them leads without the records that only the new replicas have; otherwise the cancellation fails. To lose nothing, start \
              the brokers of the earlier replicas, and wait until one is in sync.",
             Vec::from_iter(unclean.iter().map(String::as_str)).join(", ")
+        );
+    }
+    let weakened = find_by_isr(cluster, moves, relies_on_new_replica).await?;
+    let weakened: Vec<&str> = weakened.difference(&unclean).map(String::as_str).collect();
+    if !weakened.is_empty() {
+        preview += &format!(
+            "\nThe newest records of {} may be left with too few copies: a new replica is in sync, but an earlier one is not. One lost \
+             disk could then lose them. Start the brokers of the earlier replicas first, and wait until they are in sync.",
+            weakened.join(", ")
         );
     }
     let question =

@@ -203,6 +203,25 @@ fn a_broker_that_returns_during_the_question_is_not_unregistered() {
 }
 
 #[test]
+fn a_cancellation_that_leaves_too_few_copies_says_so() {
+    let [_controller, one, mut two, _three, mut four] = quick_cluster().start([CONTROLLER, 1, 2, 3, 4]);
+    create(&one, "a", &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    four.stop();
+    let target = ReassignablePartition::default().with_replicas(Some(vec![BrokerId(3), BrokerId(4)]));
+    let topic = ReassignableTopic::default().with_name(topic_name("a")).with_partitions(vec![target]);
+    let moved = one.client().call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]), 0);
+    assert_eq!(moved.responses[0].partitions[0].error_code, 0);
+    wait_until("the new replica is in sync", || {
+        let topic = one.client().call(&metadata_request(&[&topic_name("a")]), 12).topics.remove(0);
+        topic.partitions[0].isr_nodes.len() == 3
+    });
+    let warns = || cluster(&one, "cancel-moves --dry-run").errors.contains("a-0 may be left with too few copies");
+    assert!(!warns());
+    two.stop();
+    wait_until("the preview warns", warns);
+}
+
+#[test]
 fn a_cancellation_that_may_lose_records_says_so_and_is_no_part_of_a_drain() {
     let [_controller, mut one, two, mut three] = quick_cluster().start([CONTROLLER, 1, 2, 3]);
     create(&two, "a", &[&[1]], &[("unclean.leader.election.enable", "true")]);
