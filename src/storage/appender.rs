@@ -144,7 +144,7 @@ impl<'a> Appender<'a> {
     }
 
     /// Checks a batch against its producer's earlier batches, including those of this append.
-    #[inline]
+    #[inline(always)]
     fn check(&self, batch: &LeaderBatch<'_>) -> Verdict {
         let state = &*self.state;
         let verified = match &batch.role {

@@ -35,6 +35,7 @@ pub struct CurrentLeader {
 }
 
 impl Writer<'_> {
+    #[inline(always)]
     pub(super) fn topic(&mut self, topic: TopicRef<'_>) {
         match topic {
             TopicRef::Name(name) => self.string(name),

@@ -114,6 +114,7 @@ impl<'a> Request<'a> {
     /// # Errors
     /// The body does not match the schema of `version`, the version is not supported, or there are too many partitions. Some of them may
     /// have been appended.
+    #[inline(always)]
     pub fn parse(version: i16, body: &'a [u8], partitions: &mut Vec<Partition<'a>>) -> Result<Request<'a>, Malformed> {
         if !(3..=13).contains(&version) {
             return Err(Malformed::new("an unknown version", 0));

@@ -258,7 +258,7 @@ impl<'a> Run<'a> {
     }
 
     /// Checks one batch, and queues it for appending.
-    #[inline]
+    #[inline(always)]
     fn check(&mut self, acks: i16, at: usize, data: &produce::Partition<'a>) -> Result<(), Unfit> {
         let acks = match acks {
             0 => Acks::None,
