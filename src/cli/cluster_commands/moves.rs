@@ -1,7 +1,7 @@
 //! Moves of partitions between brokers: starts them, waits for them, and cancels them (`klamm cluster cancel-moves`).
 
 use super::elect::AFTER_LOSS;
-use super::nodes::partition_states;
+use super::nodes::{partition_states, topic_setting};
 use super::output::{Output, Table};
 use super::{Confirmation, Failure, throttle, usage};
 use crate::balance::{Move, PartitionState};
@@ -11,7 +11,7 @@ use crate::wire::ErrorCode;
 use clap::Args;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -50,6 +50,22 @@ pub(super) struct Ongoing {
 impl Ongoing {
     fn replicas_without(&self, others: &[i32]) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !others.contains(id)).collect()
+    }
+
+    fn name(&self) -> String {
+        format!("{}-{}", self.partition.0, self.partition.1)
+    }
+
+    /// The replicas instead of the earlier ones, if too few of those are in sync to have enough copies of the newest records. New replicas
+    /// that are in sync take the places of earlier ones that are not.
+    fn replacement(&self, isr: &[i32], min_insync_replicas: usize) -> Option<Vec<i32>> {
+        let earlier = self.replicas_without(&self.adding);
+        let in_sync = earlier.iter().filter(|id| isr.contains(id)).count();
+        let missing = min_insync_replicas.min(earlier.len()).saturating_sub(in_sync);
+        let mut spare = self.adding.iter().filter(|id| isr.contains(id)).take(missing);
+        let keep_or_replace = |id: &i32| if isr.contains(id) { *id } else { *spare.next().unwrap_or(id) };
+        let replicas: Vec<i32> = earlier.iter().map(keep_or_replace).collect();
+        (in_sync > 0 && replicas != earlier).then_some(replicas)
     }
 
     /// The brokers that must catch up, or return with a leader, before the move can end.
@@ -118,24 +134,32 @@ async fn expect_existing(cluster: &mut Cluster, name: &str, partition: Option<i3
 
 /// The partitions among these moves that have no earlier replica in sync, as TOPIC-INDEX. Cancelling their moves may lose records.
 pub(super) async fn find_unclean(cluster: &mut Cluster, moves: &[Ongoing]) -> Result<BTreeSet<String>, Error> {
-    find_by_isr(cluster, moves, |one, isr| isr.iter().all(|id| one.adding.contains(id))).await
+    let states = read_states(cluster, moves).await?;
+    let is_unclean = |one: &&Ongoing| {
+        states.get(&one.partition).is_some_and(|state| state.isr.iter().all(|id| one.adding.contains(id)))
+    };
+    Ok(moves.iter().filter(is_unclean).map(Ongoing::name).collect())
 }
 
-/// Whether a new replica is in sync while an earlier one is not. Records may have been acknowledged with its help.
-fn relies_on_new_replica(one: &Ongoing, isr: &[i32]) -> bool {
-    let earlier = one.replicas_without(&one.adding);
-    one.adding.iter().any(|id| isr.contains(id)) && !earlier.iter().all(|id| isr.contains(id))
+/// The partitions among these moves that must keep a new replica, with their [replicas](Ongoing::replacement).
+async fn find_replacements(cluster: &mut Cluster, moves: &[Ongoing]) -> Result<BTreeMap<Partition, Vec<i32>>, Failure> {
+    let states = read_states(cluster, moves).await?;
+    let replacement = |one: &Ongoing, required| one.replacement(&states.get(&one.partition)?.isr, required);
+    let affected = moves.iter().filter(|one| replacement(one, usize::MAX).is_some());
+    let topics: BTreeSet<&str> = affected.map(|one| one.partition.0.as_str()).collect();
+    if topics.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let required = topic_setting(cluster, topics, "min.insync.replicas").await?;
+    let replacements = moves.iter().filter_map(|one| {
+        Some((one.partition.clone(), replacement(one, required.get(&one.partition.0)?.parse().ok()?)?))
+    });
+    Ok(replacements.collect())
 }
 
-async fn find_by_isr(
-    cluster: &mut Cluster,
-    moves: &[Ongoing],
-    is_wanted: fn(&Ongoing, &[i32]) -> bool,
-) -> Result<BTreeSet<String>, Error> {
+async fn read_states(cluster: &mut Cluster, moves: &[Ongoing]) -> Result<BTreeMap<Partition, PartitionState>, Error> {
     let topics: BTreeSet<&str> = moves.iter().map(|one| one.partition.0.as_str()).collect();
-    let states = partition_states(cluster.metadata(Some(topics.into_iter().collect())).await?.topics);
-    let found = moves.iter().filter(|one| states.get(&one.partition).is_some_and(|state| is_wanted(one, &state.isr)));
-    Ok(found.map(|one| format!("{}-{}", one.partition.0, one.partition.1)).collect())
+    Ok(partition_states(cluster.metadata(Some(topics.into_iter().collect())).await?.topics))
 }
 
 /// Returns partitions to their earlier replicas, if the user confirms that. Returns whether the user did.
@@ -155,13 +179,11 @@ pub(super) async fn cancel(
             Vec::from_iter(unclean.iter().map(String::as_str)).join(", ")
         );
     }
-    let weakened = find_by_isr(cluster, moves, relies_on_new_replica).await?;
-    let weakened: Vec<&str> = weakened.difference(&unclean).map(String::as_str).collect();
-    if !weakened.is_empty() {
+    let replacements = find_replacements(cluster, moves).await?;
+    for ((topic, index), replicas) in &replacements {
         preview += &format!(
-            "\nThe newest records of {} may be left with too few copies: a new replica is in sync, but an earlier one is not. One lost \
-             disk could then lose them. Start the brokers of the earlier replicas first, and wait until they are in sync.",
-            weakened.join(", ")
+            "\n{topic}-{index} stays on {}: too few of its earlier replicas are in sync to keep enough copies of its newest records.",
+            brokers(&replicas.iter().copied().collect())
         );
     }
     let question =
@@ -175,7 +197,11 @@ pub(super) async fn cancel(
             "cancelled nothing: the last earlier replica of {name} has just left the ISR. Run the command again"
         )));
     }
-    let changes: Vec<_> = moves.iter().map(|one| (&one.partition, None)).collect();
+    if find_replacements(cluster, moves).await? != replacements {
+        return Err(usage("cancelled nothing: the replicas in sync have just changed. Run the command again"));
+    }
+    let changes: Vec<_> =
+        moves.iter().map(|one| (&one.partition, replacements.get(&one.partition).map(Vec::as_slice))).collect();
     reassign(cluster, &changes, "cancel the move of").await?;
     eprintln!("cancelled {count}");
     if !unclean.is_empty() {
@@ -259,8 +285,7 @@ async fn progress(cluster: &mut Cluster) -> Result<Option<String>, Error> {
     if moves.is_empty() {
         return Ok(None);
     }
-    let topics: BTreeSet<&str> = moves.iter().map(|one| one.partition.0.as_str()).collect();
-    let states = partition_states(cluster.metadata(Some(topics.into_iter().collect())).await?.topics);
+    let states = read_states(cluster, &moves).await?;
     let running: BTreeSet<i32> = cluster.brokers().into_iter().collect();
     let known = moves.iter().filter_map(|one| Some(one.awaited(states.get(&one.partition)?, &running)));
     let awaited: BTreeSet<i32> = known.flatten().collect();

@@ -170,7 +170,7 @@ impl<'a> Changes<'a> {
 
     /// The size of the ISR below which the partition's leader commits nothing. Kafka's controller limits it by the replicas of the
     /// topic's first partition, and so overlooks eligible leader replicas of partitions that have more.
-    fn min_insync_replicas(&self, topic: &Topic, partition: &PartitionRegistration) -> usize {
+    pub(super) fn min_insync_replicas(&self, topic: &Topic, partition: &PartitionRegistration) -> usize {
         let configured = self.config(topic, MIN_INSYNC_REPLICAS).and_then(|value| value.parse().ok());
         configured.unwrap_or(self.settings.min_insync_replicas).min(partition.replicas.len())
     }

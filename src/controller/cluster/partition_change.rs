@@ -5,6 +5,7 @@
 //! * only an election changes the leader epoch. A reassignment that removes a replica is one, even if the leader stays;
 //! * without eligible leader replicas, the last member of the ISR stays listed, so that it can lead again, unless it may have lost
 //!   records;
+//! * a reassignment does not end while that would leave the committed records with too few copies;
 //! * where brokers report their logs, no replica outside the ISR is elected here without a comparison of the logs.
 //!
 //! Source: `PartitionChangeBuilder`, `PartitionReassignmentReplicas.maybeCompleteReassignment`.
@@ -89,7 +90,7 @@ impl PartitionChange {
         conditions: &Conditions<'_>,
     ) -> Option<PartitionChangeRecord> {
         let mut target = Target::new(self, partition);
-        target.complete_reassignment();
+        target.complete_reassignment(partition, conditions.min_insync_replicas);
         if conditions.has_elr {
             target.update_eligible(partition, conditions.min_insync_replicas, self.crashed);
         }
@@ -191,7 +192,7 @@ impl Target {
     }
 
     /// Removes the old replicas of a reassignment as soon as the new ones are in sync. If it reduces their number, all that stay must be.
-    fn complete_reassignment(&mut self) {
+    fn complete_reassignment(&mut self, partition: &PartitionRegistration, min_insync_replicas: usize) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
@@ -205,6 +206,9 @@ impl Target {
         let is_complete = replicas.iter().filter(is_awaited).all(|replica| isr.contains(replica));
         // An ISR without members that stay would lose the committed records.
         if !is_complete || replicas.is_empty() || isr.is_empty() && !self.removing.is_empty() {
+            return;
+        }
+        if drops_needed_copy(partition, &replicas, &isr, min_insync_replicas) {
             return;
         }
         (self.isr, self.replicas) = (isr, replicas);
@@ -223,6 +227,20 @@ impl Target {
         };
         self.eligible = candidates.into_iter().filter(is_eligible).collect();
     }
+}
+
+/// Whether a change to these `replicas` with this `isr` leaves fewer copies of the committed records than before, and than
+/// `min.insync.replicas`. Kafka lacks this rule, so that one lost disk can lose records that two replicas have acknowledged.
+pub(super) fn drops_needed_copy(
+    partition: &PartitionRegistration,
+    replicas: &[BrokerId],
+    isr: &[BrokerId],
+    min_insync_replicas: usize,
+) -> bool {
+    let eligible = &partition.placement.eligible;
+    let before = partition.isr.len() + eligible.len();
+    let after = replicas.iter().filter(|replica| isr.contains(replica) || eligible.contains(replica)).count();
+    after < before.min(min_insync_replicas).min(replicas.len())
 }
 
 /// The last leader of a partition without one, if that changes. It can lead again if no other replica can, and no broker reports logs.

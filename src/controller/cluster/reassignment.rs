@@ -7,7 +7,7 @@
 
 use super::ClusterSettings;
 use super::changes::Changes;
-use super::partition_change::{Election, PartitionChange};
+use super::partition_change::{Election, PartitionChange, drops_needed_copy};
 use super::refusal::Refusal;
 use crate::client::topic_name;
 use crate::controller::{Decision, check_assignment};
@@ -114,6 +114,16 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
             // The election below takes a member of the new ISR, so it would count as clean.
             recovery = Some(LeaderRecoveryState::Recovering);
         }
+    } else if election != Election::Unclean
+        && drops_needed_copy(partition, &replicas, &isr, changes.min_insync_replicas(topic, partition))
+    {
+        let text = format!(
+            "Unable to revert partition assignment for {}:{index} because its records would have fewer than min.insync.replicas \
+             copies. Start the brokers of the earlier replicas, reassign it to the replicas that are in sync, or set \
+             unclean.leader.election.enable=true.",
+            topic.name
+        );
+        return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
     }
     let (isr, replicas, adding, removing) = (Some(isr), Some(replicas), Some(Vec::new()), Some(Vec::new()));
     let change = PartitionChange { isr, replicas, adding, removing, recovery, election, ..PartitionChange::default() };

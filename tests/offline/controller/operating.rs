@@ -203,7 +203,7 @@ fn a_broker_that_returns_during_the_question_is_not_unregistered() {
 }
 
 #[test]
-fn a_cancellation_that_leaves_too_few_copies_says_so() {
+fn a_cancellation_keeps_a_new_replica_that_the_newest_records_need() {
     let [_controller, one, mut two, _three, mut four] = quick_cluster().start([CONTROLLER, 1, 2, 3, 4]);
     create(&one, "a", &[&[1, 2]], &[("min.insync.replicas", "2")]);
     four.stop();
@@ -215,10 +215,17 @@ fn a_cancellation_that_leaves_too_few_copies_says_so() {
         let topic = one.client().call(&metadata_request(&[&topic_name("a")]), 12).topics.remove(0);
         topic.partitions[0].isr_nodes.len() == 3
     });
-    let warns = || cluster(&one, "cancel-moves --dry-run").errors.contains("a-0 may be left with too few copies");
+    let warns = || cluster(&one, "cancel-moves --dry-run").errors.contains("a-0 stays on brokers 1, 3");
     assert!(!warns());
     two.stop();
     wait_until("the preview warns", warns);
+
+    let cancelled = cluster(&one, "cancel-moves --yes");
+    assert_eq!(cancelled.code, Some(0), "{}", cancelled.errors);
+    wait_until("the partition has both copies and no other replica", || {
+        let topic = one.client().call(&metadata_request(&[&topic_name("a")]), 12).topics.remove(0);
+        topic.partitions[0].replica_nodes == [BrokerId(1), BrokerId(3)] && topic.partitions[0].isr_nodes.len() == 2
+    });
 }
 
 #[test]

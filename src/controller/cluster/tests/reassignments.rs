@@ -128,6 +128,50 @@ fn a_cancellation_that_would_lose_records_needs_unclean_elections() {
     assert!(cluster.partition("a").placement.is_recovering, "the election is unclean");
 }
 
+/// A move from brokers 1 and 2 to 3 and 4, in which 1 and 3 have acknowledged records without 2.
+fn relying_on_a_new_replica() -> Cluster {
+    let mut cluster = Cluster::with_elr(4, 2);
+    cluster.create("a", &[&[1, 2]]);
+    alter(&mut cluster, Some(&[3, 4]), true);
+    assert_eq!(cluster.alter_isr("a", &[1, 3]), 0);
+    cluster
+}
+
+#[test]
+fn a_cancellation_that_leaves_too_few_copies_needs_unclean_elections() {
+    let mut cluster = relying_on_a_new_replica();
+    assert_eq!(alter(&mut cluster, None, true), 39);
+    cluster.fence(3);
+    assert_eq!(alter(&mut cluster, None, true), 39, "the eligible replica still has the records");
+    cluster.allow_unclean_elections("a");
+    assert_eq!(alter(&mut cluster, None, true), 0);
+    assert_eq!(replicas(&cluster), (vec![1, 2], vec![], vec![]));
+}
+
+#[test]
+fn a_reassignment_that_leaves_too_few_copies_waits_for_another_replica() {
+    for target in [[1, 2], [3, 2]] {
+        let mut cluster = relying_on_a_new_replica();
+        assert_eq!(alter(&mut cluster, Some(&target), true), 0);
+        assert_eq!(ongoing(&cluster, None), 1);
+        assert_eq!(cluster.partition("a").isr.len(), 2);
+        cluster.alter_isr("a", &[1, 2, 3]);
+        assert_eq!(replicas(&cluster), (target.to_vec(), vec![], vec![]));
+    }
+}
+
+#[test]
+fn a_reassignment_ends_below_the_minimum_if_it_reduces_no_copies() {
+    for mut cluster in [Cluster::with_elr(3, 2), Cluster::new(3)] {
+        cluster.settings.min_insync_replicas = 2;
+        cluster.create("a", &[&[1, 2]]);
+        cluster.fence(2);
+        alter(&mut cluster, Some(&[3, 2]), true);
+        cluster.alter_isr("a", &[1, 3]);
+        assert_eq!(replicas(&cluster), (vec![3, 2], vec![], vec![]));
+    }
+}
+
 #[test]
 fn invalid_targets_are_rejected_with_kafkas_errors() {
     let mut cluster = Cluster::new(3);
