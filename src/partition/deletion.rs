@@ -4,7 +4,8 @@
 //! * a replica syncs the records below its log start before it saves the log start, so that a power failure leaves no log that ends below
 //!   its start;
 //! * a follower's fetch reports only a log start that it has saved;
-//! * a deletion is acknowledged when every replica that can be elected has reported it. Other replicas join the ISR only after that.
+//! * a deletion is acknowledged when every replica that can be elected has reported it. Other replicas join the ISR only after that;
+//! * without a leader, a replica repeats the deletions of the others, because it may be elected for its longer log.
 //!
 //! Source: `DelayedDeleteRecords`, `Partition.lowWatermarkIfLeader` (KIP-107). Kafka does not wait for the disk.
 
@@ -12,8 +13,8 @@ use super::follower_state::Follower;
 use super::hosted::{Partition, Unacknowledged};
 use super::manager::PartitionManager;
 use crate::runtime::timeout_at;
-use crate::storage;
-use crate::types::Offset;
+use crate::storage::{self, LogReadError};
+use crate::types::{LeaderEpoch, Offset};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -24,6 +25,29 @@ impl Partition {
     /// Whether a crash would lower the log start offset.
     pub fn has_unsaved_log_start(&self) -> bool {
         self.log().saved_log_start() < self.log_start()
+    }
+
+    /// Deletes the records that another replica has deleted, whose log begins at `start` and ends in `last_epoch`. Blocks on the disk.
+    ///
+    /// Two logs with records of one epoch are equal up to its end in either. Any other records may have replaced the deleted ones after an
+    /// unclean election, so they stay.
+    ///
+    /// # Errors
+    /// The log cannot be read or written.
+    pub fn repeat_deletion(&self, start: Offset, last_epoch: LeaderEpoch) -> Result<(), LogReadError> {
+        // In an internal topic, the records that replace the deleted ones may be missing here.
+        if self.topic_partition().topic.is_internal() {
+            return Ok(());
+        }
+        let log = self.log();
+        let Some((_, epoch_end)) = log.end_offset_for_epoch(last_epoch) else { return Ok(()) };
+        let start = start.min(epoch_end);
+        if start <= log.positions().log_start || log.epoch_at(Offset(epoch_end.0 - 1)) != Some(last_epoch) {
+            return Ok(());
+        }
+        // Only committed records are deleted.
+        log.lock().set_high_watermark(start)?;
+        log.advance_log_start(start).map(drop)
     }
 
     /// Waits until the followers have saved this log start offset. The leader must have [saved](PartitionManager::save_log_starts) it.

@@ -55,6 +55,16 @@ fn follower() -> (tempfile::TempDir, Arc<Partition>) {
 }
 
 #[test]
+fn another_replicas_deletion_is_repeated_only_as_far_as_the_logs_are_equal() {
+    for (start, last_epoch, expected) in [(1, 4, 1), (9, 4, 2), (9, 2, 1), (9, 3, 0), (9, 1, 0), (9, 5, 0), (9, -1, 0)]
+    {
+        let (_root, partition) = follower();
+        partition.repeat_deletion(Offset(start), LeaderEpoch(last_epoch)).unwrap();
+        assert_eq!(partition.log_start(), Offset(expected), "start {start}, epoch {last_epoch}");
+    }
+}
+
+#[test]
 fn a_follower_deletes_by_age_only_what_its_leader_has_deleted() {
     let (_root, partition) = follower();
     for leader_start in [0, 1, 2].map(Offset) {

@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! * reports are repeated until the partition has a leader, because controllers keep them only in memory;
+//! * a report says which later starts of other replicas its own logs have taken over, and the election waits for that;
 //! * a broker also reports the logs of other replicas whose brokers cannot: those of Apache Kafka, and earlier versions of Klamm.
 //!
 //! Source: KIP-966, whose controller asks the brokers instead. That would need a login of the controllers at the brokers.
@@ -11,10 +12,10 @@ use crate::client::{Error, LeaderlessPartition};
 use crate::kraft::RepeatedErrors;
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::PartitionManager;
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicPartition};
 use crate::wire::ErrorCode;
-use crate::wire::replica_logs::{LogEnd, ReplicaLog, TAG};
-use kafka_protocol::messages::AlterPartitionRequest;
+use crate::wire::replica_logs::{COMPARED_TAG, LogEnd, ReplicaLog, TAG};
+use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,15 +30,17 @@ impl Replication {
     pub async fn report_leaderless_logs(self: Arc<Self>) {
         let mut applied = self.partitions.subscribe_applied();
         let mut repeated_errors = RepeatedErrors::default();
+        let mut compared = Vec::new();
         loop {
             applied.mark_unchanged();
             let own = own_logs(&self.partitions, self.member.membership().node_id, self.member.epoch());
             if own.is_empty() {
                 repeated_errors.end();
-            } else if self.report(&own).await {
+            } else if let Some(later) = self.report(&own, &compared).await {
+                compared = self.repeat_deletions(later).await;
                 let others = self.other_logs(&own, &mut repeated_errors).await;
                 if !others.is_empty() {
-                    self.report(&others).await;
+                    self.report(&others, &[]).await;
                 }
             }
             tokio::select! {
@@ -47,10 +50,29 @@ impl Replication {
         }
     }
 
-    /// Returns whether a controller has read the report. Heartbeats log why none responds.
-    async fn report(&self, logs: &[ReplicaLog]) -> bool {
-        let response = self.member.alter_partitions(request(logs)).await;
-        response.is_ok_and(|response| response.unknown_tagged_fields.contains_key(&TAG))
+    /// Returns the [`later_starts`] of the response. Heartbeats log why no controller responds.
+    async fn report(&self, logs: &[ReplicaLog], compared: &[ReplicaLog]) -> Option<Vec<ReplicaLog>> {
+        later_starts(&self.member.alter_partitions(request(logs, compared)).await.ok()?)
+    }
+
+    /// Runs [`repeat_deletions`] on a thread that may block, and returns the logs.
+    async fn repeat_deletions(&self, later: Vec<ReplicaLog>) -> Vec<ReplicaLog> {
+        if later.is_empty() {
+            return later;
+        }
+        let partitions = self.partitions.clone();
+        let repeated = tokio::task::spawn_blocking(move || {
+            repeat_deletions(&partitions, &later);
+            later
+        });
+        let compared = match repeated.await.map_err(|error| error.try_into_panic()) {
+            Ok(later) => later,
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            // The runtime cancels the task when it stops.
+            Err(Err(_)) => Vec::new(),
+        };
+        self.log_start_moved.notify_one();
+        compared
     }
 
     /// The logs of the same partitions on the running brokers that do not report them.
@@ -113,8 +135,32 @@ pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_e
 }
 
 /// The request that reports these logs. It changes no ISR.
-pub(crate) fn request(logs: &[ReplicaLog]) -> AlterPartitionRequest {
-    AlterPartitionRequest::default().with_unknown_tagged_field(TAG, ReplicaLog::encode(logs))
+pub(crate) fn request(logs: &[ReplicaLog], compared: &[ReplicaLog]) -> AlterPartitionRequest {
+    AlterPartitionRequest::default()
+        .with_unknown_tagged_field(TAG, ReplicaLog::encode(logs))
+        .with_unknown_tagged_field(COMPARED_TAG, ReplicaLog::encode(compared))
+}
+
+/// The logs of other replicas that start after the reported ones; `None` if the controller has not read the report.
+pub(crate) fn later_starts(response: &AlterPartitionResponse) -> Option<Vec<ReplicaLog>> {
+    ReplicaLog::decode(response.unknown_tagged_fields.get(&TAG)?)
+}
+
+/// Deletes from the local logs what these logs of other replicas have deleted. Blocks on the disk.
+pub(crate) fn repeat_deletions(partitions: &PartitionManager, later: &[ReplicaLog]) {
+    let hosted = partitions.hosted();
+    for other in later {
+        let local = hosted.topic_by_id(other.topic).and_then(|topic| topic.partition(other.index).ok());
+        if let Some(local) = local.filter(|local| local.leadership().epoch == other.leader_epoch)
+            && let Err(error) = local.repeat_deletion(other.start, other.end.epoch)
+        {
+            let TopicPartition { topic, partition } = local.topic_partition();
+            warn!(
+                %topic, %partition, offset = %other.start, %error,
+                "could not delete records that another replica has deleted. If they return, repeat `klamm topic trim`"
+            );
+        }
+    }
 }
 
 /// For each running broker that does not report its logs, the partitions that it shares with `own`.

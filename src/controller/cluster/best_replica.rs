@@ -11,7 +11,8 @@
 //!
 //! Invariants:
 //! * a report counts only in its leader epoch, and only while the same process of its broker is registered;
-//! * the report of an earlier process still shows which records were committed, so that a restart does not get a short log elected.
+//! * the report of an earlier process still shows which records were committed, so that a restart does not get a short log elected;
+//! * a replica is elected only after it has seen the logs that start later than its own, because it may have missed a deletion.
 //!
 //! Source: KIP-966, "balanced" recovery.
 
@@ -21,10 +22,11 @@ use super::heartbeat::check_epoch;
 use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
 use crate::controller::{Controller, Decision};
-use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
-use crate::types::{BrokerId, PartitionIndex, TimestampMs, TopicId};
+use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::ErrorCode;
-use crate::wire::replica_logs::{LogEnd, ReplicaLog};
+use crate::wire::replica_logs::{COMPARED_TAG, LogEnd, ReplicaLog};
+use bytes::Bytes;
 use kafka_protocol::messages::AlterPartitionRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::warn;
@@ -38,6 +40,8 @@ struct Reports {
     logs: Vec<ReplicaLog>,
     /// The last report of each broker that has registered again since.
     earlier: BTreeMap<BrokerId, ReplicaLog>,
+    /// For each process of a broker, the later starts that it has seen last.
+    compared: BTreeMap<BrokerEpoch, Vec<ReplicaLog>>,
     /// When the last replica was added.
     changed_at: TimestampMs,
     /// Whether the log says why these reports are not enough.
@@ -45,20 +49,25 @@ struct Reports {
 }
 
 impl Controller {
-    /// Stores the logs in the tagged `field` of a request, and elects the leaders that follow from them.
-    pub(super) async fn compare_logs(&self, request: &AlterPartitionRequest, field: &[u8]) -> Result<(), Refusal> {
+    /// Stores the logs in the tagged `field` of a request, and elects the leaders that follow from them. Returns the field of the response.
+    pub(super) async fn compare_logs(&self, request: &AlterPartitionRequest, field: &[u8]) -> Result<Bytes, Refusal> {
         let malformed = || Refusal::new(ErrorCode::InvalidRequest, "The logs of replicas are malformed.");
         let logs = ReplicaLog::decode(field).ok_or_else(malformed)?;
+        let compared = request.unknown_tagged_fields.get(&COMPARED_TAG).map_or(&[][..], |field| field);
+        let compared = ReplicaLog::decode(compared).ok_or_else(malformed)?;
+        let sender = BrokerId(request.broker_id.0);
         let (settings, now) = (&self.cluster.settings, self.clock.steady());
         let decided = self.answer(|image| {
-            check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
+            check_epoch(image, sender, request.broker_epoch)?;
             let mut reported = self.cluster.reported_logs.lock();
             reported.add(image, &logs, now);
+            reported.add_compared(BrokerEpoch(request.broker_epoch), &compared);
             Ok(reported.decide(image, settings, now))
         });
         decided.await?;
-        self.cluster.reported_logs.lock().warn_of_waiting(&self.image(), settings, now);
-        Ok(())
+        let mut reported = self.cluster.reported_logs.lock();
+        reported.warn_of_waiting(&self.image(), settings, now);
+        Ok(ReplicaLog::encode(&reported.later_starts(logs.iter().filter(|log| log.broker == sender))))
     }
 }
 
@@ -67,7 +76,13 @@ impl ReportedLogs {
     pub(super) fn add(&mut self, image: &ClusterImage, logs: &[ReplicaLog], now: TimestampMs) {
         self.remove_outdated(image);
         for log in logs.iter().filter(|log| is_current(image, log)) {
-            let new = || Reports { logs: Vec::new(), earlier: BTreeMap::new(), changed_at: now, is_logged: false };
+            let new = || Reports {
+                logs: Vec::new(),
+                earlier: BTreeMap::new(),
+                compared: BTreeMap::new(),
+                changed_at: now,
+                is_logged: false,
+            };
             let reports = self.0.entry((log.topic, log.index)).or_insert_with(new);
             match reports.logs.iter_mut().find(|known| known.broker == log.broker) {
                 Some(known) => *known = *log,
@@ -76,6 +91,21 @@ impl ReportedLogs {
                     reports.changed_at = now;
                     reports.is_logged = false;
                 }
+            }
+        }
+    }
+
+    /// The logs of other replicas that start after these ones, ordered by partition.
+    pub(super) fn later_starts<'a>(&self, logs: impl Iterator<Item = &'a ReplicaLog>) -> Vec<ReplicaLog> {
+        let reported = logs.filter_map(|log| Some(self.0.get(&(log.topic, log.index))?.later_starts(log)));
+        reported.flatten().copied().collect()
+    }
+
+    /// Records that a process has seen these [later starts](ReportedLogs::later_starts).
+    pub(super) fn add_compared(&mut self, process: BrokerEpoch, logs: &[ReplicaLog]) {
+        for seen in logs.chunk_by(|one, next| (one.topic, one.index) == (next.topic, next.index)) {
+            if let Some(reports) = self.0.get_mut(&(seen[0].topic, seen[0].index)) {
+                reports.compared.insert(process, seen.to_vec());
             }
         }
     }
@@ -93,6 +123,7 @@ impl ReportedLogs {
         self.0.retain(|_, reports| {
             let outdated = reports.logs.extract_if(.., |log| !is_current(image, log));
             reports.earlier.extend(outdated.map(|log| (log.broker, log)));
+            reports.compared.retain(|process, _| reports.logs.iter().any(|log| log.broker_epoch == *process));
             reports.earlier.retain(|id, log| image.brokers.contains_key(id) && is_of_this_outage(image, log));
             !reports.logs.is_empty() || !reports.earlier.is_empty()
         });
@@ -110,7 +141,10 @@ impl ReportedLogs {
             if is_awaited && !reports.has_waited(settings, now) {
                 continue;
             }
-            if let Some(election) = reports.choose(&changes, topic, partition) {
+            if let Some(election @ (Election::Complete(leader) | Election::Best(leader))) =
+                reports.choose(&changes, topic, partition)
+                && reports.has_seen_later_starts(image, leader)
+            {
                 changes.change(topic, *index, &PartitionChange { election, ..PartitionChange::default() });
             }
         }
@@ -120,11 +154,15 @@ impl ReportedLogs {
     /// Logs one line for all partitions that have begun to wait for the operator.
     fn warn_of_waiting(&mut self, image: &ClusterImage, settings: &ClusterSettings, now: TimestampMs) {
         self.remove_outdated(image);
+        let changes = Changes::new(image, settings);
         let mut waiting = Vec::new();
         let mut brokers = BTreeSet::new();
         for ((id, index), reports) in &mut self.0 {
             let Some((topic, partition)) = find(image, *id, *index) else { continue };
-            if !reports.is_logged && reports.has_waited(settings, now) {
+            if !reports.is_logged
+                && reports.has_waited(settings, now)
+                && reports.choose(&changes, topic, partition).is_none()
+            {
                 reports.is_logged = true;
                 waiting.push((&topic.name, *index));
                 brokers.extend(reports.awaited(image, partition).map(|id| id.0));
@@ -180,6 +218,18 @@ impl Reports {
             |log: &ReplicaLog| log.end_among(&self.logs) <= best.end_among(&self.logs) && !is_awaited(log);
         let is_best_of_all = self.missing(partition).next().is_none() && self.logs.iter().all(is_no_better);
         (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
+    }
+
+    fn later_starts<'a>(&'a self, log: &'a ReplicaLog) -> impl Iterator<Item = &'a ReplicaLog> {
+        let others = self.logs.iter().chain(self.earlier.values()).filter(|other| other.broker != log.broker);
+        others.filter(|other| other.start > log.start)
+    }
+
+    /// A broker that sends no reports of its own gets no response either, so it is not awaited.
+    fn has_seen_later_starts(&self, image: &ClusterImage, id: BrokerId) -> bool {
+        let Some(log) = self.logs.iter().find(|log| log.broker == id) else { return false };
+        let is_seen = |later| self.compared.get(&log.broker_epoch).is_some_and(|seen| seen.contains(later));
+        !image.brokers.get(&id).is_some_and(Broker::reports_logs) || self.later_starts(log).all(is_seen)
     }
 
     /// Whether another replica has, or had, committed records after this end.

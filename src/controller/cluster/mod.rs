@@ -196,7 +196,7 @@ impl Controller {
     pub async fn alter_partition(&self, request: AlterPartitionRequest) -> AlterPartitionResponse {
         if let Some(logs) = request.unknown_tagged_fields.get(&replica_logs::TAG) {
             return match self.compare_logs(&request, logs).await {
-                Ok(()) => AlterPartitionResponse::default().with_unknown_tagged_field(replica_logs::TAG, Bytes::new()),
+                Ok(field) => AlterPartitionResponse::default().with_unknown_tagged_field(replica_logs::TAG, field),
                 Err(refusal) => AlterPartitionResponse::default().with_error_code(refusal.code.code()),
             };
         }

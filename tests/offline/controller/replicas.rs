@@ -72,6 +72,19 @@ fn read(leader: &Broker, topic: &Topic) -> Vec<String> {
     values.filter(|value| value != "end").collect()
 }
 
+/// Writes three records to broker 1, of which broker 2 gets at most the first, and kills broker 1.
+fn kill_leader_with_unreplicated_end(pair: &mut Pair, topic: &Topic) {
+    pair.two.signal(Signal::STOP);
+    // The fetch that is waiting can take only one of the large records.
+    let large = "x".repeat(600_000);
+    for value in [large.as_str(), large.as_str(), "end"] {
+        let request = produce_request(9, topic, &[(0, Batch::of(&[value]).build())]).with_acks(1);
+        assert_eq!(connect(&pair.one).call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+    }
+    pair.one.kill();
+    pair.two.signal(Signal::CONT);
+}
+
 fn delete_records(leader: &Broker, topic: &Topic, below: i64) {
     let partitions = vec![DeleteRecordsPartition::default().with_offset(below)];
     let topics = vec![DeleteRecordsTopic::default().with_name(topic.name.clone()).with_partitions(partitions)];
@@ -131,6 +144,22 @@ fn a_log_that_starts_inside_a_batch_is_copied_and_its_start_survives_kills() {
     pair.one.kill();
     wait_for(&pair.two, &topic, 2, 1);
     assert_eq!(read(&pair.two, &topic), ["c", "d"]);
+}
+
+#[test]
+fn a_former_leader_that_is_elected_for_its_longer_log_repeats_the_deletion_that_it_has_missed() {
+    let mut pair = Pair::start();
+    let topic = pair.create(&[]);
+    write(&pair.one, &topic, Batch::of(&["a", "b"]));
+    kill_leader_with_unreplicated_end(&mut pair, &topic);
+    wait_for(&pair.two, &topic, 2, 1);
+    delete_records(&pair.two, &topic, 1);
+    pair.two.kill();
+    std::fs::remove_file(pair.two.data().join("klamm.boot")).unwrap();
+    pair.two.restart();
+    pair.one.restart();
+    wait_for(&pair.one, &topic, 1, 2);
+    assert_eq!(offset(&mut connect(&pair.one), &topic, 0, EARLIEST), 1);
 }
 
 #[test]
@@ -303,15 +332,7 @@ fn the_unreplicated_end_of_a_killed_leader_is_kept_without_an_alert() {
     let mut pair = Pair::start();
     let topic = pair.create(&[]);
     write(&pair.one, &topic, Batch::of(&["shared"]));
-    pair.two.signal(Signal::STOP);
-    // The fetch that is waiting can take only one of the large records.
-    let large = "x".repeat(600_000);
-    for value in [large.as_str(), large.as_str(), "end"] {
-        let request = produce_request(9, &topic, &[(0, Batch::of(&[value]).build())]).with_acks(1);
-        assert_eq!(connect(&pair.one).call(&request, 9).responses[0].partition_responses[0].error_code, 0);
-    }
-    pair.one.kill();
-    pair.two.signal(Signal::CONT);
+    kill_leader_with_unreplicated_end(&mut pair, &topic);
     pair.one.restart();
     wait_for(&pair.two, &topic, 2, 2);
     assert!(cat(&pair.one, &topic, "-uncommitted-stray").ends_with("0:3=end "), "{}", pair.one.log());

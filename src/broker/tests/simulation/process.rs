@@ -133,13 +133,17 @@ impl Tasks {
     }
 
     async fn report_logs(&self, epoch: BrokerEpoch) {
+        let mut compared = Vec::new();
         loop {
             sleep(TIMEOUT / 2).await;
             let logs = leaderless::own_logs(&self.process.partitions, self.process.id, epoch);
             if !logs.is_empty() {
-                let request =
-                    leaderless::request(&logs).with_broker_id(self.process.id.0.into()).with_broker_epoch(epoch.0);
-                self.ask(|at| async move { at.controller.alter_partition(request).await }).await;
+                let request = leaderless::request(&logs, &compared)
+                    .with_broker_id(self.process.id.0.into())
+                    .with_broker_epoch(epoch.0);
+                let response = self.ask(|at| async move { at.controller.alter_partition(request).await }).await;
+                compared = response.as_ref().and_then(leaderless::later_starts).unwrap_or_default();
+                leaderless::repeat_deletions(&self.process.partitions, &compared);
             }
         }
     }

@@ -121,6 +121,24 @@ fn among_logs_with_the_same_end_the_one_with_the_latest_start_wins() {
 }
 
 #[test]
+fn a_longer_log_leads_only_after_its_process_has_seen_the_later_starts_of_the_others() {
+    let mut outage = Outage::new();
+    (1..=3).for_each(|id| outage.restart(id, None));
+    let trimmed = [2, 3].map(|id| ReplicaLog { start: Offset(30), ..outage.log(id, 0, 50) });
+    assert_eq!(outage.report(&trimmed), NO_LEADER);
+    assert_eq!(outage.report_only(&[outage.log(1, 0, 60)]), NO_LEADER);
+    assert_eq!(outage.reported.later_starts([outage.log(1, 0, 60)].iter()), trimmed);
+    assert_eq!(outage.reported.later_starts(trimmed.iter()), []);
+
+    outage.reported.add_compared(outage.cluster.broker(1).epoch, &trimmed);
+    outage.cluster.fence(1);
+    outage.restart(1, None);
+    assert_eq!(outage.report(&[outage.log(1, 0, 60)]), NO_LEADER, "the new start may not have been saved");
+    outage.reported.add_compared(outage.cluster.broker(1).epoch, &trimmed);
+    assert_eq!(outage.report(&[]), 1);
+}
+
+#[test]
 fn the_best_earlier_replica_leads_after_a_cancellation_with_none_of_them_in_sync() {
     for min_insync_replicas in [1, 2] {
         let cluster = Cluster::with_elr(4, min_insync_replicas);
