@@ -12,6 +12,7 @@ use super::malformed::Malformed;
 use super::varint::{Cursor, put_varint, put_varlong, varint_bytes, varlong_bytes};
 use crate::config::TimestampType;
 use crate::types::TimestampMs;
+use bytes::BytesMut;
 use std::io::{self, Read};
 
 /// A record.
@@ -275,7 +276,8 @@ pub(super) fn split_record(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 struct Stream<'a> {
     reader: Box<dyn Read + Send + 'a>,
     codec: Compression,
-    buffer: Vec<u8>,
+    /// Not a `Vec`, whose `resize` writes one byte at a time in the unoptimized build of the tests.
+    buffer: BytesMut,
     /// The data before this index was consumed.
     start: usize,
     /// How many more bytes may be decompressed.
@@ -287,7 +289,7 @@ impl<'a> Stream<'a> {
     const CHUNK_BYTES: usize = 16 << 10;
 
     fn new(reader: Box<dyn Read + Send + 'a>, codec: Compression, bytes_max: usize) -> Stream<'a> {
-        Stream { reader, codec, buffer: Vec::new(), start: 0, left_bytes: bytes_max, bytes_max }
+        Stream { reader, codec, buffer: BytesMut::new(), start: 0, left_bytes: bytes_max, bytes_max }
     }
 
     fn body(&mut self, index: i32) -> Result<&[u8], Malformed> {
@@ -309,7 +311,8 @@ impl<'a> Stream<'a> {
     /// Buffers at least `wanted` bytes, or all that remain. Returns whether there were enough.
     fn fill(&mut self, wanted: usize) -> Result<bool, Malformed> {
         if self.buffer.len() - self.start < wanted && self.start > 0 {
-            self.buffer.drain(..self.start);
+            self.buffer.copy_within(self.start.., 0);
+            self.buffer.truncate(self.buffer.len() - self.start);
             self.start = 0;
         }
         while self.buffer.len() - self.start < wanted {

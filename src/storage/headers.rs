@@ -9,6 +9,7 @@ use crate::storage::Error;
 use crate::storage::map::Map;
 use crate::storage::valid_offset::is_valid_offset;
 use crate::types::Offset;
+use bytes::BytesMut;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -49,7 +50,7 @@ pub(super) struct Headers<'a> {
     end: u64,
     last_offset: Option<Offset>,
     /// The last block that was read. Empty while all headers come from the map.
-    block: Vec<u8>,
+    block: BytesMut,
     block_start: u64,
 }
 
@@ -57,7 +58,17 @@ impl<'a> Headers<'a> {
     /// Reads from `position`, the start of a batch, up to `end`, the end of one. Uses the map if there is one.
     pub(super) fn new(file: &'a File, map: Option<&'a Map>, position: u64, end: u64) -> Headers<'a> {
         let reader = FileReader::default();
-        Headers { file, reader, map, map_end: end, position, end, last_offset: None, block: Vec::new(), block_start: 0 }
+        Headers {
+            file,
+            reader,
+            map,
+            map_end: end,
+            position,
+            end,
+            last_offset: None,
+            block: BytesMut::new(),
+            block_start: 0,
+        }
     }
 
     /// Uses another file reader, and the map only below `map_end`.

@@ -9,6 +9,7 @@ use crate::storage::index::{self, Index};
 use crate::storage::log::Log;
 use crate::storage::segment::{self, Segment};
 use crate::types::Offset;
+use bytes::BytesMut;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -21,7 +22,7 @@ pub(super) struct BatchReader {
     file: File,
     path: PathBuf,
     /// The part of the file from `block_start` on.
-    block: Vec<u8>,
+    block: BytesMut,
     block_start: u64,
     /// The position of the next batch.
     position: u64,
@@ -34,7 +35,7 @@ impl BatchReader {
         let path = segment.path(&log.folder(), segment::LOG);
         let file = File::open(&path).map_err(Error::io("open", &path))?;
         let (base_offset, end) = (segment.base_offset, segment.end());
-        Ok(BatchReader { file, path, block: Vec::new(), block_start: 0, position: 0, end, base_offset })
+        Ok(BatchReader { file, path, block: BytesMut::new(), block_start: 0, position: 0, end, base_offset })
     }
 
     /// Skips to the batch with `offset`, or to an earlier one, if that saves a read. Returns whether it did.

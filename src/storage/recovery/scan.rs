@@ -10,6 +10,7 @@ use crate::storage::headers::{Fault, Headers};
 use crate::storage::index::{Index, IndexProgress};
 use crate::storage::segment::Segment;
 use crate::types::{Offset, TimestampMs};
+use bytes::BytesMut;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -96,13 +97,13 @@ const READ_BYTES: u64 = 256 << 10;
 pub(in crate::storage) struct CrcReader<'a> {
     file: &'a File,
     end: u64,
-    block: Vec<u8>,
+    block: BytesMut,
     block_start: u64,
 }
 
 impl CrcReader<'_> {
     pub(in crate::storage) fn new(file: &File, end: u64) -> CrcReader<'_> {
-        CrcReader { file, end, block: Vec::new(), block_start: 0 }
+        CrcReader { file, end, block: BytesMut::new(), block_start: 0 }
     }
 
     pub(in crate::storage) fn crc(&mut self, start: u64, end: u64) -> io::Result<u32> {

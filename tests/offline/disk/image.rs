@@ -173,17 +173,23 @@ fn bytes_left(changes: &[&Event], durable: usize, random: &mut Random) -> Vec<u8
 fn apply(bytes: &mut Vec<u8>, change: &Event) {
     match change {
         Event::Write { position, bytes: written, .. } => write(bytes, *position, written),
-        Event::SetLength { length, .. } => bytes.resize(*length, 0),
+        Event::SetLength { length, .. } => set_length(bytes, *length),
         Event::Create { .. } | Event::Rename { .. } | Event::Remove { .. } | Event::Sync { .. } => {
             unreachable!("not a change of contents")
         }
     }
 }
 
+/// Like `Vec::resize`, which writes one byte at a time without optimization.
+fn set_length(bytes: &mut Vec<u8>, length: usize) {
+    bytes.truncate(length);
+    bytes.extend_from_slice(&vec![0; length - bytes.len()]);
+}
+
 fn write(bytes: &mut Vec<u8>, position: usize, written: &[u8]) {
     let end = position + written.len();
     if bytes.len() < end {
-        bytes.resize(end, 0);
+        set_length(bytes, end);
     }
     bytes[position..end].copy_from_slice(written);
 }
