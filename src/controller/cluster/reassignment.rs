@@ -68,9 +68,8 @@ fn reassign<'a>(
     target: Vec<BrokerId>,
     may_change_factor: bool,
 ) -> Result<(), Refusal> {
-    let ids: Vec<i32> = target.iter().map(|id| id.0).collect();
-    check_assignment(changes.image(), &ids, ids.len())?;
     let Some(partition) = changes.partition(topic, index) else { return Ok(()) };
+    check_target(changes.image(), partition, &target)?;
     let factor = partition.replicas.len() - partition.placement.removing.len();
     if !may_change_factor && factor != target.len() {
         let text = format!("The replication factor is changed from {factor} to {}", target.len());
@@ -85,6 +84,23 @@ fn reassign<'a>(
     let replicas = Some([target.as_slice(), &removing].concat());
     let (adding, removing) = (Some(adding), Some(removing));
     changes.change(topic, index, &PartitionChange { replicas, adding, removing, ..PartitionChange::default() });
+    Ok(())
+}
+
+/// A reassignment in progress may keep earlier replicas on unregistered brokers, as its cancellation would. Kafka refuses that.
+fn check_target(image: &ClusterImage, partition: &PartitionRegistration, target: &[BrokerId]) -> Result<(), Refusal> {
+    let is_registered = |id: &BrokerId| image.brokers.contains_key(id);
+    let may_keep = is_in_progress(partition) && target.iter().any(is_registered);
+    let mut missing = BTreeSet::new();
+    let mut checked = Vec::new();
+    for id in target {
+        let is_earlier = partition.replicas.contains(id) && !partition.placement.adding.contains(id);
+        let is_kept = may_keep && is_earlier && !is_registered(id) && missing.insert(*id);
+        if !is_kept {
+            checked.push(id.0);
+        }
+    }
+    check_assignment(image, &checked, checked.len())?;
     Ok(())
 }
 
@@ -115,12 +131,13 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
             recovery = Some(LeaderRecoveryState::Recovering);
         }
     } else if election != Election::Unclean
+        && has_registered_new_copy(changes.image(), partition)
         && drops_needed_copy(partition, &replicas, &isr, changes.min_insync_replicas(topic, partition))
     {
         let text = format!(
             "Unable to revert partition assignment for {}:{index} because its records would have fewer than min.insync.replicas \
-             copies. Start the brokers of the earlier replicas, reassign it to the replicas that are in sync, or set \
-             unclean.leader.election.enable=true.",
+             copies. Start the brokers of the earlier replicas, reassign it to the replicas that are in sync, unregister the brokers \
+             of new replicas that are gone for good, or set unclean.leader.election.enable=true.",
             topic.name
         );
         return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
@@ -129,6 +146,13 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
     let change = PartitionChange { isr, replicas, adding, removing, recovery, election, ..PartitionChange::default() };
     changes.change(topic, index, &change);
     Ok(())
+}
+
+/// Whether a new replica has the committed records, on a broker that the operator has not given up.
+fn has_registered_new_copy(image: &ClusterImage, partition: &PartitionRegistration) -> bool {
+    let placement = &partition.placement;
+    let mut copies = partition.isr.iter().chain(placement.eligible.iter());
+    copies.any(|id| placement.adding.contains(id) && image.brokers.contains_key(id))
 }
 
 /// Whether a partition with these replicas can be left with an empty ISR, so that the one with the best log is elected.

@@ -148,6 +148,35 @@ fn a_cancellation_that_leaves_too_few_copies_needs_unclean_elections() {
     assert_eq!(replicas(&cluster), (vec![1, 2], vec![], vec![]));
 }
 
+fn unregister(cluster: &mut Cluster, id: i32) {
+    let decision = registration::decide_removal(&cluster.image, &cluster.settings, BrokerId(id));
+    cluster.apply(decision.unwrap());
+}
+
+#[test]
+fn a_copy_on_an_unregistered_broker_blocks_no_cancellation() {
+    let mut cluster = relying_on_a_new_replica();
+    cluster.fence(3);
+    unregister(&mut cluster, 3);
+    assert_eq!(alter(&mut cluster, None, true), 0);
+    assert_eq!(replicas(&cluster), (vec![1, 2], vec![], vec![]));
+}
+
+#[test]
+fn a_reassignment_in_progress_may_keep_an_unregistered_replica() {
+    let mut cluster = Cluster::with_elr(5, 2);
+    cluster.create("a", &[&[1, 2, 5]]);
+    alter(&mut cluster, Some(&[1, 3, 4]), true);
+    assert_eq!(cluster.alter_isr("a", &[1, 3]), 0);
+    unregister(&mut cluster, 4);
+    unregister(&mut cluster, 5);
+    for target in [&[5][..], &[1, 5, 5], &[1, 3, 4]] {
+        assert_eq!(alter(&mut cluster, Some(target), true), 39, "{target:?}");
+    }
+    assert_eq!(alter(&mut cluster, Some(&[1, 3, 5]), true), 0);
+    assert_eq!(replicas(&cluster), (vec![1, 3, 5], vec![], vec![]));
+}
+
 #[test]
 fn a_reassignment_that_leaves_too_few_copies_waits_for_another_replica() {
     for target in [[1, 2], [3, 2]] {
