@@ -203,9 +203,20 @@ pub(super) async fn cancel(
     let changes: Vec<_> =
         moves.iter().map(|one| (&one.partition, replacements.get(&one.partition).map(Vec::as_slice))).collect();
     reassign(cluster, &changes, "cancel the move of").await?;
-    eprintln!("cancelled {count}");
+    // The controller lets a replacement wait if it drops an eligible replica, which Metadata does not show.
+    let mut left = if replacements.is_empty() { Vec::new() } else { list(cluster).await? };
+    left.retain(|one| replacements.contains_key(&one.partition));
+    eprintln!("cancelled {}", plural(moves.len().saturating_sub(left.len()), "move"));
     if !unclean.is_empty() {
         eprintln!("{AFTER_LOSS}");
+    }
+    if let Some(first) = left.first() {
+        return Err(usage(format!(
+            "could not end {}, such as that of {}: a replica to be removed still has a needed copy of the records. Run the command \
+             again to keep another earlier replica, or start their brokers",
+            plural(left.len(), "move"),
+            first.name()
+        )));
     }
     Ok(true)
 }

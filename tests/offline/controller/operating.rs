@@ -229,6 +229,36 @@ fn a_cancellation_keeps_a_new_replica_that_the_newest_records_need() {
 }
 
 #[test]
+fn a_cancellation_that_leaves_a_move_running_fails() {
+    let [_controller, one, mut two, mut three, _four, mut five] = quick_cluster().start([CONTROLLER, 1, 2, 3, 4, 5]);
+    create(&one, "a", &[&[1, 2, 3]], &[("min.insync.replicas", "3")]);
+    five.stop();
+    let target = ReassignablePartition::default().with_replicas(Some([1, 4, 5].map(BrokerId).to_vec()));
+    let topic = ReassignableTopic::default().with_name(topic_name("a")).with_partitions(vec![target]);
+    let moved = one.client().call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]), 0);
+    assert_eq!(moved.responses[0].partitions[0].error_code, 0);
+    let wait_for_isr = |size: usize| {
+        wait_until("the ISR has changed", || {
+            let topic = one.client().call(&metadata_request(&[&topic_name("a")]), 12).topics.remove(0);
+            topic.partitions[0].isr_nodes.len() == size
+        });
+    };
+    wait_for_isr(4);
+    three.stop();
+    wait_for_isr(3);
+    // Broker 2 stays eligible, and is the first that the command replaces.
+    two.stop();
+    wait_for_isr(2);
+
+    let first = cluster(&one, "cancel-moves --yes");
+    assert_eq!(first.code, Some(2), "{}", first.errors);
+    assert!(first.errors.contains("could not end 1 move, such as that of a-0"), "{}", first.errors);
+    let second = cluster(&one, "cancel-moves --yes");
+    assert_eq!(second.code, Some(0), "{}", second.errors);
+    assert!(second.errors.contains("a-0 stays on brokers 1, 2, 4"), "{}", second.errors);
+}
+
+#[test]
 fn a_cancellation_that_may_lose_records_says_so_and_is_no_part_of_a_drain() {
     let [_controller, mut one, two, mut three] = quick_cluster().start([CONTROLLER, 1, 2, 3]);
     create(&two, "a", &[&[1]], &[("unclean.leader.election.enable", "true")]);
