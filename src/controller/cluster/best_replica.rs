@@ -95,7 +95,7 @@ impl ReportedLogs {
         }
     }
 
-    /// The logs of other replicas that start after these ones, ordered by partition.
+    /// The logs of other replicas whose deletions these ones [miss](ReplicaLog::misses_deletion), ordered by partition.
     pub(super) fn later_starts<'a>(&self, logs: impl Iterator<Item = &'a ReplicaLog>) -> Vec<ReplicaLog> {
         let reported = logs.filter_map(|log| Some(self.0.get(&(log.topic, log.index))?.later_starts(log)));
         reported.flatten().copied().collect()
@@ -222,7 +222,7 @@ impl Reports {
 
     fn later_starts<'a>(&'a self, log: &'a ReplicaLog) -> impl Iterator<Item = &'a ReplicaLog> {
         let others = self.logs.iter().chain(self.earlier.values()).filter(|other| other.broker != log.broker);
-        others.filter(|other| other.start > log.start)
+        others.filter(|other| log.misses_deletion(other))
     }
 
     /// A broker that sends no reports of its own gets no response either, so it is not awaited.

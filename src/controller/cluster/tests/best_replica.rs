@@ -60,6 +60,7 @@ impl Outage {
             start: Offset(0),
             end: LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(end) },
             high_watermark: Offset(0),
+            retention_bytes: u64::MAX,
         }
     }
 
@@ -135,6 +136,17 @@ fn a_longer_log_leads_only_after_its_process_has_seen_the_later_starts_of_the_ot
     outage.restart(1, None);
     assert_eq!(outage.report(&[outage.log(1, 0, 60)]), NO_LEADER, "the new start may not have been saved");
     outage.reported.add_compared(outage.cluster.broker(1).epoch, &trimmed);
+    assert_eq!(outage.report(&[]), 1);
+}
+
+#[test]
+fn the_lower_retention_of_one_replica_is_no_deletion_for_the_others() {
+    let mut outage = Outage::new();
+    (1..=3).for_each(|id| outage.restart(id, None));
+    let small = ReplicaLog { start: Offset(30), retention_bytes: 1000, ..outage.log(3, 0, 50) };
+    let logs = [outage.log(1, 0, 60), outage.log(2, 0, 50), small];
+    outage.reported.add(&outage.cluster.image, &logs, outage.now);
+    assert_eq!(outage.reported.later_starts(logs.iter()), []);
     assert_eq!(outage.report(&[]), 1);
 }
 
