@@ -130,14 +130,13 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
             // The election below takes a member of the new ISR, so it would count as clean.
             recovery = Some(LeaderRecoveryState::Recovering);
         }
-    } else if election != Election::Unclean
-        && has_registered_new_copy(changes.image(), partition)
+    } else if has_registered_new_copy(changes.image(), partition)
         && drops_needed_copy(partition, &replicas, &isr, changes.min_insync_replicas(topic, partition))
     {
         let text = format!(
             "Unable to revert partition assignment for {}:{index} because its records would have fewer than min.insync.replicas \
-             copies. Start the brokers of the earlier replicas, reassign it to the replicas that are in sync, unregister the brokers \
-             of new replicas that are gone for good, or set unclean.leader.election.enable=true.",
+             copies. Start the brokers of the earlier replicas, reassign it to the replicas that are in sync, or unregister the brokers \
+             of new replicas that are gone for good.",
             topic.name
         );
         return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));

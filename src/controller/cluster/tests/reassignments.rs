@@ -138,14 +138,13 @@ fn relying_on_a_new_replica() -> Cluster {
 }
 
 #[test]
-fn a_cancellation_that_leaves_too_few_copies_needs_unclean_elections() {
+fn a_cancellation_that_leaves_too_few_copies_is_refused() {
     let mut cluster = relying_on_a_new_replica();
     assert_eq!(alter(&mut cluster, None, true), 39);
     cluster.fence(3);
     assert_eq!(alter(&mut cluster, None, true), 39, "the eligible replica still has the records");
     cluster.allow_unclean_elections("a");
-    assert_eq!(alter(&mut cluster, None, true), 0);
-    assert_eq!(replicas(&cluster), (vec![1, 2], vec![], vec![]));
+    assert_eq!(alter(&mut cluster, None, true), 39, "no election is needed");
 }
 
 fn unregister(cluster: &mut Cluster, id: i32) {
