@@ -96,8 +96,13 @@ impl Requests {
             let (mut versions, mut total, mut local_time) =
                 (Vec::new(), Distribution::default(), Distribution::default());
             for version in 0..VERSIONS_MAX {
+                let mut used =
+                    self.0.all().filter_map(|by_api| by_api.0[row * VERSIONS_MAX + version].get()).peekable();
+                if used.peek().is_none() {
+                    continue;
+                }
                 let before = total.count();
-                for times in self.0.all().filter_map(|by_api| by_api.0[row * VERSIONS_MAX + version].get()) {
+                for times in used {
                     [&times.quick, &times.waiting].into_iter().for_each(|times| total.add(times));
                     [&times.quick, &times.local_time].into_iter().for_each(|times| local_time.add(times));
                 }
