@@ -27,6 +27,12 @@ impl Partition {
         self.log().saved_log_start() < self.log_start()
     }
 
+    /// Whether this log `start` is known to come from a request or a leader. A follower also applies `retention.bytes` by itself, possibly
+    /// a lower one than the others, but that leaves a log that begins with a whole segment.
+    pub fn is_trimmed_to(&self, start: Offset) -> bool {
+        self.log().is_inside_segment(start)
+    }
+
     /// Deletes the records that another replica has deleted, whose log begins at `start` and ends in `last_epoch`. Blocks on the disk.
     ///
     /// Two logs with records of one epoch are equal up to its end in either. Any other records may have replaced the deleted ones after an

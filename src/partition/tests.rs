@@ -65,6 +65,18 @@ fn another_replicas_deletion_is_repeated_only_as_far_as_the_logs_are_equal() {
 }
 
 #[test]
+fn a_start_from_the_leader_is_a_trim_and_one_from_the_followers_own_retention_is_not() {
+    let (_root, partition) = follower();
+    assert!(!partition.is_trimmed_to(partition.log_start()));
+    partition.follow_log_start(Offset(1));
+    assert!(partition.is_trimmed_to(partition.log_start()));
+    partition.log().lock().set_config(LogConfig { retention_bytes: Some(0), ..BrokerConfig::default().log });
+    partition.delete_old_segments(NOW).unwrap();
+    assert_eq!(partition.log_start(), Offset(2));
+    assert!(!partition.is_trimmed_to(Offset(2)));
+}
+
+#[test]
 fn a_follower_deletes_by_age_only_what_its_leader_has_deleted() {
     let (_root, partition) = follower();
     for leader_start in [0, 1, 2].map(Offset) {

@@ -129,7 +129,7 @@ pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_e
             start: positions.log_start,
             end: LogEnd { epoch, offset: positions.log_end.offset },
             high_watermark: positions.high_watermark.offset,
-            retention_bytes: partition.config().retention_bytes.unwrap_or(u64::MAX),
+            is_trimmed: partition.is_trimmed_to(positions.log_start),
         })
     });
     logs.collect()

@@ -68,6 +68,12 @@ impl Log {
         Ok(count)
     }
 
+    /// Whether an offset lies after the base offset of its segment. Retention never moves the log start to such an offset.
+    pub fn is_inside_segment(&self, offset: Offset) -> bool {
+        let segments = self.segments.load();
+        segments.iter().rfind(|segment| segment.base_offset <= offset).is_some_and(|segment| segment.base_offset < offset)
+    }
+
     /// Moves the log start up to `to` (DeleteRecords). Records below it can no longer be read; whole segments below it are removed by
     /// the next [`delete_old_segments`](Log::delete_old_segments). Returns the log start, which never moves back.
     ///

@@ -55,12 +55,12 @@ pub struct ReplicaLog {
     pub end: LogEnd,
     /// The last high watermark that the replica has stored.
     pub high_watermark: Offset,
-    /// The size above which the replica deletes records without its leader: `retention.bytes`, or `u64::MAX`. 0 if it is unknown.
-    pub retention_bytes: u64,
+    /// Whether a leader is known to have set `start`. Otherwise, the replica's own retention may have.
+    pub is_trimmed: bool,
 }
 
 impl ReplicaLog {
-    const BYTES: usize = 72;
+    const BYTES: usize = 65;
 
     /// The end by which this log is compared with `all` logs of its partition.
     ///
@@ -74,9 +74,9 @@ impl ReplicaLog {
         LogEnd { epoch: earlier.map(|log| log.end.epoch).max().unwrap_or(LeaderEpoch::NONE), ..self.end }
     }
 
-    /// Whether the `other` replica has deleted records that this one must delete too. A lower limit of its own could be the only reason.
+    /// Whether the `other` replica has deleted records that this one must delete too.
     pub fn misses_deletion(&self, other: &ReplicaLog) -> bool {
-        other.start > self.start && other.retention_bytes >= self.retention_bytes
+        other.is_trimmed && other.start > self.start
     }
 
     /// The field with these logs.
@@ -92,7 +92,7 @@ impl ReplicaLog {
             field.put_i32(log.end.epoch.0);
             field.put_i64(log.end.offset.0);
             field.put_i64(log.high_watermark.0);
-            field.put_u64(log.retention_bytes);
+            field.put_u8(log.is_trimmed.into());
         }
         field.into()
     }
@@ -108,7 +108,7 @@ impl ReplicaLog {
             start: Offset(entry.get_i64()),
             end: LogEnd { epoch: LeaderEpoch(entry.get_i32()), offset: Offset(entry.get_i64()) },
             high_watermark: Offset(entry.get_i64()),
-            retention_bytes: entry.get_u64(),
+            is_trimmed: entry.get_u8() != 0,
         };
         let (entries, rest) = field.as_chunks::<{ ReplicaLog::BYTES }>();
         rest.is_empty().then(|| entries.iter().map(|entry| read(entry)).collect())
@@ -183,7 +183,7 @@ mod tests {
             start: Offset(1),
             end: LogEnd { epoch: LeaderEpoch::NONE, offset: Offset(6) },
             high_watermark: Offset(5),
-            retention_bytes: 7,
+            is_trimmed: true,
         };
         let field = ReplicaLog::encode(&[log, log]);
         assert_eq!(ReplicaLog::decode(&field), Some(vec![log, log]));

@@ -60,7 +60,7 @@ impl Outage {
             start: Offset(0),
             end: LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(end) },
             high_watermark: Offset(0),
-            retention_bytes: u64::MAX,
+            is_trimmed: false,
         }
     }
 
@@ -125,7 +125,7 @@ fn among_logs_with_the_same_end_the_one_with_the_latest_start_wins() {
 fn a_longer_log_leads_only_after_its_process_has_seen_the_later_starts_of_the_others() {
     let mut outage = Outage::new();
     (1..=3).for_each(|id| outage.restart(id, None));
-    let trimmed = [2, 3].map(|id| ReplicaLog { start: Offset(30), ..outage.log(id, 0, 50) });
+    let trimmed = [2, 3].map(|id| ReplicaLog { start: Offset(30), is_trimmed: true, ..outage.log(id, 0, 50) });
     assert_eq!(outage.report(&trimmed), NO_LEADER);
     assert_eq!(outage.report_only(&[outage.log(1, 0, 60)]), NO_LEADER);
     assert_eq!(outage.reported.later_starts([outage.log(1, 0, 60)].iter()), trimmed);
@@ -143,7 +143,7 @@ fn a_longer_log_leads_only_after_its_process_has_seen_the_later_starts_of_the_ot
 fn the_lower_retention_of_one_replica_is_no_deletion_for_the_others() {
     let mut outage = Outage::new();
     (1..=3).for_each(|id| outage.restart(id, None));
-    let small = ReplicaLog { start: Offset(30), retention_bytes: 1000, ..outage.log(3, 0, 50) };
+    let small = ReplicaLog { start: Offset(30), ..outage.log(3, 0, 50) };
     let logs = [outage.log(1, 0, 60), outage.log(2, 0, 50), small];
     outage.reported.add(&outage.cluster.image, &logs, outage.now);
     assert_eq!(outage.reported.later_starts(logs.iter()), []);
