@@ -71,7 +71,10 @@ impl Log {
     /// Whether an offset lies after the base offset of its segment. Retention never moves the log start to such an offset.
     pub fn is_inside_segment(&self, offset: Offset) -> bool {
         let segments = self.segments.load();
-        segments.iter().rfind(|segment| segment.base_offset <= offset).is_some_and(|segment| segment.base_offset < offset)
+        segments
+            .iter()
+            .rfind(|segment| segment.base_offset <= offset)
+            .is_some_and(|segment| segment.base_offset < offset)
     }
 
     /// Moves the log start up to `to` (DeleteRecords). Records below it can no longer be read; whole segments below it are removed by

@@ -202,7 +202,14 @@ pub(super) async fn cancel(
     }
     let changes: Vec<_> =
         moves.iter().map(|one| (&one.partition, replacements.get(&one.partition).map(Vec::as_slice))).collect();
-    reassign(cluster, &changes, "cancel the move of").await?;
+    let cancelled = reassign(cluster, &changes, "cancel the move of").await;
+    if cancelled.is_err() && moves.len() > 1 {
+        eprintln!("some of the moves may have been cancelled: `klamm cluster cancel-moves --dry-run` lists the others");
+        if !unclean.is_empty() {
+            eprintln!("{AFTER_LOSS}");
+        }
+    }
+    cancelled?;
     // The controller lets a replacement wait if it drops an eligible replica, which Metadata does not show.
     let mut left = if replacements.is_empty() { Vec::new() } else { list(cluster).await? };
     left.retain(|one| replacements.contains_key(&one.partition));
