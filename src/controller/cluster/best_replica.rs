@@ -23,7 +23,7 @@ use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
 use crate::controller::{Controller, Decision};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
-use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{COMPARED_TAG, LogEnd, ReplicaLog};
 use bytes::Bytes;
@@ -250,8 +250,23 @@ pub(super) fn best_electable<'a>(
     logs.iter().copied().filter(|log| changes.can_lead(partition, log.broker)).max_by_key(|log| {
         let place = partition.replicas.iter().position(|id| *id == log.broker);
         let is_eligible = partition.placement.eligible.contains(&log.broker);
-        (log.end_among(logs.iter().copied()), is_eligible, log.start, std::cmp::Reverse(place))
+        (
+            log.end_among(logs.iter().copied()),
+            is_eligible,
+            credited_start(changes.image(), log, &logs),
+            std::cmp::Reverse(place),
+        )
     })
+}
+
+/// The start that counts for a log in an election. One that the replica's own retention may have set counts only as far as another of
+/// `all` logs has it too, because the followers would adopt it. Brokers that send no reports cannot tell the cause, so theirs counts.
+fn credited_start(image: &ClusterImage, log: &ReplicaLog, all: &[&ReplicaLog]) -> Offset {
+    if log.is_trimmed || !image.brokers.get(&log.broker).is_some_and(Broker::reports_logs) {
+        return log.start;
+    }
+    let others = all.iter().filter(|other| other.broker != log.broker);
+    others.map(|other| other.start.min(log.start)).max().unwrap_or(log.start)
 }
 
 fn is_current(image: &ClusterImage, log: &ReplicaLog) -> bool {

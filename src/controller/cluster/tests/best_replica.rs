@@ -117,8 +117,19 @@ fn a_log_whose_records_were_all_deleted_beats_one_that_ends_before_it() {
 fn among_logs_with_the_same_end_the_one_with_the_latest_start_wins() {
     let mut outage = Outage::new();
     (1..=3).for_each(|id| outage.restart(id, None));
-    let trimmed = ReplicaLog { start: Offset(30), ..outage.log(3, 0, 50) };
+    let trimmed = ReplicaLog { start: Offset(30), is_trimmed: true, ..outage.log(3, 0, 50) };
     assert_eq!(outage.report(&[outage.log(1, 0, 50), outage.log(2, 0, 50), trimmed]), 3);
+}
+
+#[test]
+fn a_start_that_retention_explains_wins_only_if_two_logs_have_it() {
+    for (second_start, leader) in [(0, 1), (30, 2)] {
+        let mut outage = Outage::new();
+        (1..=3).for_each(|id| outage.restart(id, None));
+        let second = ReplicaLog { start: Offset(second_start), ..outage.log(2, 0, 50) };
+        let small = ReplicaLog { start: Offset(30), ..outage.log(3, 0, 50) };
+        assert_eq!(outage.report(&[outage.log(1, 0, 50), second, small]), leader);
+    }
 }
 
 #[test]
@@ -205,7 +216,7 @@ fn a_stopped_replica_that_has_reported_is_awaited_if_it_is_complete_or_has_delet
         (1..=2).for_each(|id| outage.restart(id, None));
         outage.restart(3, retained.clone());
         outage.cluster.fence(3);
-        let stopped = ReplicaLog { start, ..outage.log(3, 1, 80) };
+        let stopped = ReplicaLog { start, is_trimmed: start > Offset(0), ..outage.log(3, 1, 80) };
         assert_eq!(outage.report(&[stopped]), NO_LEADER);
         assert_eq!(outage.report(&[outage.log(1, 1, 80), outage.log(2, 1, 80)]), NO_LEADER);
         outage.now.0 += 60_000;
