@@ -23,6 +23,8 @@ use crate::support::requests::{
 use crate::support::transactions::{self, Transactor};
 use crate::support::wait_until;
 
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+
 /// A controller, and brokers 1 and 2.
 struct Pair {
     cluster: Cluster,
@@ -88,10 +90,14 @@ fn kill_leader_with_unreplicated_end(pair: &mut Pair, topic: &Topic) {
 fn delete_records(leader: &Broker, topic: &Topic, below: i64) {
     let partitions = vec![DeleteRecordsPartition::default().with_offset(below)];
     let topics = vec![DeleteRecordsTopic::default().with_name(topic.name.clone()).with_partitions(partitions)];
-    let response =
-        connect(leader).call(&DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(30_000), 2);
-    let result = &response.topics[0].partitions[0];
-    assert_eq!((result.error_code, result.low_watermark), (0, below));
+    let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(30_000);
+    // Metadata names a new leader a moment before it leads.
+    wait_until("the broker leads", || {
+        let result = connect(leader).call(&request, 2).topics.remove(0).partitions.remove(0);
+        let is_leader = result.error_code != NOT_LEADER_OR_FOLLOWER;
+        assert!(!is_leader || (result.error_code, result.low_watermark) == (0, below), "{result:?}");
+        is_leader
+    });
 }
 
 /// The output of `klamm log cat` for the folders of a broker whose names begin and end like this.
