@@ -102,7 +102,7 @@ impl<'a> Search<'a> {
             start: Offset::ZERO,
             end: LogEnd::EMPTY,
             high_watermark: Offset::ZERO,
-            is_trimmed: false,
+            requested_start: None,
         };
         Search { partition, epochs: 0..=partition.leader_epoch.0.clamp(0, i32::MAX - 1), found: Ok(empty) }
     }

@@ -22,18 +22,12 @@ use tokio::time::Instant;
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Partition {
-    /// Whether a crash would lower the log start offset.
+    /// Whether a crash would undo a requested deletion.
     pub fn has_unsaved_log_start(&self) -> bool {
-        self.log().saved_log_start() < self.log_start()
+        self.log().saved_log_start() < self.requested_start()
     }
 
-    /// Whether this log `start` is known to come from a request or a leader. A follower also applies `retention.bytes` by itself, possibly
-    /// a lower one than the others, but that leaves a log that begins with a whole segment.
-    pub fn is_trimmed_to(&self, start: Offset) -> bool {
-        self.log().is_inside_segment(start)
-    }
-
-    /// Deletes the records that another replica has deleted, whose log begins at `start` and ends in `last_epoch`. Blocks on the disk.
+    /// Deletes the records below the requested `start` of another replica, whose log ends in `last_epoch`. Blocks on the disk.
     ///
     /// Two logs with records of one epoch are equal up to its end in either. Any other records may have replaced the deleted ones after an
     /// unclean election, so they stay.
@@ -107,7 +101,7 @@ impl PartitionManager {
     pub fn save_log_starts(&self) -> Result<(), storage::Error> {
         let mut moved = Vec::new();
         for partition in self.online().into_iter().filter(|partition| partition.has_unsaved_log_start()) {
-            let start = partition.log_start();
+            let start = partition.requested_start();
             // In an internal topic, later records replace the deleted ones.
             let needs_sync = partition.log().synced() < start || partition.topic_partition().topic.is_internal();
             // A log that fails logs the cause itself.

@@ -229,7 +229,7 @@ impl Partition {
     /// Deletes the committed records below the log start offset of the leader.
     pub fn follow_log_start(&self, leader_start: Offset) {
         let start = leader_start.min(self.positions().high_watermark.offset);
-        if start <= self.positions().log_start {
+        if start <= self.requested_start() {
             return;
         }
         if let Err(error) = self.log().advance_log_start(start) {

@@ -235,6 +235,11 @@ impl Partition {
         self.log.log_start()
     }
 
+    /// The highest log start offset that a client or a leader has requested.
+    pub fn requested_start(&self) -> Offset {
+        self.log.requested_start()
+    }
+
     /// The size of its log in bytes, without preallocated space.
     pub fn size_bytes(&self) -> u64 {
         self.log.size_bytes()
@@ -411,9 +416,9 @@ impl Partition {
         if to < Offset::ZERO || to > positions.high_watermark.offset {
             return Err(ReadError::OutOfRange { log_start: positions.log_start, end: positions.high_watermark.offset });
         }
-        let log_start = self.log.advance_log_start(to)?;
+        self.log.advance_log_start(to.max(positions.log_start))?;
         self.waits.wake_all();
-        Ok(log_start)
+        Ok(self.requested_start())
     }
 
     /// Removes the segments that retention no longer keeps. Their files are deleted later. Blocks on the disk.

@@ -65,15 +65,15 @@ fn another_replicas_deletion_is_repeated_only_as_far_as_the_logs_are_equal() {
 }
 
 #[test]
-fn a_start_from_the_leader_is_a_trim_and_one_from_the_followers_own_retention_is_not() {
+fn only_the_leader_raises_the_requested_start_of_a_follower() {
     let (_root, partition) = follower();
-    assert!(!partition.is_trimmed_to(partition.log_start()));
-    partition.follow_log_start(Offset(1));
-    assert!(partition.is_trimmed_to(partition.log_start()));
     partition.log().lock().set_config(LogConfig { retention_bytes: Some(0), ..BrokerConfig::default().log });
     partition.delete_old_segments(NOW).unwrap();
-    assert_eq!(partition.log_start(), Offset(2));
-    assert!(!partition.is_trimmed_to(Offset(2)));
+    assert_eq!((partition.log_start(), partition.requested_start()), (Offset(2), Offset(0)));
+    assert!(!partition.has_unsaved_log_start());
+    partition.follow_log_start(Offset(1));
+    assert_eq!((partition.log_start(), partition.requested_start()), (Offset(2), Offset(1)));
+    assert!(partition.has_unsaved_log_start());
 }
 
 #[test]

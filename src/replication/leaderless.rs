@@ -129,7 +129,7 @@ pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_e
             start: positions.log_start,
             end: LogEnd { epoch, offset: positions.log_end.offset },
             high_watermark: positions.high_watermark.offset,
-            is_trimmed: partition.is_trimmed_to(positions.log_start),
+            requested_start: Some(partition.requested_start()),
         })
     });
     logs.collect()
@@ -153,11 +153,11 @@ pub(crate) fn repeat_deletions(partitions: &PartitionManager, later: &[ReplicaLo
     for other in later {
         let local = hosted.topic_by_id(other.topic).and_then(|topic| topic.partition(other.index).ok());
         if let Some(local) = local.filter(|local| local.leadership().epoch == other.leader_epoch)
-            && let Err(error) = local.repeat_deletion(other.start, other.end.epoch)
+            && let Err(error) = local.repeat_deletion(other.deleted_below(), other.end.epoch)
         {
             let TopicPartition { topic, partition } = local.topic_partition();
             warn!(
-                %topic, %partition, offset = %other.start, %error,
+                %topic, %partition, offset = %other.deleted_below(), %error,
                 "could not delete records that another replica has deleted. If they return, repeat `klamm topic trim`"
             );
         }

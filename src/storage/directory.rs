@@ -436,14 +436,11 @@ impl DataDirectory {
             recovery_points: Some(all(Log::recovery_point)),
             high_watermarks: all(|log| log.positions().high_watermark.offset),
             cleaned: (logs.iter()).filter_map(|log| Some((log.topic_partition().clone(), log.cleaned()?))).collect(),
-            // As in Kafka, a log start needs no line if it is the base offset of the first segment. But an existing line stays: a power
-            // failure may bring deleted segments back.
+            // Unlike in Kafka, a line stays when the segments below it are gone: a power failure may bring them back, and an election must
+            // tell a requested deletion from a replica's own retention.
             log_starts: (logs.iter())
-                .map(|log| (log, log.positions().log_start))
-                .filter(|(log, start)| {
-                    *start > log.first_base_offset() || checkpoints.log_starts.contains_key(log.topic_partition())
-                })
-                .map(|(log, start)| (log.topic_partition().clone(), start))
+                .filter(|log| log.requested_start() > Offset::ZERO)
+                .map(|log| (log.topic_partition().clone(), log.requested_start()))
                 .collect(),
             unconfirmed: (logs.iter())
                 .filter_map(|log| Some((log.topic_partition().clone(), log.unconfirmed_end()?)))

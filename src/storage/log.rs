@@ -64,6 +64,7 @@ pub struct Log {
     cleaned: AtomicI64,
     /// The base offset of the last segment that was reported for a timestamp in the future, which stops retention by time.
     pub(super) future_segment: AtomicI64,
+    pub(super) requested_start: AtomicI64,
     saved_log_start: AtomicI64,
     /// Records below this offset may be committed although the high watermark is lower, because that is out of date.
     unconfirmed_end: AtomicI64,
@@ -107,6 +108,7 @@ pub(super) struct Recovered {
     pub(super) producers: Producers,
     pub(super) epochs: LeaderEpochs,
     pub(super) positions: Positions,
+    pub(super) requested_start: Offset,
     pub(super) recovery_point: Position,
     /// The part of the active segment's index that is on disk.
     pub(super) saved_index: SavedIndex,
@@ -158,6 +160,7 @@ impl Log {
             failed: AtomicBool::new(false),
             cleaned: AtomicI64::new(NEVER_CLEANED),
             future_segment: AtomicI64::new(-1),
+            requested_start: AtomicI64::new(recovered.requested_start.0),
             saved_log_start: AtomicI64::new(positions.log_start.0),
             unconfirmed_end: AtomicI64::new(0),
             copied_end: AtomicI64::new(0),
@@ -183,6 +186,11 @@ impl Log {
     /// The log start offset, cheaper than all [`positions`](Log::positions).
     pub fn log_start(&self) -> Offset {
         self.published.log_start()
+    }
+
+    /// The highest log start that a client or a leader has requested. The log starts later if its own retention has removed more.
+    pub fn requested_start(&self) -> Offset {
+        Offset(self.requested_start.load(Ordering::Acquire))
     }
 
     /// The log start offset that survives a crash ([`save_log_starts`](super::DataDirectory::save_log_starts)).

@@ -68,15 +68,6 @@ impl Log {
         Ok(count)
     }
 
-    /// Whether an offset lies after the base offset of its segment. Retention never moves the log start to such an offset.
-    pub fn is_inside_segment(&self, offset: Offset) -> bool {
-        let segments = self.segments.load();
-        segments
-            .iter()
-            .rfind(|segment| segment.base_offset <= offset)
-            .is_some_and(|segment| segment.base_offset < offset)
-    }
-
     /// Moves the log start up to `to` (DeleteRecords). Records below it can no longer be read; whole segments below it are removed by
     /// the next [`delete_old_segments`](Log::delete_old_segments). Returns the log start, which never moves back.
     ///
@@ -99,7 +90,7 @@ impl Log {
             match self.bytes_below(to, &positions) {
                 Ok(bytes) => Position { offset: to, bytes },
                 // Retention has deleted the segment.
-                Err(_) if to <= self.positions().log_start => return Ok(self.positions().log_start),
+                Err(_) if to <= self.positions().log_start => positions.last_stable,
                 Err(error) => return Err(error),
             }
         };
@@ -108,6 +99,7 @@ impl Log {
             return Err(LogReadError::Offline);
         }
         appender.raise_log_start(to, last_stable)?;
+        self.requested_start.fetch_max(to.0, Ordering::Release);
         Ok(appender.positions().log_start)
     }
 

@@ -13,6 +13,7 @@
 
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use bytes::{Buf, BufMut, Bytes};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
@@ -55,12 +56,12 @@ pub struct ReplicaLog {
     pub end: LogEnd,
     /// The last high watermark that the replica has stored.
     pub high_watermark: Offset,
-    /// Whether a leader is known to have set `start`. Otherwise, the replica's own retention may have.
-    pub is_trimmed: bool,
+    /// The highest start that a client or a leader has requested; `None` if it is unknown. The replica's own retention has removed the rest.
+    pub requested_start: Option<Offset>,
 }
 
 impl ReplicaLog {
-    const BYTES: usize = 65;
+    const BYTES: usize = 72;
 
     /// The end by which this log is compared with `all` logs of its partition.
     ///
@@ -76,7 +77,19 @@ impl ReplicaLog {
 
     /// Whether the `other` replica has deleted records that this one must delete too.
     pub fn misses_deletion(&self, other: &ReplicaLog) -> bool {
-        other.is_trimmed && other.start > self.start
+        other.requested_start.is_some_and(|requested| requested > self.start)
+    }
+
+    /// The offset below which no log should have records. If the cause of a start is unknown, it may be an acknowledged deletion.
+    pub fn deleted_below(&self) -> Offset {
+        self.requested_start.unwrap_or(self.start)
+    }
+
+    /// How good the start is among `all` logs of its partition. The better of two has more of the records that nobody has deleted, or as
+    /// many and fewer deleted ones.
+    pub fn start_among<'a>(&self, all: impl IntoIterator<Item = &'a ReplicaLog>) -> (Reverse<Offset>, Offset) {
+        let deleted_below = all.into_iter().map(ReplicaLog::deleted_below).fold(Offset::ZERO, Offset::max);
+        (Reverse(self.start.max(deleted_below)), self.start)
     }
 
     /// The field with these logs.
@@ -92,7 +105,7 @@ impl ReplicaLog {
             field.put_i32(log.end.epoch.0);
             field.put_i64(log.end.offset.0);
             field.put_i64(log.high_watermark.0);
-            field.put_u8(log.is_trimmed.into());
+            field.put_i64(log.requested_start.map_or(-1, |start| start.0));
         }
         field.into()
     }
@@ -108,7 +121,7 @@ impl ReplicaLog {
             start: Offset(entry.get_i64()),
             end: LogEnd { epoch: LeaderEpoch(entry.get_i32()), offset: Offset(entry.get_i64()) },
             high_watermark: Offset(entry.get_i64()),
-            is_trimmed: entry.get_u8() != 0,
+            requested_start: Some(Offset(entry.get_i64())).filter(|start| *start >= Offset::ZERO),
         };
         let (entries, rest) = field.as_chunks::<{ ReplicaLog::BYTES }>();
         rest.is_empty().then(|| entries.iter().map(|entry| read(entry)).collect())
@@ -183,7 +196,7 @@ mod tests {
             start: Offset(1),
             end: LogEnd { epoch: LeaderEpoch::NONE, offset: Offset(6) },
             high_watermark: Offset(5),
-            is_trimmed: true,
+            requested_start: Some(Offset(0)),
         };
         let field = ReplicaLog::encode(&[log, log]);
         assert_eq!(ReplicaLog::decode(&field), Some(vec![log, log]));

@@ -23,7 +23,7 @@ use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
 use crate::controller::{Controller, Decision};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
-use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{COMPARED_TAG, LogEnd, ReplicaLog};
 use bytes::Bytes;
@@ -206,17 +206,16 @@ impl Reports {
             // A log with a later epoch is not better: its end may be a branch that was never committed.
             let continues = |log: &&ReplicaLog| log.end.epoch == complete.end.epoch || complete.end == LogEnd::EMPTY;
             // Nor is one that still has deleted records: it may have missed an acknowledged deletion.
-            let candidates = self.logs.iter().filter(continues).filter(|log| log.start >= complete.start);
+            let candidates = self.logs.iter().filter(continues).filter(|log| log.start >= complete.deleted_below());
             let longest = best_electable(changes, partition, candidates)?;
             return Some(Election::Complete(longest.broker));
         }
         let best = best_electable(changes, partition, self.logs.iter())?;
-        // A broker also reports its logs while it stops. It is awaited if it is complete, or has deleted more records.
+        // A broker also reports its logs while it stops. It is awaited if it is complete, or its log is better.
+        let rank = |log: &ReplicaLog| (log.end_among(&self.logs), log.start_among(&self.logs));
         let is_awaited =
-            |log: &ReplicaLog| !changes.can_lead(partition, log.broker) && (is_eligible(log) || log.start > best.start);
-        let is_no_better =
-            |log: &ReplicaLog| log.end_among(&self.logs) <= best.end_among(&self.logs) && !is_awaited(log);
-        let is_best_of_all = self.missing(partition).next().is_none() && self.logs.iter().all(is_no_better);
+            |log: &ReplicaLog| !changes.can_lead(partition, log.broker) && (is_eligible(log) || rank(log) > rank(best));
+        let is_best_of_all = self.missing(partition).next().is_none() && !self.logs.iter().any(is_awaited);
         (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
     }
 
@@ -239,8 +238,8 @@ impl Reports {
     }
 }
 
-/// The best of these logs whose replica can lead. Among those with equal ends, eligible leader replicas come first, then those that
-/// have deleted the most, then the order of the replicas.
+/// The best of these logs whose replica can lead. Among those with equal ends, eligible leader replicas come first, then those with
+/// the best start, then the order of the replicas.
 pub(super) fn best_electable<'a>(
     changes: &Changes<'_>,
     partition: &PartitionRegistration,
@@ -253,20 +252,10 @@ pub(super) fn best_electable<'a>(
         (
             log.end_among(logs.iter().copied()),
             is_eligible,
-            credited_start(changes.image(), log, &logs),
+            log.start_among(logs.iter().copied()),
             std::cmp::Reverse(place),
         )
     })
-}
-
-/// The start that counts for a log in an election. One that the replica's own retention may have set counts only as far as another of
-/// `all` logs has it too, because the followers would adopt it. Brokers that send no reports cannot tell the cause, so theirs counts.
-fn credited_start(image: &ClusterImage, log: &ReplicaLog, all: &[&ReplicaLog]) -> Offset {
-    if log.is_trimmed || !image.brokers.get(&log.broker).is_some_and(Broker::reports_logs) {
-        return log.start;
-    }
-    let others = all.iter().filter(|other| other.broker != log.broker);
-    others.map(|other| other.start.min(log.start)).max().unwrap_or(log.start)
 }
 
 fn is_current(image: &ClusterImage, log: &ReplicaLog) -> bool {

@@ -184,7 +184,7 @@ impl DataDirectory {
         let truncated = self.reopen(log, None, clock)?;
         // Committed records stay committed, and deleted ones deleted. If this fails, the leader sends both offsets again.
         let _ = truncated.lock().set_high_watermark(high_watermark);
-        let _ = truncated.advance_log_start(log.log_start());
+        let _ = truncated.advance_log_start(log.requested_start());
         truncated.set_unconfirmed_end(committed_end);
         truncated.copied_end.store(log.copied_end.load(Ordering::Relaxed).min(cut.end.0), Ordering::Relaxed);
         Ok(Truncated { log: truncated, set_aside })

@@ -21,12 +21,17 @@ use std::sync::Arc;
 use tracing::warn;
 
 impl Recovery<'_> {
-    pub(super) fn finish(&self, log_start: Offset, contents: LogContents, files: &Files) -> Result<Recovered, Error> {
+    pub(super) fn finish(
+        &self,
+        requested_start: Offset,
+        contents: LogContents,
+        files: &Files,
+    ) -> Result<Recovered, Error> {
         let LogContents { mut segments, active, index_files, producers, aborted, mut epochs, recovery_place } =
             contents;
         let log_end = active.progress.next_offset;
         epochs.truncate_from_end(log_end);
-        let log_start = log_start.max(segments[0].base_offset);
+        let log_start = requested_start.max(segments[0].base_offset);
         epochs.truncate_from_start(log_start)?;
         let (recovery_point, (place, position)) = match self.last_stop {
             LastStop::Clean => (log_end, (segments.len() - 1, active.end)),
@@ -67,6 +72,7 @@ impl Recovery<'_> {
             &active.progress,
         )));
         Ok(Recovered {
+            requested_start,
             recovery_point: Position { offset: recovery_point, bytes: segments[place].base_bytes + position },
             segments,
             progress: active.progress,
@@ -107,6 +113,7 @@ impl Recovery<'_> {
         checkpoint::sync_folder(self.folder.disk, self.folder.path)?;
         let progress = IndexProgress::new(log_start);
         Ok(Recovered {
+            requested_start: log_start,
             segments: vec![Arc::new(Segment::active(log_start, 0, 0, Index::default(), &progress))],
             progress,
             first_timestamp: None,

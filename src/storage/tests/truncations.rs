@@ -157,6 +157,21 @@ fn a_saved_log_start_survives_a_kill_and_the_return_of_deleted_segments() {
     assert_eq!(disk.open().1.log_start(), Offset(3));
 }
 
+#[test]
+fn a_restart_still_tells_a_requested_start_from_what_retention_has_removed() {
+    let disk = Disk::new(400);
+    let (directory, log) = disk.open();
+    fill(&log, 10);
+    log.advance_log_start(Offset(3)).unwrap();
+    log.lock().set_config(LogConfig { retention_bytes: Some(0), ..disk.config.clone() });
+    log.delete_old_segments(NOW).unwrap();
+    let start = log.log_start();
+    assert!(start > Offset(3));
+    directory.close(&[log]).unwrap();
+    let (_directory, log) = disk.open();
+    assert_eq!((log.log_start(), log.requested_start()), (start, Offset(3)));
+}
+
 #[derive(Debug, Default)]
 struct Watcher {
     is_full: AtomicBool,

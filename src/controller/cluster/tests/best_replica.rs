@@ -60,7 +60,7 @@ impl Outage {
             start: Offset(0),
             end: LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(end) },
             high_watermark: Offset(0),
-            is_trimmed: false,
+            requested_start: None,
         }
     }
 
@@ -117,26 +117,16 @@ fn a_log_whose_records_were_all_deleted_beats_one_that_ends_before_it() {
 fn among_logs_with_the_same_end_the_one_with_the_latest_start_wins() {
     let mut outage = Outage::new();
     (1..=3).for_each(|id| outage.restart(id, None));
-    let trimmed = ReplicaLog { start: Offset(30), is_trimmed: true, ..outage.log(3, 0, 50) };
+    let trimmed = ReplicaLog { start: Offset(30), ..outage.log(3, 0, 50) };
     assert_eq!(outage.report(&[outage.log(1, 0, 50), outage.log(2, 0, 50), trimmed]), 3);
-}
-
-#[test]
-fn a_start_that_retention_explains_wins_only_if_two_logs_have_it() {
-    for (second_start, leader) in [(0, 1), (30, 2)] {
-        let mut outage = Outage::new();
-        (1..=3).for_each(|id| outage.restart(id, None));
-        let second = ReplicaLog { start: Offset(second_start), ..outage.log(2, 0, 50) };
-        let small = ReplicaLog { start: Offset(30), ..outage.log(3, 0, 50) };
-        assert_eq!(outage.report(&[outage.log(1, 0, 50), second, small]), leader);
-    }
 }
 
 #[test]
 fn a_longer_log_leads_only_after_its_process_has_seen_the_later_starts_of_the_others() {
     let mut outage = Outage::new();
     (1..=3).for_each(|id| outage.restart(id, None));
-    let trimmed = [2, 3].map(|id| ReplicaLog { start: Offset(30), is_trimmed: true, ..outage.log(id, 0, 50) });
+    let trimmed =
+        [2, 3].map(|id| ReplicaLog { start: Offset(30), requested_start: Some(Offset(30)), ..outage.log(id, 0, 50) });
     assert_eq!(outage.report(&trimmed), NO_LEADER);
     assert_eq!(outage.report_only(&[outage.log(1, 0, 60)]), NO_LEADER);
     assert_eq!(outage.reported.later_starts([outage.log(1, 0, 60)].iter()), trimmed);
@@ -154,11 +144,23 @@ fn a_longer_log_leads_only_after_its_process_has_seen_the_later_starts_of_the_ot
 fn the_lower_retention_of_one_replica_is_no_deletion_for_the_others() {
     let mut outage = Outage::new();
     (1..=3).for_each(|id| outage.restart(id, None));
-    let small = ReplicaLog { start: Offset(30), ..outage.log(3, 0, 50) };
+    let small = ReplicaLog { start: Offset(30), requested_start: Some(Offset(0)), ..outage.log(3, 0, 50) };
     let logs = [outage.log(1, 0, 60), outage.log(2, 0, 50), small];
     outage.reported.add(&outage.cluster.image, &logs, outage.now);
     assert_eq!(outage.reported.later_starts(logs.iter()), []);
     assert_eq!(outage.report(&[]), 1);
+}
+
+#[test]
+fn a_log_that_its_own_retention_has_shortened_does_not_win_even_if_it_is_unfenced_first() {
+    let mut outage = Outage::new();
+    (1..=3).for_each(|id| outage.restart(id, None));
+    outage.cluster.fence(3);
+    let trimmed = |id, start| ReplicaLog { start, requested_start: Some(Offset(4)), ..outage.log(id, 0, 50) };
+    let logs = [trimmed(1, Offset(30)), trimmed(2, Offset(30)), trimmed(3, Offset(4))];
+    assert_eq!(outage.report_only(&logs), NO_LEADER);
+    outage.cluster.beat(3, |request| request);
+    assert_eq!(outage.report(&[]), 3);
 }
 
 #[test]
@@ -216,7 +218,7 @@ fn a_stopped_replica_that_has_reported_is_awaited_if_it_is_complete_or_has_delet
         (1..=2).for_each(|id| outage.restart(id, None));
         outage.restart(3, retained.clone());
         outage.cluster.fence(3);
-        let stopped = ReplicaLog { start, is_trimmed: start > Offset(0), ..outage.log(3, 1, 80) };
+        let stopped = ReplicaLog { start, ..outage.log(3, 1, 80) };
         assert_eq!(outage.report(&[stopped]), NO_LEADER);
         assert_eq!(outage.report(&[outage.log(1, 1, 80), outage.log(2, 1, 80)]), NO_LEADER);
         outage.now.0 += 60_000;
