@@ -141,7 +141,7 @@ impl Partition {
             epoch: leadership.epoch,
             end: positions.log_end.offset,
             last_epoch,
-            log_start: self.log().saved_log_start(),
+            log_start: self.log().durable_log_start(),
         })
     }
 

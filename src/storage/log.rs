@@ -66,6 +66,8 @@ pub struct Log {
     pub(super) future_segment: AtomicI64,
     pub(super) requested_start: AtomicI64,
     saved_log_start: AtomicI64,
+    /// The log start when the log was opened.
+    opened_start: Offset,
     /// Records below this offset may be committed although the high watermark is lower, because that is out of date.
     unconfirmed_end: AtomicI64,
     /// The end of the records that were copied from a leader.
@@ -161,7 +163,8 @@ impl Log {
             cleaned: AtomicI64::new(NEVER_CLEANED),
             future_segment: AtomicI64::new(-1),
             requested_start: AtomicI64::new(recovered.requested_start.0),
-            saved_log_start: AtomicI64::new(positions.log_start.0),
+            saved_log_start: AtomicI64::new(recovered.requested_start.0),
+            opened_start: positions.log_start,
             unconfirmed_end: AtomicI64::new(0),
             copied_end: AtomicI64::new(0),
             tombstones_kept_from: AtomicI64::new(i64::MAX),
@@ -193,9 +196,14 @@ impl Log {
         Offset(self.requested_start.load(Ordering::Acquire))
     }
 
-    /// The log start offset that survives a crash ([`save_log_starts`](super::DataDirectory::save_log_starts)).
+    /// The requested start that survives a crash ([`save_log_starts`](super::DataDirectory::save_log_starts)).
     pub fn saved_log_start(&self) -> Offset {
         Offset(self.saved_log_start.load(Ordering::Acquire))
+    }
+
+    /// The log start that survives a crash. It is above the saved one if the log was opened with a later first segment.
+    pub fn durable_log_start(&self) -> Offset {
+        self.saved_log_start().max(self.opened_start)
     }
 
     pub(super) fn set_saved_log_start(&self, start: Offset) {

@@ -170,6 +170,9 @@ fn a_restart_still_tells_a_requested_start_from_what_retention_has_removed() {
     directory.close(&[log]).unwrap();
     let (_directory, log) = disk.open();
     assert_eq!((log.log_start(), log.requested_start()), (start, Offset(3)));
+    // A request up to the first segment must still be saved, because an election repeats only requested starts.
+    log.advance_log_start(start).unwrap();
+    assert_eq!((log.requested_start(), log.saved_log_start(), log.durable_log_start()), (start, Offset(3), start));
 }
 
 #[derive(Debug, Default)]
