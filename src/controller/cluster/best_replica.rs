@@ -136,8 +136,11 @@ impl ReportedLogs {
             let Some((topic, partition)) = find(image, *id, *index) else { continue };
             // A broker reports its logs a moment before it is unfenced.
             let is_starting = |id: &BrokerId| !changes.can_lead(partition, *id);
-            let is_awaited =
-                reports.missing(partition).next().is_some() || partition.placement.eligible.iter().any(is_starting);
+            let has_starting_reporter = reports.logs.iter().map(|log| &log.broker).any(is_starting);
+            // Where unclean elections are allowed, `choose` waits for no better log.
+            let is_awaited = reports.missing(partition).next().is_some()
+                || partition.placement.eligible.iter().any(is_starting)
+                || (has_starting_reporter && changes.election(topic) == Election::Unclean);
             if is_awaited && !reports.has_waited(settings, now) {
                 continue;
             }

@@ -212,6 +212,23 @@ fn a_complete_replica_that_is_still_fenced_is_awaited() {
 }
 
 #[test]
+fn an_allowed_unclean_election_gives_a_fenced_replica_that_has_reported_time_to_start() {
+    for (does_start, leader) in [(true, 2), (false, 1)] {
+        let mut outage = Outage::new();
+        (1..=3).for_each(|id| outage.restart(id, None));
+        outage.cluster.allow_unclean_elections("a");
+        outage.cluster.fence(2);
+        assert_eq!(outage.report(&[outage.log(1, 0, 30), outage.log(2, 1, 40), outage.log(3, 0, 20)]), NO_LEADER);
+        if does_start {
+            outage.cluster.beat(2, |request| request);
+        } else {
+            outage.now.0 += 60_000;
+        }
+        assert_eq!(outage.report(&[]), leader);
+    }
+}
+
+#[test]
 fn a_stopped_replica_that_has_reported_is_awaited_if_it_is_complete_or_has_deleted_more() {
     for (retained, start) in [(Some(RetainedTopics::All), Offset(0)), (None, Offset(30))] {
         let mut outage = Outage::new();
