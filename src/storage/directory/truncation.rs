@@ -153,6 +153,8 @@ impl DataDirectory {
     fn create_again(&self, old: &Log, start: Offset, clock: &Clock) -> Result<Log, Error> {
         let (disk, old_folder) = (self.disk(), old.folder());
         let log = self.reopen(old, Some(start), clock)?;
+        // The checkpoint has no line for this start yet. Without one, it looks like retention after a crash.
+        log.set_saved_log_start(Offset::ZERO);
         // Only the operator deletes what recovery has set aside.
         let names = partition_folder::names(&old_folder)?.unwrap_or_default();
         for name in names.iter().filter(|name| name.ends_with(LOST)) {

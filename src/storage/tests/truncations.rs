@@ -158,6 +158,19 @@ fn a_saved_log_start_survives_a_kill_and_the_return_of_deleted_segments() {
 }
 
 #[test]
+fn a_log_that_starts_again_at_the_leaders_start_has_yet_to_save_it() {
+    let disk = Disk::new(400);
+    let (directory, log) = disk.open();
+    fill(&log, 10);
+    let start = Offset(50);
+    let log = disk.truncate(&directory, &log, Truncation::FullyAndStartAt(start)).log;
+    assert_eq!((log.requested_start(), log.saved_log_start(), log.durable_log_start()), (start, Offset::ZERO, start));
+    directory.save_log_starts(&[(&log, start)]).unwrap();
+    drop((log, directory));
+    assert_eq!(disk.open().1.requested_start(), start);
+}
+
+#[test]
 fn a_restart_still_tells_a_requested_start_from_what_retention_has_removed() {
     let disk = Disk::new(400);
     let (directory, log) = disk.open();
