@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. KlammDown expects the scrape job to be called klamm, as in docs/monitoring.md.
+# Alert rules for Prometheus. KlammDown expects the scrape job to be called klamm, as in docs/operations/monitoring.md.
 groups:
   - name: klamm
     rules:
@@ -17,7 +17,7 @@ groups:
           summary: "Offline partitions reported by {{ $labels.instance }}: {{ $value }}"
           description: >-
             Clients cannot read or write a partition without a leader. /healthz lists the partitions whose log failed on this broker, and
-            the log has the reason. See "A damaged log" in docs/troubleshooting.md, and "Partitions without a leader" in docs/recovery.md.
+            the log has the reason. See "A damaged log" in docs/operations/troubleshooting.md, and "Partitions without a leader" in docs/operations/recovery.md.
       - alert: KlammFenced
         expr: kafka_server_kafkaserver_brokerstate == 2
         for: 1m
@@ -62,14 +62,14 @@ groups:
             unless kafka_controller_controllerstats_uncleanleaderelections_total offset 1h)
         annotations:
           summary: "{{ $labels.instance }} has elected leaders that may lack acknowledged records"
-          description: Its log names the partitions. See "Partitions without a leader" in docs/recovery.md.
+          description: Its log names the partitions. See "Partitions without a leader" in docs/operations/recovery.md.
       - alert: KlammRecordsSetAside
         expr: klamm_set_aside_folders > 0
         annotations:
           summary: "{{ $labels.instance }} has set aside records that its leaders do not have"
           description: >-
             Acknowledged records may be lost for consumers. The broker's log names the folders, which end in -truncated-stray. Read them
-            with `klamm log cat`, then remove them. See "Records that were set aside" in docs/durability.md.
+            with `klamm log cat`, then remove them. See "Records that were set aside" in docs/operations/durability.md.
       - alert: KlammDiskGone
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         annotations:

@@ -42,7 +42,7 @@ pub(super) fn kind(directory: &KafkaDirectory, replay: &Replay) -> Result<NodeKi
     }
     let reason = format!(
         "node {node_id} is one of several controllers. Taking over its log in place could lose metadata. Start it again, and replace \
-         the controllers while they run (`klamm cluster take-over`, docs/migration.md)"
+         the controllers while they run (`klamm cluster take-over`, docs/operations/migration.md)"
     );
     Err(Error::Unservable(vec![reason]))
 }

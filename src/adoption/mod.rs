@@ -5,7 +5,7 @@
 //! * a directory is rejected if anything would be lost;
 //! * a topic with an unsupported setting keeps all its records until its retention is set.
 //!
-//! `cli` calls this module. `docs/migration.md` has the steps.
+//! `cli` calls this module. `docs/operations/migration.md` has the steps.
 
 mod encode;
 mod grow;

@@ -76,7 +76,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
     if Quorum::read_voters(&metadata, &config)?.iter().any(|voter| *voter != node_id) {
         let reason = format!(
             "node {node_id} is one of several controllers. Start it again, and replace the controllers while they run (`klamm cluster \
-             hand-over`, docs/migration.md)"
+             hand-over`, docs/operations/migration.md)"
         );
         return Err(Error::Unservable(vec![reason]));
     }

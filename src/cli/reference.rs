@@ -1,4 +1,4 @@
-//! The text of `docs/cli.md`, rendered from the help.
+//! The text of `docs/reference/cli.md`, rendered from the help.
 //!
 //! Invariants:
 //! * each command has a section with its own options; options that are the same for many commands are listed once, at the top;
@@ -91,7 +91,7 @@ Conditions apply to decoded records without the names of Avro's branches: `$.ema
 
 Integers of up to 64 bits are compared exactly, also if the condition writes them with `.0`. Other numbers are doubles. A longer integer in
 a condition is refused, and so is `9.007199254740993e15`, which would be rounded to another integer. The expression in
-`match()` and `search()` must be a constant. Conditions have [limits](security.md#limits-for-text-from-users).
+`match()` and `search()` must be a constant. Conditions have [limits](../operations/security.md#limits-for-text-from-users).
 
 ## Times
 
@@ -201,7 +201,7 @@ Other fields that `klamm consume -J` and `kcat -J` write, such as `topic` and `o
 invalid line, the command writes the records before it, prints the number of the line, and exits with 2.
 ";
 
-/// The text of `docs/cli.md`.
+/// The text of `docs/reference/cli.md`.
 pub fn command_line_document() -> String {
     let mut root = CommandLine::command();
     root.build();

@@ -1,4 +1,4 @@
-//! The broker's settings as data: parsing, DescribeConfigs and `docs/configuration.md` follow this table.
+//! The broker's settings as data: parsing, DescribeConfigs and `docs/reference/configuration.md` follow this table.
 //!
 //! Invariants:
 //! * names, types, defaults and allowed values are those of Apache Kafka 4.3 (`AbstractKafkaConfig.CONFIG_DEF`), as a running broker's

@@ -1,4 +1,4 @@
-//! The text of `docs/configuration.md`, rendered from the tables of settings. A test compares it with the committed file.
+//! The text of `docs/reference/configuration.md`, rendered from the tables of settings. A test compares it with the committed file.
 
 use super::check::Check;
 use super::dynamic::is_fixed_at_start;
@@ -22,7 +22,7 @@ This page is generated from the tables in `src/config`.
 3. environment variables
 4. the command line
 
-[config/klamm.toml](../config/klamm.toml) shows all of Klamm's own keys, and [config/minimal.toml](../config/minimal.toml) is the
+[config/klamm.toml](../../config/klamm.toml) shows all of Klamm's own keys, and [config/minimal.toml](../../config/minimal.toml) is the
 smallest useful file. `klamm config check FILE` lists the errors in a file with their lines.
 
 The broker does not start if a TOML file or the command line contains an unknown name, or if one source sets the same thing to different
@@ -41,12 +41,12 @@ as comments.
 | `KAFKA_NUM_PARTITIONS` | `num.partitions`, as in Apache Kafka's image: `_` for `.`, `__` for `_` and `___` for `-` |
 | `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`: `KLAMM_`, the section and the key, for keys without a name in Kafka |
 | `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY`. They count as `controller.quorum.voters` unless that is set; the directory IDs are ignored |
-| `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](cluster.md#format-a-data-directory), unless `controller.quorum.voters` is set. Other options cause a warning |
+| `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../guide/cluster.md#format-a-data-directory), unless `controller.quorum.voters` is set. Other options cause a warning |
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins a cluster takes its ID |
 
 Unknown `KAFKA_` variables are ignored with a warning, except those for a JVM or a script, such as `KAFKA_HEAP_OPTS`. The
-[container image](operations.md#containers) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
+[container image](../operations/operations.md#containers) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
 
 If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the users in this JAAS file can log in. A listener uses the section
 `listener.KafkaServer`, with its own name in lower case, or else `KafkaServer`. `sasl.jaas.config` takes precedence over the file.
@@ -169,7 +169,7 @@ const GROUP_START: &str = "
 
 Set them with IncrementalAlterConfigs on a GROUP resource, even before the group exists:
 `klamm config set group billing consumer.session.timeout.ms=60000`. The broker's settings with `min` and `max` in their names limit
-the values. [queues.md](queues.md) explains those of share groups.
+the values. [queues.md](../guide/queues.md) explains those of share groups.
 
 | name | type | default, or the broker's setting with it | values | description |
 |---|---|---|---|---|
@@ -192,7 +192,7 @@ These settings affect safety or security, so Klamm accepts only their defaults:
 |---|---|
 ";
 
-/// The text of `docs/configuration.md`.
+/// The text of `docs/reference/configuration.md`.
 #[must_use]
 pub fn configuration_document() -> String {
     let mut document = String::from(START);

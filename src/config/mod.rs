@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * every setting is one row of a table ([`broker_settings`], [`TOPIC_SETTINGS`], [`GROUP_SETTINGS`]), which parsing, DescribeConfigs and
-//!   `docs/configuration.md` follow;
+//!   `docs/reference/configuration.md` follow;
 //! * the tables contain all of Kafka's settings. Those without effect are accepted with a warning if that is harmless, and otherwise
 //!   rejected unless the value is the default;
 //! * an unknown name in a TOML file or on the command line is an error that suggests the most similar one;

@@ -1,4 +1,4 @@
-//! A topic's settings as data: validation, DescribeConfigs and `docs/configuration.md` follow this table.
+//! A topic's settings as data: validation, DescribeConfigs and `docs/reference/configuration.md` follow this table.
 //!
 //! Invariants:
 //! * names, allowed values and the broker settings behind them are those of Apache Kafka 4.3 (`LogConfig`,

@@ -131,7 +131,7 @@ impl Observer {
                         error!(
                             peer = address,
                             "a controller belongs to a second cluster with the same ID; not following it. See \"A cluster was founded \
-                             twice\" in docs/recovery.md"
+                             twice\" in docs/operations/recovery.md"
                         );
                     }
                     if self.addresses.iter().all(|address| namesakes.contains(address)) {

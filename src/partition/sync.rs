@@ -5,7 +5,7 @@
 //! * records that arrive during a sync wait for the next one, which all waiting acknowledgements share;
 //! * a failed sync is never retried: the log is offline, and waiting requests get an error.
 //!
-//! Appends request syncs, and `maintenance` performs them. See `docs/decisions/0009-group-commit.md`.
+//! Appends request syncs, and `maintenance` performs them. See `docs/internals/decisions/0009-group-commit.md`.
 
 use super::durability::{ALL_SYNCED, SyncNeed};
 use super::hosted::Partition;

@@ -24,7 +24,7 @@ pub(super) enum Rejection {
     #[error("node {0} belongs to another cluster, {1}")]
     OtherCluster(BrokerId, ClusterId),
     #[error(
-        "node {0} belongs to another cluster with the same ID. See \"A cluster was founded twice\" in docs/recovery.md"
+        "node {0} belongs to another cluster with the same ID. See \"A cluster was founded twice\" in docs/operations/recovery.md"
     )]
     OtherFounding(BrokerId),
     #[error("node {0} has another data directory than the expected controller")]
@@ -48,13 +48,13 @@ pub(super) enum Rejection {
     Replaced(BrokerId),
     #[error(
         "this node is no longer a controller of its cluster, which `klamm cluster recover` has continued without it (reported by node \
-         {0}). {START_AGAIN}. If the recovery was a mistake, keep that folder, and undo the recovery (docs/recovery.md)"
+         {0}). {START_AGAIN}. If the recovery was a mistake, keep that folder, and undo the recovery (docs/operations/recovery.md)"
     )]
     Recovered(BrokerId),
     #[error(
         "this node's metadata log comes from `klamm cluster recover`, and the cluster was recovered later without it (reported by node \
          {0}). If both recoveries followed the same failure, its partitions must not join that cluster: they could replace newer \
-         records. See \"Two nodes were recovered\" in docs/recovery.md. If the later one continued this node's cluster, see \"Two \
+         records. See \"Two nodes were recovered\" in docs/operations/recovery.md. If the later one continued this node's cluster, see \"Two \
          disks are lost\""
     )]
     RecoveredLater(BrokerId),

@@ -36,7 +36,7 @@ impl Namesakes {
                 peer = address,
                 "another controller belongs to a second cluster with the same ID: a node with an empty disk has founded the cluster \
                  again. The two exchange no metadata, but clients may write to either. See \"A cluster was founded twice\" in \
-                 docs/recovery.md"
+                 docs/operations/recovery.md"
             );
         }
     }

@@ -105,7 +105,7 @@ impl Node {
             error!(
                 "this node cannot follow the active controller, which lacks metadata that is committed here. Another node was \
                  restored from a backup, or belongs to a copy of the cluster. {START_AGAIN}. To keep its newer metadata instead, \
-                 see docs/recovery.md"
+                 see docs/operations/recovery.md"
             );
         }
         checked.map_err(|error| error.to_string())

@@ -22,7 +22,7 @@ impl Node {
                     self.failure.report(format!(
                         "`klamm cluster recover` has continued this cluster twice: here, and later for the controller at {address}. \
                          This node stops, because two clusters with one ID would both take records. Its data is unchanged; see \"Two \
-                         nodes were recovered\" in docs/recovery.md"
+                         nodes were recovered\" in docs/operations/recovery.md"
                     ));
                 }
             }

@@ -32,7 +32,7 @@ pub enum Error {
     /// Records that were in the log are damaged or missing. Nothing was changed.
     #[error(
         "{} is damaged at byte {position}, offset {offset}: {what}. The files were not changed. Restore them, or see \"A damaged log\" in \
-         docs/troubleshooting.md for how to give up the records after this offset",
+         docs/operations/troubleshooting.md for how to give up the records after this offset",
         path.display()
     )]
     Damaged {

@@ -8,7 +8,7 @@
 //!
 //! Everything here is synchronous and runs on the caller's thread. Appends, and reads of records in memory, take microseconds.
 //! [`Log::flush`], retention and opening a log block, so they must run where blocking is allowed. All files have Kafka's formats; see
-//! `docs/on-disk-format.md`.
+//! `docs/internals/on-disk-format.md`.
 //!
 //! | to learn about | read |
 //! |---|---|

@@ -5,7 +5,7 @@
 //! * a *note* is a trace of an unclean stop that the next start repairs; every other finding is a *problem*;
 //! * no damage on disk can cause a panic, or more memory use than one batch and the indexes of one segment.
 //!
-//! Called by the command line. The rules follow `docs/on-disk-format.md` and the checks of Kafka's `DumpLogSegments`.
+//! Called by the command line. The rules follow `docs/internals/on-disk-format.md` and the checks of Kafka's `DumpLogSegments`.
 
 mod context;
 mod entries;

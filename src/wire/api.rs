@@ -325,7 +325,7 @@ impl fmt::Display for ApiKey {
     }
 }
 
-/// The table of a broker's APIs in `docs/compatibility.md`.
+/// The table of a broker's APIs in `docs/reference/compatibility.md`.
 #[must_use]
 pub fn api_table() -> String {
     let mut table = String::from("| Key | API | Versions advertised | Versions served |\n|---:|---|---|---|\n");

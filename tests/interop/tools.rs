@@ -2,7 +2,7 @@
 //!
 //! * The tests check the output, which was compared with the output for Apache Kafka 4.3.
 //! * A broker that `KLAMM_TEST_BOOTSTRAP` names must be an empty one with `log.retention.hours=24` that nothing else uses. The
-//!   tests must then run one after the other, because they change settings of the whole broker (`docs/testing.md`).
+//!   tests must then run one after the other, because they change settings of the whole broker (`docs/internals/testing.md`).
 
 use std::path::Path;
 

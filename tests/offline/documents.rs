@@ -73,7 +73,7 @@ const FILE_ENDINGS: &[&str] = &["log", "md", "py", "rs", "toml", "txt", "xml", "
 const OTHER_PROGRAMS: &[&str] =
     &["valgrind", "cargo", "config/debian/", "docker", "kcat", "kafka-", "kubectl", "maturin", "node", "systemctl"];
 
-/// Options of `cargo bench --bench brokers`, which docs/testing.md lists.
+/// Options of `cargo bench --bench brokers`, which docs/internals/testing.md lists.
 const BENCHMARK_FLAGS: &[&str] = &["--directory", "--jvm", "--klamm", "--peer", "--row", "--runs", "--tools"];
 
 /// A page, with its path from the root of the repository.
@@ -303,7 +303,7 @@ fn names_that_do_not_exist_are_found() {
 
 #[test]
 fn the_rust_example_of_getting_started_is_the_tested_one() {
-    let page = std::fs::read_to_string(root().join("docs/getting-started.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/guide/getting-started.md")).unwrap();
     assert!(page.contains(include_str!("documents/getting_started.rs")));
 }
 
@@ -312,20 +312,20 @@ fn the_rust_example_of_getting_started_is_the_tested_one() {
 fn rendered_documents_match_the_tables() {
     let rendered = [("cli.md", command_line_document()), ("configuration.md", configuration_document())];
     for (name, text) in rendered {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(name);
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference").join(name);
         if std::env::var("KLAMM_DOCUMENTS").is_ok_and(|wish| wish == "write") {
             std::fs::write(&path, &text).unwrap();
         }
         let committed = std::fs::read_to_string(&path).unwrap();
         let differs = committed.lines().zip(text.lines()).find(|(theirs, ours)| theirs != ours);
-        assert!(committed == text, "docs/{name} differs at {differs:?}: update it with KLAMM_DOCUMENTS=write");
+        assert!(committed == text, "docs/reference/{name} differs at {differs:?}: update it with KLAMM_DOCUMENTS=write");
     }
 }
 
 /// The page ends with the table of APIs. With `KLAMM_DOCUMENTS=write`, this test updates it instead.
 #[test]
 fn the_rendered_api_table_of_compatibility_is_current() {
-    let path = root().join("docs/compatibility.md");
+    let path = root().join("docs/reference/compatibility.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let table = api_table();
     let (before, _) = page.split_once(table.lines().next().unwrap()).expect("the page has the table of APIs");
@@ -333,6 +333,6 @@ fn the_rendered_api_table_of_compatibility_is_current() {
     if std::env::var("KLAMM_DOCUMENTS").is_ok_and(|wish| wish == "write") {
         std::fs::write(&path, &updated).unwrap();
     } else {
-        assert!(page == updated, "docs/compatibility.md has an old table: update it with KLAMM_DOCUMENTS=write");
+        assert!(page == updated, "docs/reference/compatibility.md has an old table: update it with KLAMM_DOCUMENTS=write");
     }
 }

@@ -24,7 +24,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What else to check after records may have been lost.
 pub(super) const AFTER_LOSS: &str = "If records were lost, transactions may hang and groups may be ahead of their partitions: check \
-     `klamm txn hanging` and `klamm lag` (docs/recovery.md)";
+     `klamm txn hanging` and `klamm lag` (docs/operations/recovery.md)";
 
 #[derive(Args, Clone, Debug)]
 pub(in crate::cli) struct Arguments {

@@ -135,7 +135,7 @@ async fn until_one_leads(
             Err(_) => "no controller is active".into(),
         };
         if Instant::now() >= deadline {
-            eprintln!("klamm: {problem}. docs/migration.md says how to continue");
+            eprintln!("klamm: {problem}. docs/operations/migration.md says how to continue");
             return Ok(ExitCode::from(crate::cli::FAILED));
         }
         if problem != reported {

@@ -76,7 +76,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 fn continue_restored(recovery: Recovery, arguments: &Arguments, path: &Path) -> Result<ExitCode, Failure> {
     let preview = format!(
         "This gives up the changes of topics, settings, ACLs and users after offset {} of the metadata log, where this copy ends.\n\
-         Brokers with newer metadata stop until you remove it (docs/cluster.md).",
+         Brokers with newer metadata stop until you remove it (docs/guide/cluster.md).",
         recovery.losses().log_end
     );
     if arguments.confirmation.confirm(&preview, "Is the newer metadata log lost permanently?")? {
@@ -123,7 +123,7 @@ fn preview(own: BrokerId, removed: &[BrokerId], losses: &Losses) -> String {
     lines.push("* records that the other nodes accepted after this one had stopped, or had lost contact".into());
     if !other_brokers.is_empty() {
         lines.push(format!(
-            "These brokers stop if they have newer metadata (docs/recovery.md): {}.",
+            "These brokers stop if they have newer metadata (docs/operations/recovery.md): {}.",
             list(other_brokers)
         ));
     }

@@ -1,4 +1,4 @@
-"""Makes the pictures of the console in docs/, after a small shop has used the broker for KLAMM_TEST_SECONDS (default: what fills a chart)."""
+"""Makes the pictures of the console in docs/guide, after a small shop has used the broker for KLAMM_TEST_SECONDS (default: what fills a chart)."""
 
 import json
 import math
@@ -13,7 +13,7 @@ from confluent_kafka.admin import NewTopic
 from confluent_kafka_base import admin, consumer, now_ms, producer
 from selenium.webdriver import ActionChains
 
-DOCS = pathlib.Path(__file__).parents[2] / "docs"
+DOCS = pathlib.Path(__file__).parents[2] / "docs" / "guide"
 SECONDS = int(os.environ.get("KLAMM_TEST_SECONDS", "930"))
 HOUR_MS = 3600000
 TOPICS = {"orders": 3, "payments": 3, "page-views": 6, "shipments": 2, "customers": 3, "orders.dead-letters": 1}

@@ -1,7 +1,7 @@
 //! Real, unmodified clients: three versions of kafka-python, confluent-kafka, kcat, franz-go, sarama, and Apache Kafka's tools.
 //!
 //! * Each test runs one group of cases with one client. The cases of Python clients are separate programs.
-//! * With `KLAMM_TEST_BOOTSTRAP=host:port`, the same tests run against that broker (see `docs/testing.md`).
+//! * With `KLAMM_TEST_BOOTSTRAP=host:port`, the same tests run against that broker (see `docs/internals/testing.md`).
 
 mod administration;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Runs the examples of `docs/queues.md` as they stand, in the order of the page.
+//! Runs the examples of `docs/guide/queues.md` as they stand, in the order of the page.
 //!
 //! * `sh` blocks run in a shell. Programs are saved under the file name in their first line.
 //! * A `text` block is the output of the last program before it.
@@ -12,7 +12,7 @@ use crate::external::python::environment_folder;
 use crate::support::broker::Broker;
 use crate::support::process::run;
 
-const PAGE: &str = include_str!("../../../docs/queues.md");
+const PAGE: &str = include_str!("../../../docs/guide/queues.md");
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[test]

@@ -23,7 +23,7 @@ fn every_page_is_accessible_wide_and_narrow_light_and_dark() {
 }
 
 #[test]
-#[ignore = "takes 15 minutes, and replaces the pictures in docs/"]
+#[ignore = "takes 15 minutes, and replaces the pictures in docs/guide"]
 fn make_the_screenshots() {
     browse("browser_screenshots", Duration::from_secs(1200));
 }

@@ -1,6 +1,6 @@
 //! `klamm release`: Apache Kafka serves data that Klamm wrote, and `klamm adopt` takes it back.
 //!
-//! The steps are those in `docs/migration.md`.
+//! The steps are those in `docs/operations/migration.md`.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The procedures of docs/recovery.md, and first starts that must not found a second cluster.
+//! The procedures of docs/operations/recovery.md, and first starts that must not found a second cluster.
 
 use std::path::Path;
 use std::process::Command;

@@ -151,7 +151,7 @@ impl Snapshots {
         }
         if outcome == Outcome::Offline {
             let log = broker.log();
-            assert!(log.contains("docs/troubleshooting.md"), "{case}: no hint in\n{log}");
+            assert!(log.contains("docs/operations/troubleshooting.md"), "{case}: no hint in\n{log}");
             let now = logs(&broker.data());
             let folder = format!("{}-0", self.topics[0].name.0);
             for (path, bytes) in untouched.iter().filter(|(path, _)| path.starts_with(&folder)) {

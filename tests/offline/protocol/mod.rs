@@ -2,7 +2,7 @@
 //!
 //! * There is one file for each family of APIs. Each test creates its own topics.
 //! * A test names each KIP that Klamm supports.
-//! * All tests also run against Apache Kafka (`KLAMM_TEST_BOOTSTRAP`, see `docs/testing.md`). Where Klamm differs on purpose, the
+//! * All tests also run against Apache Kafka (`KLAMM_TEST_BOOTSTRAP`, see `docs/internals/testing.md`). Where Klamm differs on purpose, the
 //!   test calls `Broker::is_klamm` and gives the reason.
 
 mod acls;

@@ -192,11 +192,11 @@ fn advice(cause: &Cause) -> String {
         }
         Cause::SecondCluster(_) => {
             "A node with an empty disk has founded the cluster again, and clients may write to either. Stop that node, and follow \
-             \"A cluster was founded twice\" in docs/recovery.md before any other step."
+             \"A cluster was founded twice\" in docs/operations/recovery.md before any other step."
                 .into()
         }
         Cause::OlderMetadata => {
-            "If this lasts, follow \"Controllers with an older metadata log\" in docs/cluster.md before any other step. Do not just \
+            "If this lasts, follow \"Controllers with an older metadata log\" in docs/guide/cluster.md before any other step. Do not just \
              restart brokers or elect leaders: that can hide the fault, and lose records."
                 .into()
         }
