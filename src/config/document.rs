@@ -41,7 +41,7 @@ as comments.
 | `KAFKA_NUM_PARTITIONS` | `num.partitions`, as in Apache Kafka's image: `_` for `.`, `__` for `_` and `___` for `-` |
 | `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`: `KLAMM_`, the section and the key, for keys without a name in Kafka |
 | `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY`. They count as `controller.quorum.voters` unless that is set; the directory IDs are ignored |
-| `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../guide/cluster.md#format-a-data-directory), unless `controller.quorum.voters` is set. Other options cause a warning |
+| `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../operations/cluster-setup.md#format-a-data-directory), unless `controller.quorum.voters` is set. Other options cause a warning |
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins a cluster takes its ID |
 

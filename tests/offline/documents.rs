@@ -73,7 +73,7 @@ const FILE_ENDINGS: &[&str] = &["log", "md", "py", "rs", "toml", "txt", "xml", "
 const OTHER_PROGRAMS: &[&str] =
     &["valgrind", "cargo", "config/debian/", "docker", "kcat", "kafka-", "kubectl", "maturin", "node", "systemctl"];
 
-/// Options of `cargo bench --bench brokers`, which docs/internals/testing.md lists.
+/// Options of `cargo bench --bench brokers`, which docs/internals/benchmarks.md lists.
 const BENCHMARK_FLAGS: &[&str] = &["--directory", "--jvm", "--klamm", "--peer", "--row", "--runs", "--tools"];
 
 /// A page, with its path from the root of the repository.
@@ -302,8 +302,8 @@ fn names_that_do_not_exist_are_found() {
 }
 
 #[test]
-fn the_rust_example_of_getting_started_is_the_tested_one() {
-    let page = std::fs::read_to_string(root().join("docs/guide/getting-started.md")).unwrap();
+fn the_rust_example_of_the_guide_is_the_tested_one() {
+    let page = std::fs::read_to_string(root().join("docs/guide/brokers-for-tests.md")).unwrap();
     assert!(page.contains(include_str!("documents/getting_started.rs")));
 }
 

@@ -34,7 +34,7 @@ const HEADERS: [(HeaderName, &str); 5] = [
     (VARY, "Accept"),
 ];
 
-/// The data of a page. Its serialized form is the page's JSON, which is an interface: see `docs/guide/console.md`.
+/// The data of a page. Its serialized form is the page's JSON, which is an interface: see `docs/reference/console-json.md`.
 pub(super) trait Page: Serialize + 'static {
     fn head(&self, visit: &Visit) -> Head;
 

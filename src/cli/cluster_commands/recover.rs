@@ -76,7 +76,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 fn continue_restored(recovery: Recovery, arguments: &Arguments, path: &Path) -> Result<ExitCode, Failure> {
     let preview = format!(
         "This gives up the changes of topics, settings, ACLs and users after offset {} of the metadata log, where this copy ends.\n\
-         Brokers with newer metadata stop until you remove it (docs/guide/cluster.md).",
+         Brokers with newer metadata stop until you remove it (docs/operations/recovery.md).",
         recovery.losses().log_end
     );
     if arguments.confirmation.confirm(&preview, "Is the newer metadata log lost permanently?")? {

@@ -1,4 +1,4 @@
-//! The JSON behind the pages, which `docs/guide/console.md` describes.
+//! The JSON behind the pages, which `docs/reference/console-json.md` describes.
 
 use crate::console::{record, start, topic_with};
 use crate::support::console::each;
@@ -24,8 +24,8 @@ fn add_fields(json: &Value, fields: &mut BTreeSet<String>) {
 pub fn assert_documented(pages: &[Value]) {
     let mut fields = BTreeSet::new();
     pages.iter().for_each(|json| add_fields(json, &mut fields));
-    fields.retain(|field| !include_str!("../../../docs/guide/console.md").contains(&format!("`{field}`")));
-    assert_eq!(fields, BTreeSet::new(), "docs/guide/console.md lacks these fields");
+    fields.retain(|field| !include_str!("../../../docs/reference/console-json.md").contains(&format!("`{field}`")));
+    assert_eq!(fields, BTreeSet::new(), "docs/reference/console-json.md lacks these fields");
 }
 
 #[test]

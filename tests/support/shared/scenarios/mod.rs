@@ -1,7 +1,7 @@
 //! The scenarios of the differential test: the same raw requests for Klamm (in `offline`) and for Apache Kafka (in `interop`).
 //!
 //! To add a case, add a step in a file of `cases/`, or a scenario there and a line in `catalogue.rs`. Then record. See
-//! `docs/internals/testing.md`.
+//! `docs/internals/differential-test.md`.
 #![allow(dead_code)]
 
 mod cases;
