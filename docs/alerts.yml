@@ -17,7 +17,8 @@ groups:
           summary: "Offline partitions reported by {{ $labels.instance }}: {{ $value }}"
           description: >-
             Clients cannot read or write a partition without a leader. /healthz lists the partitions whose log failed on this broker, and
-            the log has the reason. See "A damaged log" in docs/operations/troubleshooting.md, and "Partitions without a leader" in docs/operations/recovery.md.
+            the log has the reason. See "A damaged log" in docs/operations/troubleshooting.md, and
+            "Partitions without a leader" in docs/operations/recovery.md.
       - alert: KlammFenced
         expr: kafka_server_kafkaserver_brokerstate == 2
         for: 1m

@@ -2,8 +2,8 @@
 //!
 //! The load generator is light: it encodes requests once, checks every response, and compares acknowledgements with the log end offsets. If
 //! a broker loses records or returns wrong offsets, the table shows the failure instead of a figure. Runs are interleaved: A B C A B C. The
-//! table shows medians and ranges. CPU times are compared by the best runs, latencies by the medians. `docs/internals/benchmarks.md` describes the
-//! options.
+//! table shows medians and ranges. CPU times are compared by the best runs, latencies by the medians.
+//! `docs/internals/benchmarks.md` describes the options.
 
 mod admin;
 #[path = "../../tests/support/certificates.rs"]

@@ -23,7 +23,10 @@ pub(super) async fn hand_over(services: &Services, quorum: &Quorum, ids: &[u8]) 
         _ => return Err("the list of controllers is empty or malformed".into()),
     };
     if let Some(both) = quorum.members().iter().find(|member| is_combined(&services.image(), member)) {
-        return Err(format!("node {} is also a broker; separate the controllers first (docs/operations/migration.md)", both.id));
+        return Err(format!(
+            "node {} is also a broker; separate the controllers first (docs/operations/migration.md)",
+            both.id
+        ));
     }
     let (deadline, since) = (Instant::now() + CATCH_UP_TIME, services.clock.now().0);
     loop {

@@ -8,8 +8,8 @@
 //! * `group.version` 1 enables groups with the consumer protocol (KIP-848).
 //! * `share.version` 1 enables share groups (KIP-932), 2 their dead letters (KIP-1191).
 //! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 and 4.2, which are the same for
-//!   Klamm: the additions of 4.2 belong to other features. `docs/internals/decisions/0008-features.md` explains why this feature is finalized and
-//!   others are not.
+//!   Klamm: the additions of 4.2 belong to other features. `docs/internals/decisions/0008-features.md` explains why this feature is
+//!   finalized and others are not.
 
 use std::ops::RangeInclusive;
 

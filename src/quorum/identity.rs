@@ -54,8 +54,8 @@ pub(super) enum Rejection {
     #[error(
         "this node's metadata log comes from `klamm cluster recover`, and the cluster was recovered later without it (reported by node \
          {0}). If both recoveries followed the same failure, its partitions must not join that cluster: they could replace newer \
-         records. See \"Two nodes were recovered\" in docs/operations/recovery.md. If the later one continued this node's cluster, see \"Two \
-         disks are lost\""
+         records. See \"Two nodes were recovered\" in docs/operations/recovery.md. If the later one continued this node's cluster, \
+         see \"Two disks are lost\""
     )]
     RecoveredLater(BrokerId),
     #[error(

@@ -107,7 +107,11 @@ impl Node {
             }
         }
         if self.status().is_new && has_cluster {
-            waiting.report("this node has no metadata yet, and needs an active controller. See docs/operations/recovery.md if the majority is lost".into());
+            waiting.report(
+                "this node has no metadata yet, and needs an active controller. See docs/operations/recovery.md if the \
+                 majority is lost"
+                    .into(),
+            );
         } else if self.status().is_new && settings.initial_voters.is_empty() {
             waiting.report(NO_FOUNDER.into());
         } else if self.status().is_new && settings.awaits_bootstrap && is_any_silent {

@@ -1,8 +1,8 @@
 //! Kafka's wire protocol: converts frames to structs and back, without sockets or clocks.
 //!
 //! Invariants:
-//! * [`api`] alone defines which APIs and versions the broker supports. The header parser, ApiVersions and `docs/reference/compatibility.md`
-//!   use it;
+//! * [`api`] alone defines which APIs and versions the broker supports. The header parser, ApiVersions and
+//!   `docs/reference/compatibility.md` use it;
 //! * [`guard`] checks every request body before the decoder of the `kafka-protocol` crate sees it, and [`decode`] is the only way to
 //!   decode one. The frequent requests [`produce`], [`fetch`] and [`offset_commit`] have their own codecs;
 //! * [`messages`] contains all messages. Where the crate lacks a version, a generated type replaces the crate's;

@@ -17,7 +17,8 @@ tests:
               summary: "Offline partitions reported by a: 1"
               description: >-
                 Clients cannot read or write a partition without a leader. /healthz lists the partitions whose log failed on this broker, and
-                the log has the reason. See "A damaged log" in docs/operations/troubleshooting.md, and "Partitions without a leader" in docs/operations/recovery.md.
+                the log has the reason. See "A damaged log" in docs/operations/troubleshooting.md, and
+                "Partitions without a leader" in docs/operations/recovery.md.
 
   - name: disks of all sizes
     interval: 5m

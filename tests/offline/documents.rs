@@ -318,7 +318,10 @@ fn rendered_documents_match_the_tables() {
         }
         let committed = std::fs::read_to_string(&path).unwrap();
         let differs = committed.lines().zip(text.lines()).find(|(theirs, ours)| theirs != ours);
-        assert!(committed == text, "docs/reference/{name} differs at {differs:?}: update it with KLAMM_DOCUMENTS=write");
+        assert!(
+            committed == text,
+            "docs/reference/{name} differs at {differs:?}: update it with KLAMM_DOCUMENTS=write"
+        );
     }
 }
 
@@ -333,6 +336,9 @@ fn the_rendered_api_table_of_compatibility_is_current() {
     if std::env::var("KLAMM_DOCUMENTS").is_ok_and(|wish| wish == "write") {
         std::fs::write(&path, &updated).unwrap();
     } else {
-        assert!(page == updated, "docs/reference/compatibility.md has an old table: update it with KLAMM_DOCUMENTS=write");
+        assert!(
+            page == updated,
+            "docs/reference/compatibility.md has an old table: update it with KLAMM_DOCUMENTS=write"
+        );
     }
 }

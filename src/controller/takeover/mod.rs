@@ -141,7 +141,10 @@ impl Takeover {
                 }
                 Err(FetchError::NoLeader(error)) => {
                     if last_response.elapsed() > ELECTION_TIME && repeated_errors.is_new(&error) {
-                        warn!(error, "no active controller of Apache Kafka; see docs/operations/migration.md if this lasts");
+                        warn!(
+                            error,
+                            "no active controller of Apache Kafka; see docs/operations/migration.md if this lasts"
+                        );
                     }
                     sleep(RETRY_PAUSE).await;
                 }

@@ -1,4 +1,7 @@
-"""Makes the pictures of the console in docs/guide, after a small shop has used the broker for KLAMM_TEST_SECONDS (default: what fills a chart)."""
+"""Makes the pictures of the console in docs/guide, after a small shop has used the broker.
+
+It does so for KLAMM_TEST_SECONDS (default: what fills a chart).
+"""
 
 import json
 import math

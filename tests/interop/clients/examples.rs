@@ -15,7 +15,8 @@ const JUNIT: &str = "org.junit.platform:junit-platform-console-standalone:1.11.4
 
 /// Creates a folder with the last example in this language.
 fn paste(language: &str, file: &str) -> TempDir {
-    let (_, rest) = include_str!("../../../docs/guide/brokers-for-tests.md").rsplit_once(&format!("```{language}\n")).unwrap();
+    let (_, rest) =
+        include_str!("../../../docs/guide/brokers-for-tests.md").rsplit_once(&format!("```{language}\n")).unwrap();
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join(file), rest.split_once("```").unwrap().0).unwrap();
     folder

@@ -254,7 +254,8 @@ fn a_flipped_bit_takes_the_partition_offline_until_the_operator_accepts_the_loss
         let below = place as u64 * per_segment + position / (size + 64);
         let case = format!("a bit at {position} of segment {place}");
         let directory = filled.expect_offline(&case, directory);
-        // A reboot cannot explain damage below the recovery point. docs/operations/troubleshooting.md describes this way to accept the loss.
+        // A reboot cannot explain damage below the recovery point. docs/operations/troubleshooting.md describes this way to
+        // accept the loss.
         simulate_machine_crash(&data_in(&directory));
         let directory = filled.expect_offline(&case, directory);
         fs::remove_file(data_in(&directory).join("klamm.boot")).expect("the file can be removed");

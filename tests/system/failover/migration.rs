@@ -1,4 +1,5 @@
-//! The steps of `docs/operations/migration.md`, while clients work and nodes are killed. `KAFKA_VERSION_MVN` selects the release of Apache Kafka.
+//! The steps of `docs/operations/migration.md`, while clients work and nodes are killed. `KAFKA_VERSION_MVN` selects the release
+//! of Apache Kafka.
 
 use std::time::Duration;
 

@@ -196,8 +196,8 @@ fn advice(cause: &Cause) -> String {
                 .into()
         }
         Cause::OlderMetadata => {
-            "If this lasts, follow \"Controllers with an older metadata log\" in docs/operations/recovery.md before any other step. Do not just \
-             restart brokers or elect leaders: that can hide the fault, and lose records."
+            "If this lasts, follow \"Controllers with an older metadata log\" in docs/operations/recovery.md before any other \
+             step. Do not just restart brokers or elect leaders: that can hide the fault, and lose records."
                 .into()
         }
         Cause::NoController => {
