@@ -26,7 +26,7 @@ This page is generated from the tables in `src/config`.
 smallest useful file. `klamm config check FILE` lists the errors in a file with their lines.
 
 The broker does not start if a TOML file or the command line contains an unknown name, or if one source sets the same thing to different
-values under Klamm's key and under Kafka's name. Settings that do not fit a standalone broker, such as three replicas, cause a warning.
+values under Klamm's key and under Kafka's name. Settings that do not fit a single broker, such as three replicas, cause a warning.
 
 ### server.properties
 
@@ -88,7 +88,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     (
         "`node.id`, `broker.id`, `process.roles`, `controller.listener.names`",
         "optional",
-        "a standalone broker does not need them",
+        "a single broker does not need them",
     ),
     (
         "`queued.max.request.bytes`",
@@ -127,7 +127,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "`offsets.topic.replication.factor`, `transaction.state.log.replication.factor`, `transaction.state.log.min.isr`",
-        "no effect on a standalone broker",
+        "no effect on a single broker",
         "with Kafka's defaults, a single node could not create these topics",
     ),
 ];
@@ -149,7 +149,7 @@ take precedence over the file, the environment and the command line. A value for
 const CLUSTER_START: &str = "
 ### In a cluster
 
-A standalone broker accepts these settings with a warning.
+A single broker accepts these settings with a warning.
 
 | name | type | default | values | changes | description |
 |---|---|---|---|---|---|

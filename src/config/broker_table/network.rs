@@ -23,7 +23,7 @@ pub(super) static SETTINGS: &[Setting] = &[
         Kind::List,
         None,
         "The names of the controllers' listeners. In a cluster, the first one determines how the broker connects to \
-         controllers. A standalone broker opens its own one on a loopback address, or with authentication.",
+         controllers. A single broker opens its own one on a loopback address, or with authentication.",
     ),
     Setting::new(
         "controller.quota.window.num",

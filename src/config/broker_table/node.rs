@@ -64,7 +64,7 @@ pub(super) static SETTINGS: &[Setting] = &[
         "process.roles",
         Kind::List,
         Some("broker,controller"),
-        "The roles of this node: broker,controller for a standalone broker, which others can join; broker for a member of a \
+        "The roles of this node: broker,controller for a single broker, which others can join; broker for a member of a \
          cluster; or controller for a controller without data.",
     )
     .checked(Check::OneOf(&["broker", "controller"])),
