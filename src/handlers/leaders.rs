@@ -8,6 +8,7 @@ use crate::security::{Operation, Resource};
 use crate::wire::{CurrentLeader, ErrorCode, NodeEndpoint, TopicRef};
 
 /// Finds a topic by name or id, and authorizes the client. A topic that does not exist can be authorized only by its name.
+#[inline(always)]
 pub(super) fn find_topic<'h>(
     call: &Call<'_>,
     hosted: &'h HostedTopics,

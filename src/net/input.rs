@@ -131,6 +131,7 @@ impl Input {
     }
 
     /// Removes the first `bytes` bytes after they were handled.
+    #[inline(always)]
     pub fn consume(&mut self, bytes: usize) {
         self.start += bytes;
         assert!(self.start <= self.end, "consumed more than was read");

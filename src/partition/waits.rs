@@ -121,6 +121,7 @@ impl Waits {
     }
 
     /// Counts new bytes. `moved_by` returns by how many bytes a bound has advanced.
+    #[inline(always)]
     pub(super) fn moved(&self, moved_by: impl Fn(Bound) -> u64) {
         let mut readers = self.0.lock();
         for (missing, bound) in &readers.fetches {

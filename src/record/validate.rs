@@ -134,6 +134,7 @@ const RECORD_ERRORS_MAX: usize = 100;
 ///
 /// # Errors
 /// The first violated rule. For missing keys and timestamps out of range, up to 100 records.
+#[inline(always)]
 pub fn validate_produced(bytes: &[u8], rules: &Rules<'_>) -> Result<BatchInfo, InvalidBatch> {
     let parsed = BatchView::parse(bytes);
     let batch = check_batch(bytes, &parsed, rules)?;
@@ -193,7 +194,7 @@ pub(super) fn invalid_records(malformed: Malformed) -> InvalidBatch {
 }
 
 /// Checks that the bytes are a single batch, as a produce request requires for each partition.
-#[inline]
+#[inline(always)]
 fn only_batch<'p, 'a>(
     bytes: &[u8],
     parsed: &'p Result<BatchView<'a>, Malformed>,
@@ -229,7 +230,7 @@ fn check_frame(bytes: &[u8]) -> Result<(), InvalidBatch> {
 }
 
 /// Checks the header as `LogValidator.validateBatch` does, and rejects attributes that only brokers may set.
-#[inline]
+#[inline(always)]
 fn check_header(info: &BatchInfo) -> Result<(), InvalidBatch> {
     let (count, last) = (info.record_count, info.last_offset_delta);
     if last < 0 {

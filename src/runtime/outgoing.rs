@@ -116,6 +116,7 @@ impl Outgoing {
     }
 
     /// Checks whether the next part is in memory, unless that is known. If not, call [`bring_in`](Outgoing::bring_in) before sending.
+    #[inline(always)]
     pub fn prepare(&mut self) -> bool {
         if self.present_bytes == 0
             && let Next::File { slice, .. } = self.next()
@@ -144,6 +145,7 @@ impl Outgoing {
     }
 
     /// Removes `count` sent bytes from the part that [`next`](Outgoing::next) returned.
+    #[inline(always)]
     pub fn advance(&mut self, count: usize) {
         let end = self.splices.front().map_or(self.bytes.len(), |s| s.at);
         if self.sent < end {

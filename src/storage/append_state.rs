@@ -36,7 +36,7 @@ pub(super) struct AppendState {
 
 impl AppendState {
     /// What the active segment can still take.
-    #[inline]
+    #[inline(always)]
     pub(super) fn limits(&self, now: TimestampMs) -> SegmentLimits {
         let config = &*self.config;
         let age_max = milliseconds(config.segment_age_max);

@@ -297,6 +297,7 @@ impl Producers {
     }
 
     /// Applies the pending changes after the batches were stored.
+    #[inline(always)]
     pub(super) fn commit(&mut self, pending: &mut PendingProducers) {
         for (id, entry) in pending.entries.drain(..) {
             self.entries.insert(id, entry);

@@ -83,6 +83,7 @@ impl Writer {
     ///
     /// # Errors
     /// The disk is full or failed. Nothing was written.
+    #[inline(always)]
     pub(super) fn reserve(&mut self, bytes: u64, segment_bytes: u64, now: TimestampMs) -> io::Result<()> {
         let needed = self.end + bytes;
         let Some(allocated) = self.allocated else {
@@ -155,6 +156,7 @@ impl Writer {
     ///
     /// # Errors
     /// The write failed, perhaps partly. [`trim`](Writer::trim) removes what was written.
+    #[inline(always)]
     pub(super) fn store<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>, bytes: u64) -> io::Result<()> {
         let end = self.end + bytes;
         match &mut self.map {

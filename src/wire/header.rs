@@ -70,6 +70,7 @@ pub enum HeaderError {
 ///
 /// # Errors
 /// The header is malformed, or the API or version is not supported. The variant determines how to respond.
+#[inline(always)]
 pub fn parse_header(frame: &[u8]) -> Result<(RequestHeader<'_>, &[u8]), HeaderError> {
     if frame.len() < FIXED_BYTES {
         return Err(Malformed::new("the frame ends", frame.len()).into());

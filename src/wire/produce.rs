@@ -167,6 +167,7 @@ pub struct Head<'a> {
 
 /// Appends the response for these partitions as a whole frame. From 16 MiB on, it leaves out record errors and error messages. Calls
 /// `error_code_at` with the position of each partition's error code in `out`. The two bytes may be changed until the frame is sent.
+#[inline(always)]
 pub fn encode(out: &mut Vec<u8>, head: &Head<'_>, partitions: &[Partition<'_>], mut error_code_at: impl FnMut(usize)) {
     let start = out.len();
     let mut writer = Writer::begin_frame(out, head.correlation_id, Format::new(head.version, VERSION_FLEXIBLE));

@@ -30,6 +30,7 @@ impl<'a> AsMut<LeaderBatch<'a>> for CheckedBatch<'a> {
 }
 
 /// Appends the batches of each partition together and in their order, and fills in the response.
+#[inline(always)]
 pub(super) fn append(batches: &mut [CheckedBatch<'_>], partitions: &mut [produce::Partition<'_>], now: TimestampMs) {
     let mut order: Vec<&mut CheckedBatch<'_>> = batches.iter_mut().collect();
     order.sort_by_key(|checked| ptr::from_ref(checked.partition));

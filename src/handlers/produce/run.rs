@@ -141,6 +141,7 @@ impl<'a> Run<'a> {
     ///
     /// # Errors
     /// [`RequestError`]: a request is malformed. Those before it are checked.
+    #[inline(always)]
     pub(super) fn check_all(
         &mut self,
         frames: &'a [(Call<'a>, &'a [u8])],
@@ -351,6 +352,7 @@ impl<'a> Run<'a> {
     }
 
     /// Appends the checked batches, and fills in the response of their partitions.
+    #[inline(always)]
     pub(super) fn append(&mut self, partitions: &mut [produce::Partition<'a>]) {
         if !self.has_pending_batches() {
             return;
