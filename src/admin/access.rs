@@ -80,7 +80,7 @@ impl Access {
                 "Log in with the console's password and any user name.",
             ));
         }
-        let image = state.running.get().ok_or_else(Problem::starting)?.parts.controller.image();
+        let image = state.running.get().ok_or_else(Problem::starting)?.parts.services.image();
         let (user, given) = (String::from_utf8_lossy(&user).into_owned(), String::from_utf8_lossy(&given).into_owned());
         if !user.is_empty() && self.is_password(image, user.clone(), given).await {
             if self.config.users.contains(&user) {

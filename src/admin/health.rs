@@ -80,7 +80,7 @@ pub(super) async fn of(state: Arc<AdminState>) -> Health {
 fn roles(parts: &Parts) -> &'static [&'static str] {
     match parts.services.role {
         NodeRole::Controller => &[CONTROLLER],
-        NodeRole::Broker if parts.controller.member().is_some() => &[BROKER],
+        NodeRole::Broker if parts.controller.is_none() => &[BROKER],
         NodeRole::Broker => &[BROKER, CONTROLLER],
     }
 }
@@ -91,14 +91,14 @@ fn details(running: &Arc<RunningBroker>) -> Details {
     Details {
         node_id: parts.services.config.node_id.0,
         roles: roles(parts),
-        cluster_id: parts.controller.image().cluster_id.to_string(),
+        cluster_id: parts.services.image().cluster_id.to_string(),
         partitions: partitions.len(),
         offline_partitions: offline.iter().map(ToString::to_string).collect(),
         free_bytes: parts.services.partitions.space().ok().map(|space| space.free_bytes),
         is_fenced: parts.is_fenced(),
-        is_full: parts.services.partitions.is_disk_full() && parts.controller.image().brokers.len() > 1,
+        is_full: parts.services.partitions.is_disk_full() && parts.services.image().brokers.len() > 1,
         is_outdated: parts.services.newer_leaders().is_some(),
-        lacks_leader: roles(parts) == [CONTROLLER] && parts.controller.quorum_state().leader.is_none(),
+        lacks_leader: roles(parts) == [CONTROLLER] && parts.quorum_state().leader.is_none(),
     }
 }
 

@@ -95,7 +95,7 @@ impl History {
     pub(super) fn begin(parts: &Parts) -> History {
         let traffic = Traffic::since_now(&partitions(parts).0);
         let last = Counters::now(&traffic, parts.server.requests());
-        let metadata_end = parts.controller.quorum_state().log_end.0;
+        let metadata_end = parts.quorum_state().log_end.0;
         History {
             traffic,
             lags: Lags::default(),
@@ -126,7 +126,7 @@ impl History {
             fetch_time: time_of(ApiKey::Fetch),
             busy: ((now.busy_time.saturating_sub(self.last.busy_time)).as_secs_f64() / time.as_secs_f64() / workers)
                 .min(1.0),
-            metadata_end: parts.controller.quorum_state().log_end.0,
+            metadata_end: parts.quorum_state().log_end.0,
         };
         push(&mut self.samples, sample);
         self.sampled_at = parts.services.clock.now();

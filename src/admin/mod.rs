@@ -28,7 +28,7 @@ mod without_console;
 
 use crate::client;
 use crate::config::AdminConfig;
-use crate::controller::Controller;
+use crate::controller::{Controller, QuorumState};
 use crate::handlers::Services;
 use crate::kraft::BrokerState;
 use crate::partition::Maintenance;
@@ -71,8 +71,8 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Parts {
     /// The request handlers' services.
     pub services: Arc<Services>,
-    /// The controller in this process, or what the broker knows of those of its cluster.
-    pub controller: Arc<Controller>,
+    /// The controller in this process.
+    pub controller: Option<Arc<Controller>>,
     /// Background work on partitions.
     pub maintenance: Arc<Maintenance>,
     /// The server that holds the client connections.
@@ -84,7 +84,15 @@ pub struct Parts {
 impl Parts {
     /// Whether the controllers of the cluster do not let this broker lead partitions.
     fn is_fenced(&self) -> bool {
-        self.services.controller.member().is_some_and(|member| member.state() != BrokerState::Serving)
+        self.services.membership.state() != BrokerState::Serving
+    }
+
+    /// The state of the metadata quorum, as the controller of this process sees it, or else as the broker does.
+    fn quorum_state(&self) -> QuorumState {
+        match &self.controller {
+            Some(controller) => controller.quorum().state(),
+            None => self.services.membership.quorum_state(),
+        }
     }
 }
 

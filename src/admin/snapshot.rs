@@ -96,8 +96,8 @@ impl Snapshot {
         let (partitions, offline) = partitions(parts);
         Snapshot {
             node_id: parts.services.config.node_id,
-            image: parts.controller.image(),
-            quorum_state: parts.controller.quorum_state(),
+            image: parts.services.image(),
+            quorum_state: parts.quorum_state(),
             partitions,
             offline,
             groups: groups(running),

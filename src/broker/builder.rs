@@ -175,7 +175,7 @@ impl Builder {
             broker.authority = Some(path);
         }
         let users = self.secured.users.iter().map(|(name, password)| (name.clone(), Password(password.clone())));
-        users::create(&broker.services.controller, users.collect()).await?;
+        users::create_on_broker(&broker.services, users.collect()).await?;
         for (name, partitions) in &self.topics {
             let created = broker.create_topic(name, *partitions).await;
             created.map_err(|reason| BuildError::Topic { name: name.clone(), reason })?;

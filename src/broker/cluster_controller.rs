@@ -87,6 +87,11 @@ pub(super) async fn open(
     Ok((directory, cluster_id, ClusterController { controller, quorum, others, registration, restored }))
 }
 
+/// Waits until the metadata log fails, and returns the reason.
+pub(super) async fn quorum_failure(quorum: Quorum) -> String {
+    format!("the metadata quorum failed: {}", quorum.fatal().await)
+}
+
 /// Checks that no other broker needs this node, which none of them could reach.
 pub(super) fn expect_no_other_nodes(config: &BrokerConfig, image: &ClusterImage) -> Result<(), Error> {
     if !image.controllers.contains_key(&config.node_id) {
@@ -108,7 +113,7 @@ impl ClusterController {
         if let Some(leader) = &registered_with {
             self.register(leader, &mut users).await?;
         }
-        supervisor.fail_with(self.controller.authority().clone().failed());
+        supervisor.fail_with(quorum_failure(self.quorum.clone()));
         supervisor.run(self.controller.clone().run_cluster_duties());
         supervisor.fail_with(async move {
             loop {

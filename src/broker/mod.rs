@@ -16,6 +16,7 @@
 //! * a broker accepts no connection before all its partitions accept appends;
 //! * if a background task fails, the whole broker fails ([`Broker::failed`]). It never continues partially.
 
+mod auto_topic_creation;
 mod bootstrap_address;
 mod builder;
 mod certificates;
@@ -23,9 +24,11 @@ mod cluster_controller;
 mod cluster_warnings;
 mod controller_addresses;
 mod controller_identity;
+mod direct_membership;
 mod error;
 mod housekeeping;
 pub(crate) mod initial_metadata;
+mod kraft_membership;
 mod listeners;
 mod lost_transactions;
 mod membership;
@@ -44,7 +47,7 @@ mod users;
 
 use crate::admin::{Admin, Parts};
 use crate::config::{self, ClusterConfig};
-use crate::controller::{Authority, ConfigRules, Controller, Defaults, NewTopic};
+use crate::controller::{ConfigRules, Controller, Defaults, NewTopic};
 use crate::handlers::Services;
 use crate::kraft::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
@@ -56,7 +59,6 @@ use crate::security::{ListenerSecurity, Sasl};
 use crate::server::Server;
 use crate::storage::{self, DataDirectory};
 use crate::types::METADATA_FOLDER;
-use crate::wire::api::NodeRole;
 use error::add_hint;
 use listeners::{bind, listener_security, serve_admin};
 use own_controller::OwnController;
@@ -68,6 +70,7 @@ use std::time::Duration;
 use supervisor::Supervisor;
 use temporary::Temporary;
 use threads::Threads;
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 pub use crate::config::BrokerConfig;
@@ -87,7 +90,8 @@ pub struct Broker {
     config: Arc<BrokerConfig>,
     cluster_id: ClusterId,
     bound: Vec<BoundListener>,
-    metadata: Authority,
+    /// The registration of a broker that sends heartbeats.
+    member: Option<ClusterMembership>,
     /// The controller in this process that other brokers can join.
     own_controller: Option<OwnController>,
     partitions: Arc<PartitionManager>,
@@ -149,28 +153,23 @@ impl Broker {
             first_users,
             supervisor: &supervisor,
         };
-        let Roles { cluster_id, partitions, controller, own_controller } = node.start().await?;
-        let authority = controller.authority().clone();
-        if let Some(member) = authority.member() {
+        let Roles { cluster_id, partitions, access, member, own_controller } = node.start().await?;
+        if let Some(member) = &member {
             partitions.set_incarnation(member.membership().incarnation);
         }
-        open_partitions(&partitions, authority.image()).await?;
-        if let Some(member) = authority.member() {
+        open_partitions(&partitions, access.membership.image()).await?;
+        if let Some(member) = &member {
             supervisor.run(await_confirmation(member, &partitions));
         }
 
-        let role = match (&config.cluster, &config.controller) {
-            (None, Some(_)) => NodeRole::Controller,
-            _ => NodeRole::Broker,
-        };
         let broker_config = partitions.subscribe_config();
-        let services = Services::new(config.clone(), clock, partitions.clone(), controller, role);
+        let services = Services::new(config.clone(), clock, partitions.clone(), access);
         let (quotas, groups) = (services.quotas.clone(), services.groups.clone());
         let transactions = services.transactions.clone();
         let maintenance = Arc::new(Maintenance::new(partitions.clone()));
         // The markers that the coordinator writes at its start may wait for a sync.
         supervisor.run(housekeeping::flush_due(maintenance.clone()));
-        match authority.member() {
+        match &member {
             None => transactions.start(groups.host()).await,
             Some(_) => {
                 groups.host();
@@ -179,13 +178,13 @@ impl Broker {
         }
         let (shares, share_states) = (services.shares.clone(), services.shares.states().local().clone());
         share_states.host();
-        apply_quotas(&quotas, authority.image()).await;
+        apply_quotas(&quotas, services.image()).await;
         let server = Server::new(services.clone(), broker_config, stop.clone());
         let broker = Broker {
             config,
             cluster_id,
             bound,
-            metadata: authority,
+            member,
             own_controller,
             partitions,
             maintenance,
@@ -199,7 +198,7 @@ impl Broker {
             threads: None,
         };
         broker.supervisor.run(housekeeping::follow_metadata(
-            broker.metadata.subscribe(),
+            broker.subscribe(),
             quotas,
             broker.own_controller.as_ref().map(|own| own.services.quotas.clone()),
             broker.partitions.clone(),
@@ -217,38 +216,40 @@ impl Broker {
         let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
         repeat(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk());
         let recovering =
-            broker.metadata.member().filter(|member| lost_transactions::may_exist(member, &broker.partitions));
+            broker.member.as_ref().filter(|member| lost_transactions::may_exist(member, &broker.partitions));
         let leads_early = recovering.is_some();
         if let (Some(member), Some(cluster)) = (recovering, &broker.config.cluster) {
             // No other broker sends clients here. Those that connect wait until the listeners are served.
             broker.lead(member, cluster).await?;
             lost_transactions::abort(member, &broker.services).await;
         }
-        broker.supervisor.run(groups.clone().follow(broker.metadata.subscribe()));
+        broker.supervisor.run(groups.clone().follow(broker.subscribe()));
         broker.supervisor.run(groups.clone().expire_groups());
         broker.supervisor.run(groups.expire_offsets());
-        broker.supervisor.run(transactions.clone().follow(broker.metadata.subscribe()));
+        broker.supervisor.run(transactions.clone().follow(broker.subscribe()));
         broker.supervisor.run(transactions.clone().expire());
         broker.supervisor.run(transactions.expire_unused_ids());
-        broker.supervisor.run(share_states.clone().follow(broker.metadata.subscribe()));
+        broker.supervisor.run(share_states.clone().follow(broker.subscribe()));
         broker.supervisor.run(share_states.prune());
-        broker.supervisor.run(shares.follow(broker.metadata.subscribe()));
+        broker.supervisor.run(shares.follow(broker.subscribe()));
         broker.supervisor.run(housekeeping::delete_due(maintenance.clone()));
         broker.supervisor.run(housekeeping::clean_logs(maintenance.clone()));
         broker.supervisor.run(housekeeping::sync_old(maintenance.clone()));
         broker.supervisor.run(housekeeping::checkpoint_recovery_points(maintenance.clone()));
-        if let Some(quorum) = broker.controller().quorum().filter(|_| !is_standalone) {
+        if let Some(quorum) = broker.controller().map(|controller| controller.quorum()).filter(|_| !is_standalone) {
             broker.supervisor.run(quorum.clone().resign_while_stuck(broker.partitions.disk().subscribe_condition()));
         }
-        if role == NodeRole::Broker {
-            broker.supervisor.fail_with(broker.metadata.clone().failed());
+        if let Some(member) = broker.member.clone() {
+            broker.supervisor.fail_with(async move { member.failed().await });
+        } else if let Some(controller) = broker.controller().filter(|_| is_standalone) {
+            broker.supervisor.fail_with(cluster_controller::quorum_failure(controller.quorum().clone()));
         }
-        if broker.config.authorizer.is_none() && !broker.metadata.image().acls.is_empty() {
+        if broker.config.authorizer.is_none() && !broker.services.image().acls.is_empty() {
             warn!("ACLs have no effect, so every client may do everything; set authorizer.class.name");
         }
-        users::warn_if_unmatched(&broker.config, &broker.metadata.image());
+        users::warn_if_unmatched(&broker.config, &broker.services.image());
         if !broker.listener_security.iter().all(|security| security.is_open()) {
-            users::warn_if_no_users(&broker.listener_security, &broker.metadata.image());
+            users::warn_if_no_users(&broker.listener_security, &broker.services.image());
             let prepared =
                 broker.listener_security.iter().filter_map(|security| security.sasl.as_ref()).map(Sasl::prepare);
             futures_util::future::join_all(prepared).await;
@@ -260,13 +261,13 @@ impl Broker {
         if let Some(admin) = &broker.admin {
             admin.open(Parts {
                 services: broker.services.clone(),
-                controller: broker.controller().clone(),
+                controller: broker.controller().cloned(),
                 maintenance: broker.maintenance.clone(),
                 server: broker.server.clone(),
                 listener_security: broker.listener_security.clone(),
             });
         }
-        if let (Some(member), Some(cluster)) = (broker.metadata.member(), &broker.config.cluster) {
+        if let (Some(member), Some(cluster)) = (broker.member.as_ref(), &broker.config.cluster) {
             cluster_warnings::warn_about_min_insync_replicas(&broker.config, &member.image());
             broker.supervisor.run(cluster_warnings::watch_addresses(broker.config.node_id, member.subscribe()));
             // The broker must accept requests before it can lead partitions.
@@ -309,14 +310,19 @@ impl Broker {
         self.supervisor.run(replication.watch_directory());
     }
 
-    /// The controller of this process, or the broker's way to those of its cluster.
-    fn controller(&self) -> &Arc<Controller> {
-        &self.own_controller.as_ref().map_or(&self.services, |own| &own.services).controller
+    /// The controller in this process.
+    fn controller(&self) -> Option<&Arc<Controller>> {
+        self.own_controller.as_ref().map_or(&self.services, |own| &own.services).controller.as_ref()
+    }
+
+    /// Subscribes to the images of the cluster.
+    fn subscribe(&self) -> watch::Receiver<Arc<ClusterImage>> {
+        self.services.membership.published().subscribe()
     }
 
     #[cfg(test)]
     fn quorum(&self) -> &Quorum {
-        self.controller().quorum().expect("the broker has the metadata log")
+        self.controller().expect("the broker has the metadata log").quorum()
     }
 
     /// The ID of the cluster to which the broker belongs.
@@ -407,18 +413,20 @@ impl Broker {
     /// # Errors
     /// Some data could not be written. The next start recovers it.
     pub async fn shutdown(mut self) -> Result<(), Error> {
-        if let Some(member) = self.metadata.member() {
+        if let Some(member) = &self.member {
             member.leave().await;
         }
-        if let Some(quorum) = self.controller().quorum() {
-            quorum.resign().await;
+        if let Some(controller) = self.controller() {
+            controller.quorum().resign().await;
         }
         self.supervisor.stop.cancel();
         self.server.stopped().await;
         let partitions = self.partitions.clone();
-        let broker_epoch = self.metadata.member().and_then(ClusterMembership::epoch_for_next_start);
+        let broker_epoch = self.member.as_ref().and_then(ClusterMembership::epoch_for_next_start);
         let closed = tokio::task::spawn_blocking(move || partitions.close(broker_epoch)).await;
-        self.metadata.shutdown().await;
+        if let Some(controller) = &self.services.controller {
+            controller.quorum().shutdown().await;
+        }
         if let Some(own) = &self.own_controller {
             own.shutdown().await;
         }
@@ -504,7 +512,7 @@ fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, 
     Ok((directory, Some(cluster_id)))
 }
 
-fn controller(config: &Arc<BrokerConfig>, authority: impl Into<Authority>, clock: &Clock) -> Controller {
+fn controller(config: &Arc<BrokerConfig>, quorum: Quorum, clock: &Clock) -> Controller {
     let defaults = Defaults {
         partitions: i32::try_from(config.topics.partitions).unwrap_or(i32::MAX),
         replication_factor: i16::try_from(config.topics.replication_factor).unwrap_or(i16::MAX),
@@ -523,7 +531,7 @@ fn controller(config: &Arc<BrokerConfig>, authority: impl Into<Authority>, clock
         list_default: Arc::new(move |name, dynamic| config::topic_list_default(name, dynamic, &for_lists)),
         broker: Arc::new(move |level, before, after| for_broker.check_dynamic(level, before, after)),
     };
-    Controller::new(authority, clock.clone(), defaults, rules)
+    Controller::new(quorum, clock.clone(), defaults, rules)
 }
 
 async fn apply_quotas(quotas: &Arc<ClientQuotas>, image: Arc<ClusterImage>) {

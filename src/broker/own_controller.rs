@@ -1,10 +1,12 @@
 //! The controller in the process of a broker. Other brokers can join it, and the broker itself sends it the same requests as they do.
 
+use super::direct_membership::DirectMembership;
 use super::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::controller::Controller;
-use crate::handlers::Services;
+use crate::handlers::{ClusterAccess, Services};
 use crate::kraft::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
+use crate::metadata::CLUSTER_FEATURES;
 use crate::partition::PartitionManager;
 use crate::quorum::Quorum;
 use crate::runtime::Clock;
@@ -20,6 +22,12 @@ pub(super) struct OwnController {
     pub(super) server: Server,
 }
 
+/// The place of a controller's listeners in the cluster.
+pub(super) fn controller_access(config: &BrokerConfig, clock: &Clock, controller: Arc<Controller>) -> ClusterAccess {
+    let membership = DirectMembership::new(controller.clone(), config.node_id, clock.clone(), CLUSTER_FEATURES);
+    ClusterAccess { role: NodeRole::Controller, membership: Arc::new(membership), controller: Some(controller) }
+}
+
 impl OwnController {
     pub(super) fn new(
         config: &Arc<BrokerConfig>,
@@ -28,9 +36,10 @@ impl OwnController {
         controller: Arc<Controller>,
         stop: &CancellationToken,
     ) -> OwnController {
-        let quorum = controller.quorum().expect("a controller has the metadata log").clone();
+        let quorum = controller.quorum().clone();
         let followed = partitions.subscribe_config();
-        let services = Services::new(config.clone(), clock.clone(), partitions, controller, NodeRole::Controller);
+        let services =
+            Services::new(config.clone(), clock.clone(), partitions, controller_access(config, clock, controller));
         let server = Server::new(services.clone(), followed, stop.clone());
         OwnController { quorum, services, server }
     }

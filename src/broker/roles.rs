@@ -6,8 +6,10 @@
 //! * a node whose controller has other brokers does not start unless they can reach it.
 
 use super::controller_identity::formatted;
+use super::direct_membership::DirectMembership;
+use super::kraft_membership::KraftMembership;
 use super::listeners::{Opened, registration};
-use super::own_controller::OwnController;
+use super::own_controller::{OwnController, controller_access};
 use super::supervisor::Supervisor;
 use super::{
     Error, bootstrap_address, cluster_controller, controller, initial_metadata, membership, new_cluster_id,
@@ -15,11 +17,15 @@ use super::{
 };
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, Controller};
+use crate::handlers::ClusterAccess;
+use crate::kraft::ClusterMembership;
+use crate::metadata::SUPPORTED_FEATURES;
 use crate::partition::PartitionManager;
 use crate::quorum::{Found, Quorum, QuorumConfig};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{DataDirectory, MetadataOwner};
 use crate::types::{ClusterId, TopicId};
+use crate::wire::api::NodeRole;
 use std::sync::Arc;
 use tracing::info;
 
@@ -27,7 +33,10 @@ use tracing::info;
 pub(super) struct Roles {
     pub(super) cluster_id: ClusterId,
     pub(super) partitions: Arc<PartitionManager>,
-    pub(super) controller: Arc<Controller>,
+    /// The place of the node's main listeners in the cluster.
+    pub(super) access: ClusterAccess,
+    /// The registration of a broker that sends heartbeats.
+    pub(super) member: Option<ClusterMembership>,
     /// The controller of a broker with both roles.
     pub(super) own_controller: Option<OwnController>,
 }
@@ -54,7 +63,7 @@ impl Node<'_> {
             (None, None) => self.start_standalone().await,
             (None, Some(_)) => {
                 let (directory, cluster_id, controller) = self.open_controller(self.listeners).await?;
-                Ok(self.with(directory, cluster_id, controller))
+                Ok(self.with(directory, cluster_id, controller_access(&config, self.clock, controller)))
             }
             (Some(cluster), None) => {
                 if !self.first_users.is_empty() {
@@ -65,7 +74,8 @@ impl Node<'_> {
                 let registration = registration(&config, self.listeners);
                 let (directory, member) = membership::join(&config, cluster, self.disk.clone(), registration).await?;
                 let cluster_id = member.membership().cluster_id.clone();
-                Ok(self.with(directory, cluster_id, controller(&config, member, self.clock)))
+                let roles = self.with(directory, cluster_id, broker_access(&member));
+                Ok(Roles { member: Some(member), ..roles })
             }
             (Some(cluster), Some(_)) => {
                 let (directory, cluster_id, of_cluster) = self.open_controller(&self.for_nodes).await?;
@@ -82,15 +92,15 @@ impl Node<'_> {
                 self.for_nodes.into_iter().for_each(|opened| own.server.serve(opened.socket, opened.security));
                 let member =
                     self.supervisor.unless_failed(own.join(identity, self.supervisor)).await.map_err(Error::Cluster)?;
-                let controller = Arc::new(controller(&config, member, self.clock));
-                Ok(Roles { cluster_id, partitions, controller, own_controller: Some(own) })
+                let access = broker_access(&member);
+                Ok(Roles { cluster_id, partitions, access, member: Some(member), own_controller: Some(own) })
             }
         }
     }
 
-    fn with(&self, directory: DataDirectory, cluster_id: ClusterId, controller: impl Into<Arc<Controller>>) -> Roles {
+    fn with(&self, directory: DataDirectory, cluster_id: ClusterId, access: ClusterAccess) -> Roles {
         let partitions = Arc::new(PartitionManager::new(self.config.clone(), directory, self.clock.clone()));
-        Roles { cluster_id, partitions, controller: controller.into(), own_controller: None }
+        Roles { cluster_id, partitions, access, member: None, own_controller: None }
     }
 
     async fn open_controller(
@@ -145,6 +155,15 @@ impl Node<'_> {
             info!("unclean shutdown detected; starting a new leader epoch for every partition");
             controller.bump_leader_epochs(config.node_id).await?;
         }
-        Ok(self.with(directory, cluster_id, controller))
+        let controller = Arc::new(controller);
+        let membership = DirectMembership::new(controller.clone(), node_id, self.clock.clone(), SUPPORTED_FEATURES);
+        let access =
+            ClusterAccess { role: NodeRole::Broker, membership: Arc::new(membership), controller: Some(controller) };
+        Ok(self.with(directory, cluster_id, access))
     }
+}
+
+/// The place of a broker that forwards changes to the listeners of its controllers.
+fn broker_access(member: &ClusterMembership) -> ClusterAccess {
+    ClusterAccess { role: NodeRole::Broker, membership: Arc::new(KraftMembership(member.clone())), controller: None }
 }

@@ -34,8 +34,8 @@ pub(super) async fn open(
 
 /// Runs the takeover, if there is one, and removes its folder. Returns only the reason for a failure.
 pub(super) async fn run(controller: Arc<Controller>, disk: Disk, data_dir: PathBuf) -> String {
-    if let (Some(takeover), Some(quorum)) = (controller.takeover(), controller.quorum())
-        && let Err(reason) = takeover.run(quorum).await
+    if let Some(takeover) = controller.takeover()
+        && let Err(reason) = takeover.run(controller.quorum()).await
     {
         return format!("could not take over from Apache Kafka: {reason}");
     }

@@ -59,7 +59,7 @@ async fn broker_with_a_silent_replica(data: &tempfile::TempDir) -> Broker {
 /// A broker with these topics of one partition, by their replicas. Broker 2 never fetches.
 async fn start_with_a_silent_replica(config: BrokerConfig, topics: &[(&str, &[i32])]) -> Broker {
     let broker = Broker::start(config).await.unwrap();
-    let controller = controller(&broker.config, broker.metadata.clone(), &Clock::system());
+    let controller = controller(&broker.config, broker.quorum().clone(), &Clock::system());
     let silent = BrokerRegistration {
         id: BrokerId(2),
         incarnation: Uuid::new_v4(),
@@ -81,7 +81,7 @@ async fn start_with_a_silent_replica(config: BrokerConfig, topics: &[(&str, &[i3
 }
 
 async fn create(broker: &Broker, name: &str, configs: &[(&str, &str)]) {
-    let controller = controller(&broker.config, broker.metadata.clone(), &Clock::system());
+    let controller = controller(&broker.config, broker.quorum().clone(), &Clock::system());
     let configs = configs.iter().map(|(name, value)| ((*name).into(), Some((*value).into())));
     let topic = controller::NewTopic {
         name: name.into(),
@@ -425,20 +425,20 @@ async fn a_standalone_broker_stays_standalone_if_only_addresses_of_controllers_a
         ..config::Flags::default()
     };
     let broker = Broker::start(BrokerConfig::load(None, &flags).unwrap()).await.unwrap();
-    assert_eq!((broker.cluster_id(), broker.metadata.member().is_none()), (&cluster_id, true));
+    assert_eq!((broker.cluster_id(), broker.member.is_none()), (&cluster_id, true));
     broker.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clean_shutdown_keeps_the_leader_epochs_and_an_unclean_one_raises_them() {
     let data = tempfile::tempdir().unwrap();
-    let epoch = |broker: &Broker| broker.metadata.image().topic("alone").unwrap().partitions[0].leader_epoch.0;
+    let epoch = |broker: &Broker| broker.services.image().topic("alone").unwrap().partitions[0].leader_epoch.0;
     let broker = broker_with_a_silent_replica(&data).await;
     assert_eq!(epoch(&broker), 0);
     broker.shutdown().await.unwrap();
     let broker = Broker::start(config(&data)).await.unwrap();
     assert_eq!(epoch(&broker), 0);
-    broker.metadata.shutdown().await;
+    broker.quorum().shutdown().await;
     drop(broker);
     // The lock of the directory is released when the last task has dropped the partitions.
     let broker = loop {
@@ -455,10 +455,10 @@ async fn a_clean_shutdown_keeps_the_leader_epochs_and_an_unclean_one_raises_them
 #[tokio::test(flavor = "multi_thread")]
 async fn kip_584_features_are_finalized_once_in_new_and_old_directories_and_newer_levels_are_rejected() {
     let data = tempfile::tempdir().unwrap();
-    let features = |broker: &Broker| broker.metadata.image().features.clone().into_iter().collect::<Vec<_>>();
+    let features = |broker: &Broker| broker.services.image().features.clone().into_iter().collect::<Vec<_>>();
     let change = async |broker: &Broker, name: &str, feature_level| {
         let records: Vec<MetadataRecord> = vec![FeatureLevelRecord { name: name.into(), feature_level }.into()];
-        let decided_on = broker.metadata.image().position.offset;
+        let decided_on = broker.services.image().position.offset;
         broker.quorum().propose(Change { decided_on, time: TimestampMs(0), records }).await.unwrap();
     };
     let broker = Broker::start(config(&data)).await.unwrap();
@@ -528,7 +528,7 @@ async fn a_topic_that_is_recreated_at_once_starts_empty() {
     let mut stream = connect(&broker).await;
     stream.write_all(&produce(1, "alone", 1, 1000, "a")).await.unwrap();
     assert_eq!(produced(answer(&mut stream).await.1), (NONE, 0));
-    let controller = controller(&broker.config, broker.metadata.clone(), &Clock::system());
+    let controller = controller(&broker.config, broker.quorum().clone(), &Clock::system());
     for _ in 0..20 {
         controller
             .delete_topics(vec![controller::TopicToDelete::Name("alone".into())], &mut MutationQuota::unlimited())
@@ -556,7 +556,7 @@ async fn the_files_of_a_deleted_topic_are_removed_after_a_delay() {
     let broker = Broker::start(config(&data)).await.unwrap();
     create(&broker, "short", &[("file.delete.delay.ms", "0")]).await;
     create(&broker, "long", &[("file.delete.delay.ms", "3600000")]).await;
-    let controller = controller(&broker.config, broker.metadata.clone(), &Clock::system());
+    let controller = controller(&broker.config, broker.quorum().clone(), &Clock::system());
     let both = ["short", "long"].map(|name| controller::TopicToDelete::Name(name.into())).to_vec();
     controller.delete_topics(both, &mut MutationQuota::unlimited()).await.unwrap();
     let left = || {

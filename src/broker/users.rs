@@ -4,7 +4,8 @@
 
 use super::Error;
 use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, SaslMechanism, read_text};
-use crate::controller::{Controller, ScramChange};
+use crate::controller::{self, Controller, ScramChange};
+use crate::handlers::Services;
 use crate::metadata::{ClusterImage, ScramMechanism};
 use crate::security::sasl::scram::{is_password, of_password};
 use crate::security::{ListenerSecurity, Principal, unmatched_acls};
@@ -36,13 +37,25 @@ fn parse(text: &str) -> Result<Vec<(String, Password)>, (usize, String)> {
 
 /// Creates SCRAM credentials for the users that do not exist yet.
 pub(super) async fn create(controller: &Controller, users: Vec<(String, Password)>) -> Result<(), Error> {
-    let image = controller.image();
+    create_missing(Ok(controller), controller.image(), users).await
+}
+
+/// As [`create`], on a running broker. One that forwards changes to its controllers only accepts users that exist.
+pub(super) async fn create_on_broker(services: &Services, users: Vec<(String, Password)>) -> Result<(), Error> {
+    create_missing(services.controller(), services.image(), users).await
+}
+
+async fn create_missing(
+    controller: Result<&Controller, controller::Error>,
+    image: Arc<ClusterImage>,
+    users: Vec<(String, Password)>,
+) -> Result<(), Error> {
     let (known, new): (Vec<_>, Vec<_>) = users.into_iter().partition(|(name, _)| image.scram_users.contains_key(name));
     for (name, password) in new {
         for mechanism in ScramMechanism::ALL {
             let credential = Some(Ok(of_password(mechanism, &password.0)));
             let change = ScramChange { user: name.clone(), mechanism: Some(mechanism), credential };
-            controller.alter_scram_credentials(&[change]).await?;
+            controller.clone()?.alter_scram_credentials(&[change]).await?;
         }
         info!(user = name, "created user from [security] first_users");
     }

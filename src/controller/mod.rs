@@ -7,13 +7,11 @@
 //! * the commands of users are within the limits of `limits.rs`;
 //! * each reply carries the index of an image that shows the change, so that the caller can wait for its effects.
 //!
-//! In a cluster with KRaft controllers, this module only forwards what the broker itself needs: see [`Authority`].
+//! A [`Controller`] exists only on a node with the metadata log. A broker reaches the active one through its [`Membership`].
 //!
 //! The handlers of the administration APIs and the start of the broker call this module. Source: Kafka's `QuorumController`.
 
 mod acls;
-mod authority;
-mod auto_topic_creation;
 mod broker;
 mod cluster;
 mod configs;
@@ -21,6 +19,7 @@ mod error;
 mod features;
 mod initial_metadata;
 mod limits;
+mod membership;
 mod partitions;
 mod placement;
 mod quotas;
@@ -36,13 +35,13 @@ pub use crate::quorum::{
     Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError,
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
-pub use authority::Authority;
 pub use broker::BrokerRegistration;
 pub use cluster::ClusterSettings;
 pub use configs::{Changed, ConfigChanges, ConfigOperation, ConfiguredResource, OtherOverrides};
 pub use error::{Error, TopicError};
 pub use features::{Direction, FeatureUpdate, InvalidUpdate, check_finalized};
 pub use initial_metadata::{InitialMetadata, InitialUser};
+pub use membership::Membership;
 pub use partitions::{CreatedPartitions, NewPartitions};
 pub use quotas::{AlteredQuotas, QuotaChanges};
 pub use scram::{AlteredScram, InvalidScramChange, ScramChange};
@@ -52,14 +51,12 @@ pub use topic::{
 };
 
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings};
-use crate::kraft::{ClusterMembership, Requester};
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};
 use crate::metadata::{Acl, CLUSTER_FEATURES, ClusterImage, SUPPORTED_FEATURES};
 use crate::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
-use arc_swap::ArcSwap;
 use cluster::ClusterState;
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
@@ -137,7 +134,7 @@ type Decision<T> = (Vec<MetadataRecord>, T);
 
 /// Decides commands, one at a time, and commits their records.
 pub struct Controller {
-    authority: Authority,
+    quorum: Quorum,
     clock: Clock,
     defaults: Defaults,
     config_rules: ConfigRules,
@@ -151,17 +148,7 @@ pub struct Controller {
 impl Controller {
     /// The newest image of the cluster. Takes no lock.
     pub fn image(&self) -> Arc<ClusterImage> {
-        self.authority.image()
-    }
-
-    /// A shared pointer to the newest image, for code that reads it very often.
-    pub fn images(&self) -> Arc<ArcSwap<ClusterImage>> {
-        self.authority.images()
-    }
-
-    /// The leader, epoch and positions of the metadata log.
-    pub fn quorum_state(&self) -> QuorumState {
-        self.authority.quorum_state()
+        self.quorum.image()
     }
 
     /// How many leaders this process has elected that were not in sync.
@@ -169,36 +156,18 @@ impl Controller {
         self.unclean_elections.load(Ordering::Relaxed)
     }
 
-    /// The authority over the metadata.
-    pub fn authority(&self) -> &Authority {
-        &self.authority
+    /// The metadata quorum.
+    pub fn quorum(&self) -> &Quorum {
+        &self.quorum
     }
 
-    /// The metadata quorum, if this is a controller or a single broker.
-    pub fn quorum(&self) -> Option<&Quorum> {
-        match &self.authority {
-            Authority::Local(quorum) => Some(quorum),
-            Authority::Cluster(_) => None,
-        }
-    }
-
-    /// The membership in a cluster; `None` for a single broker.
-    pub fn member(&self) -> Option<&ClusterMembership> {
-        self.authority.member()
-    }
-
-    /// Creates a controller that commits its decisions with `authority`.
-    pub fn new(
-        authority: impl Into<Authority>,
-        clock: Clock,
-        defaults: Defaults,
-        config_rules: ConfigRules,
-    ) -> Controller {
-        let (authority, deciding) = (authority.into(), tokio::sync::Mutex::new(()));
+    /// Creates a controller that commits its decisions with `quorum`.
+    pub fn new(quorum: Quorum, clock: Clock, defaults: Defaults, config_rules: ConfigRules) -> Controller {
+        let deciding = tokio::sync::Mutex::new(());
         let cluster = ClusterState::new(ClusterSettings::default(), config_rules.local);
         let unclean_elections = AtomicU64::new(0);
         Controller {
-            authority,
+            quorum,
             clock,
             defaults,
             config_rules,
@@ -254,9 +223,6 @@ impl Controller {
         mode: Mode,
         quota: &mut MutationQuota<'_>,
     ) -> Result<Decided<Created>, Error> {
-        if let Some(member) = self.member() {
-            return auto_topic_creation::create_topics(member, &topics, mode, None).await;
-        }
         let now = self.clock.now();
         let rules = topic::TopicRules { defaults: self.defaults, config_check: &*self.config_rules.topic, now };
         let decide = |image: &ClusterImage| {
@@ -269,23 +235,6 @@ impl Controller {
             Ok(in_mode(mode, limits::check_size(image, decision)?))
         };
         self.decide_at(now, decide).await.inspect_err(|error| refund(quota, error))
-    }
-
-    /// Creates topics on behalf of a client. In a cluster, the controllers check the client's permissions and quota. On a single broker,
-    /// the caller has checked the permissions, and `quota` is the client's.
-    ///
-    /// # Errors
-    /// As [`create_topics`](Controller::create_topics).
-    pub async fn create_topics_for(
-        &self,
-        requester: &Requester<'_>,
-        topics: Vec<NewTopic>,
-        quota: &mut MutationQuota<'_>,
-    ) -> Result<Decided<Created>, Error> {
-        match self.member() {
-            Some(member) => auto_topic_creation::create_topics(member, &topics, Mode::Apply, Some(requester)).await,
-            None => self.create_topics(topics, Mode::Apply, quota).await,
-        }
     }
 
     /// Deletes topics as far as `quota` admits, independently of each other. Returns one result per reference, in the order of the request.
@@ -372,7 +321,7 @@ impl Controller {
             let is_of_cluster = image.controllers.contains_key(&controller);
             let min_insync_replicas = self.cluster.min_insync_replicas();
             let supported = if is_of_cluster { CLUSTER_FEATURES } else { SUPPORTED_FEATURES };
-            let members = self.quorum().map(Quorum::members).unwrap_or_default();
+            let members = self.quorum.members();
             // An observer that has not registered may be one that never returns.
             let counts = |member: &&QuorumMember| member.is_voter || image.controllers.contains_key(&member.id);
             let controllers: Vec<BrokerId> = members.iter().filter(counts).map(|member| member.id).collect();
@@ -458,12 +407,6 @@ impl Controller {
     /// # Errors
     /// The quorum could not commit the change; [`Error::ProducerIdsExhausted`].
     pub async fn allocate_producer_ids(&self, broker: BrokerId) -> Result<Range<i64>, Error> {
-        if let Some(member) = self.member() {
-            return member
-                .allocate_producer_ids()
-                .await
-                .map_err(|error| Error::ControllerUnavailable(error.to_string()));
-        }
         Ok(self.decide(|image| broker::decide_producer_ids(image, broker)).await?.reply)
     }
 
@@ -507,7 +450,7 @@ impl Controller {
         now: TimestampMs,
         mut decide: impl FnMut(&ClusterImage) -> Result<Decision<T>, Error>,
     ) -> Result<Decided<T>, Error> {
-        let quorum = self.quorum().ok_or(Error::OnlyControllers)?;
+        let quorum = &self.quorum;
         let one_at_a_time = self.deciding.lock().await;
         loop {
             if !quorum.is_active() {

@@ -97,9 +97,10 @@ pub(super) async fn create(
             Err(refused) => vec![Err(refused); request.creations.len()],
         };
     let valid: Vec<Acl> = parsed.iter().flatten().cloned().collect();
-    let created = match valid.is_empty() {
-        true => Ok(()),
-        false => services.controller.create_acls(&valid).await.map(drop),
+    let created = if valid.is_empty() {
+        Ok(())
+    } else {
+        async { services.controller()?.create_acls(&valid).await.map(drop) }.await
     };
     let created = created.map_err(|e| (controller_error(&e), Cow::from(e.to_string())));
     let results = parsed.into_iter().map(|parsed| match parsed.and_then(|_| created.clone()) {
@@ -123,9 +124,10 @@ pub(super) async fn delete(
             Err(refused) => vec![Err(refused); request.filters.len()],
         };
     let valid: Vec<AclFilter> = parsed.iter().flatten().cloned().collect();
-    let deleted = match valid.is_empty() {
-        true => Ok(Vec::new()),
-        false => services.controller.delete_acls(&valid).await.map(|decided| decided.reply),
+    let deleted = if valid.is_empty() {
+        Ok(Vec::new())
+    } else {
+        async { services.controller()?.delete_acls(&valid).await.map(|decided| decided.reply) }.await
     };
     let deleted = deleted.map_err(|e| (controller_error(&e), Cow::from(e.to_string())));
     let mut deleted = deleted.map(Vec::into_iter);

@@ -167,7 +167,7 @@ async fn alter(
         outcomes.push((named, settled));
     }
     let is_refused = outcomes.iter().any(|(named, outcome)| named.kind == GROUP && outcome.is_some());
-    let decided = if is_refused && services.controller.member().is_some() {
+    let decided = if is_refused && services.controller.is_none() {
         // A broker can forward only a whole request.
         vec![
             Err((ErrorCode::InvalidRequest, "Not changed, because the change of a group is invalid.".into()));
@@ -193,7 +193,8 @@ async fn alter(
 
 async fn decide(services: &Services, changes: Vec<ConfigChanges>, mode: Mode) -> Vec<Outcome> {
     let count = changes.len();
-    match services.controller.alter_configs(changes, mode).await {
+    let decision = async { services.controller()?.alter_configs(changes, mode).await };
+    match decision.await {
         Ok(changed) => {
             services.wait_for_effect(changed.end).await;
             changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect()

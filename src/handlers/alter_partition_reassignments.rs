@@ -9,7 +9,7 @@
 //! Source: `ReplicationControlManager.alterPartitionReassignments` (KIP-455).
 
 use super::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, topic_error};
-use super::{Call, Services};
+use super::{Call, Services, authorized_controller};
 use crate::controller::{TopicError, check_assignment};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
@@ -28,8 +28,10 @@ pub(super) async fn handle(
     call: &Call<'_>,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    if services.role == NodeRole::Controller && call.authorize(Operation::Alter, Resource::Cluster).is_ok() {
-        return services.controller.alter_partition_reassignments(request).await;
+    if services.role == NodeRole::Controller
+        && let Ok(controller) = authorized_controller(services, call, Operation::Alter)
+    {
+        return controller.alter_partition_reassignments(request).await;
     }
     let may_change_factor = request.allow_replication_factor_change;
     let response = AlterPartitionReassignmentsResponse::default()

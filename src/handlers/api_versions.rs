@@ -15,7 +15,7 @@
 //! Source: `KafkaApis.handleApiVersionsRequest`, `ApiVersionsResponse`, `SimpleApiVersionManager`.
 
 use super::{Call, Services, Software};
-use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature, KRAFT_VERSION, SUPPORTED_FEATURES};
+use crate::metadata::{ClusterImage, Feature, KRAFT_VERSION};
 use crate::wire::api::NodeRole;
 use crate::wire::messages::ApiVersionsRequest;
 use crate::wire::{ErrorCode, api_versions};
@@ -36,16 +36,13 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: ApiVersionsR
     }
     let (name, version) = (&request.client_software_name, &request.client_software_version);
     *call.client.software.lock() = Some(Software { name: name.to_string(), version: version.to_string() });
-    let is_controller = services.role == NodeRole::Controller;
-    let is_in_cluster = is_controller || services.controller.member().is_some();
-    let features = if is_in_cluster { CLUSTER_FEATURES } else { SUPPORTED_FEATURES };
     let mut finalized = finalized(&image);
-    if is_controller {
+    if services.role == NodeRole::Controller {
         // This feature is in a control record instead of the metadata.
         finalized.push(finalized_at(KRAFT_VERSION.0, KRAFT_VERSION.1));
     }
     response
-        .with_supported_features(supported(call.version, features))
+        .with_supported_features(supported(call.version, services.membership.features()))
         .with_finalized_features_epoch(image.position.offset.0)
         .with_finalized_features(finalized)
 }

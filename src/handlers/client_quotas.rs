@@ -168,7 +168,8 @@ async fn outcomes(
     }
     let changes = request.entries.iter().map(changes).collect();
     let mode = if request.validate_only { Mode::Validate } else { Mode::Apply };
-    match services.controller.alter_client_quotas(changes, mode).await {
+    let decision = async { services.controller()?.alter_client_quotas(changes, mode).await };
+    match decision.await {
         Ok(altered) => {
             services.wait_for_effect(altered.end).await;
             let decided = altered.reply.into_iter();

@@ -9,8 +9,8 @@
 //!
 //! The senders need ClusterAction on the cluster. Source: `ControllerApis`.
 
-use super::{Call, Services};
-use crate::security::{Operation, Resource};
+use super::{Call, Services, authorized_controller};
+use crate::security::Operation;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse,
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
@@ -21,8 +21,8 @@ use kafka_protocol::messages::{
 macro_rules! decided_by_the_controller {
     ($($handler:ident, $request:ident -> $response:ident: $decide:ident;)*) => {$(
         pub(super) async fn $handler(services: &Services, call: &Call<'_>, request: $request) -> $response {
-            match call.authorize(Operation::ClusterAction, Resource::Cluster) {
-                Ok(()) => services.controller.$decide(request).await,
+            match authorized_controller(services, call, Operation::ClusterAction) {
+                Ok(controller) => controller.$decide(request).await,
                 Err(code) => $response::default().with_error_code(code.code()),
             }
         }

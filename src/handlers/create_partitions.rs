@@ -35,7 +35,10 @@ pub(super) async fn handle(
         forbidden.into_iter().map(|topic| failure(topic.name, ErrorCode::TopicAuthorizationFailed, None)).collect();
     let names: Vec<_> = allowed.iter().map(|topic| topic.name.clone()).collect();
     let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
-    match services.controller.create_partitions(allowed.into_iter().map(wanted).collect(), mode, &mut quota).await {
+    let decision = async {
+        services.controller()?.create_partitions(allowed.into_iter().map(wanted).collect(), mode, &mut quota).await
+    };
+    match decision.await {
         Ok(grown) => {
             services.wait_for_effect(grown.end).await;
             if mode == Mode::Apply {

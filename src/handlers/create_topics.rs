@@ -38,7 +38,10 @@ pub(super) async fn handle(services: &Services, call: &Call<'_>, request: Create
     }
     let names: Vec<_> = allowed.iter().map(|topic| topic.name.clone()).collect();
     let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
-    match services.controller.create_topics(allowed.into_iter().map(new_topic).collect(), mode, &mut quota).await {
+    let decision = async {
+        services.controller()?.create_topics(allowed.into_iter().map(new_topic).collect(), mode, &mut quota).await
+    };
+    match decision.await {
         Ok(created) => {
             services.wait_for_effect(created.end).await;
             for (name, topic) in created.reply.iter().filter_map(|(name, made)| Some((name, made.as_ref().ok()?))) {

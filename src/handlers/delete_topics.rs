@@ -38,7 +38,8 @@ pub(super) async fn handle(services: &Services, call: &Call<'_>, request: Delete
         }
     }
     let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
-    match services.controller.delete_topics(allowed.clone(), &mut quota).await {
+    let decision = async { services.controller()?.delete_topics(allowed.clone(), &mut quota).await };
+    match decision.await {
         Ok(deleted) => {
             services.wait_for_effect(deleted.end).await;
             for topic in deleted.reply.iter().filter_map(|(_, outcome)| outcome.as_ref().ok()) {

@@ -59,7 +59,7 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: DescribeClus
         }
     }
     if services.role == NodeRole::Controller {
-        let members = services.controller.quorum().map(|quorum| quorum.members()).unwrap_or_default();
+        let members = services.quorum().map(|quorum| quorum.members()).unwrap_or_default();
         let nodes = members.iter().filter_map(|controller| {
             let endpoint = controller.voter.endpoints.iter().find(|endpoint| endpoint.name == call.client.listener)?;
             Some(
@@ -69,7 +69,7 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: DescribeClus
                     .with_port(i32::from(endpoint.port)),
             )
         });
-        let active = services.controller.quorum_state().leader;
+        let active = services.membership.quorum_state().leader;
         return answer
             .with_cluster_id(StrBytes::from_string(image.cluster_id.to_string()))
             .with_controller_id(BrokerId(active.map_or(-1, |active| active.0)))

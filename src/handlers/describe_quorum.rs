@@ -12,7 +12,7 @@
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
 use super::{Call, Services};
-use crate::controller::{QuorumMember, QuorumState};
+use crate::controller::{Quorum, QuorumMember, QuorumState};
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use crate::wire::api::NodeRole;
@@ -35,16 +35,22 @@ pub(super) fn handle(services: &Services, call: &Call<'_>, request: DescribeQuor
         let topics = request.topics.into_iter().map(unknown).collect();
         return DescribeQuorumResponse::default().with_topics(topics);
     }
-    let quorum_state = services.controller.quorum_state();
-    if quorum_state.leader != Some(services.config.node_id) {
+    let quorum_state = services.membership.quorum_state();
+    let Some(quorum) = services.quorum().filter(|_| quorum_state.leader == Some(services.config.node_id)) else {
         let text = "For requests intended only for the leader, this error indicates that the broker is not the current \
                     leader. For requests intended for any replica, this error indicates that the broker is not a replica \
                     of the topic partition.";
         return error_response(ErrorCode::NotLeaderOrFollower, text);
-    }
-    let members = services.controller.quorum().map(|quorum| quorum.members()).unwrap_or_default();
+    };
+    let members = quorum.members();
     let topic = request.topics.into_iter().map(|topic| {
-        let partition = described(services, call.version, &quorum_state, &members);
+        let mut partition = described(quorum, &quorum_state, &members, services.clock.now());
+        partition.observers.extend(observers(services));
+        if call.version < 2 || services.role == NodeRole::Broker {
+            for replica in partition.current_voters.iter_mut().chain(&mut partition.observers) {
+                replica.replica_directory_id = Uuid::nil();
+            }
+        }
         TopicData::default().with_topic_name(topic.topic_name).with_partitions(vec![partition])
     });
     let voters = members.iter().filter(|member| member.is_voter && call.version >= 2);
@@ -74,43 +80,44 @@ fn unknown(topic: describe_quorum_request::TopicData) -> TopicData {
     TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions.collect())
 }
 
-/// The quorum as this node leads it, for the console.
-pub fn describe_own_quorum(services: &Services) -> Option<PartitionData> {
-    let quorum = services.controller.quorum().filter(|quorum| quorum.is_active())?;
-    Some(described(services, 1, &quorum.state(), &quorum.members()))
+/// The members of a quorum, if this node leads it.
+pub fn describe_active_quorum(quorum: &Quorum, now: TimestampMs) -> Option<PartitionData> {
+    quorum.is_active().then(|| described(quorum, &quorum.state(), &quorum.members(), now))
 }
 
-fn described(services: &Services, version: i16, quorum_state: &QuorumState, members: &[QuorumMember]) -> PartitionData {
-    let (leader, now) = (BrokerId(services.config.node_id.0), services.clock.now().0);
-    let has_directories = version >= 2 && services.role == NodeRole::Controller;
+fn described(quorum: &Quorum, state: &QuorumState, members: &[QuorumMember], now: TimestampMs) -> PartitionData {
     let ago =
-        |time: Option<Duration>| time.and_then(|time| i64::try_from(time.as_millis()).ok()).map_or(-1, |ms| now - ms);
+        |time: Option<Duration>| time.and_then(|time| i64::try_from(time.as_millis()).ok()).map_or(-1, |ms| now.0 - ms);
     let replica = |member: &QuorumMember| {
         ReplicaState::default()
             .with_replica_id(BrokerId(member.id.0))
-            .with_replica_directory_id(if has_directories { member.voter.directory_id } else { Uuid::nil() })
-            .with_log_end_offset(member.log_end.map_or(-1, |end| end.min(quorum_state.log_end).0))
+            .with_replica_directory_id(member.voter.directory_id)
+            .with_log_end_offset(member.log_end.map_or(-1, |end| end.min(state.log_end).0))
             .with_last_fetch_timestamp(ago(member.silent_for))
             .with_last_caught_up_timestamp(ago(member.behind_for))
     };
     let (voters, followers): (Vec<_>, Vec<_>) = members.iter().partition(|member| member.is_voter);
-    let observers = services.observers.list(TimestampMs(now)).into_iter().map(|((id, directory_id), observer)| {
+    PartitionData::default()
+        .with_unknown_tagged_fields(founding::encode_namesakes(&quorum.namesakes()))
+        .with_partition_index(METADATA_PARTITION)
+        .with_leader_id(BrokerId(state.leader.map_or(-1, |leader| leader.0)))
+        .with_leader_epoch(state.epoch.0)
+        .with_high_watermark(state.high_watermark.0)
+        .with_current_voters(voters.into_iter().map(replica).collect())
+        .with_observers(followers.into_iter().map(replica).collect())
+}
+
+/// The nodes that fetch the metadata log without being members of the quorum.
+fn observers(services: &Services) -> Vec<ReplicaState> {
+    let observers = services.observers.list(services.clock.now()).into_iter().map(|((id, directory_id), observer)| {
         ReplicaState::default()
             .with_replica_id(BrokerId(id.0))
-            .with_replica_directory_id(if has_directories { directory_id } else { Uuid::nil() })
+            .with_replica_directory_id(directory_id)
             .with_log_end_offset(observer.end.0)
             .with_last_fetch_timestamp(observer.fetched_at.0)
             .with_last_caught_up_timestamp(observer.caught_up_at.0)
     });
-    let namesakes = services.controller.quorum().map(|quorum| quorum.namesakes()).unwrap_or_default();
-    PartitionData::default()
-        .with_unknown_tagged_fields(founding::encode_namesakes(&namesakes))
-        .with_partition_index(METADATA_PARTITION)
-        .with_leader_id(leader)
-        .with_leader_epoch(quorum_state.epoch.0)
-        .with_high_watermark(quorum_state.high_watermark.0)
-        .with_current_voters(voters.into_iter().map(replica).collect())
-        .with_observers(followers.into_iter().map(replica).chain(observers).collect())
+    observers.collect()
 }
 
 fn node(services: &Services, call: &Call<'_>, member: &QuorumMember) -> Node {

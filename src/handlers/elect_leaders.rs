@@ -7,7 +7,7 @@
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
 use super::names::wire_name;
-use super::{Call, Services};
+use super::{Call, Services, authorized_controller};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::security::{Operation, Resource};
 use crate::types::PartitionIndex;
@@ -21,8 +21,10 @@ const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
 pub(super) async fn handle(services: &Services, call: &Call<'_>, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    if services.role == NodeRole::Controller && call.authorize(Operation::Alter, Resource::Cluster).is_ok() {
-        return services.controller.elect_leaders(request).await;
+    if services.role == NodeRole::Controller
+        && let Ok(controller) = authorized_controller(services, call, Operation::Alter)
+    {
+        return controller.elect_leaders(request).await;
     }
     let image = services.image();
     let allowed = call.authorize(Operation::Alter, Resource::Cluster).is_ok();

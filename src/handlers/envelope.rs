@@ -6,6 +6,7 @@
 //! Source: `EnvelopeUtils.handleEnvelopeRequest`.
 
 use super::{Call, Client, RequestError, Services, respond};
+use crate::controller::Controller;
 use crate::runtime::Outgoing;
 use crate::security::{Operation, Principal, Resource};
 use crate::wire::api::{FORCE_TAKEOVER, HandledBy, NodeRole, QUORUM_MESSAGE, TAKEOVER_MESSAGE};
@@ -33,7 +34,8 @@ pub async fn open(services: &Services, call: &Call<'_>, body: &[u8], out: &mut O
 
 async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest) -> Result<Bytes, ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
-    if let Some(response) = Box::pin(between_controllers(services, &request.request_data)).await {
+    let controller = services.controller().map_err(|_| ErrorCode::NotController)?;
+    if let Some(response) = Box::pin(between_controllers(controller, &request.request_data)).await {
         return response.ok_or(ErrorCode::NotController);
     }
     let principal = principal(request.request_principal.clone().unwrap_or_default());
@@ -47,7 +49,7 @@ async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest)
     if !api.is_served_by(NodeRole::Controller) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    if !services.controller.is_active() {
+    if !controller.is_active() {
         return Err(ErrorCode::NotController);
     }
     let Call { client: broker, received_at, .. } = *call;
@@ -61,7 +63,7 @@ async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest)
         ErrorCode::UnsupportedVersion
     })?;
     // The broker repeats the request at the next controller. Only a change of the voters ends the leadership on purpose.
-    if !services.controller.is_active() && !matches!(forwarded.api, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter) {
+    if !controller.is_active() && !matches!(forwarded.api, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter) {
         return Err(ErrorCode::NotController);
     }
     let mut response = Bytes::from(out.bytes);
@@ -71,14 +73,14 @@ async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest)
 }
 
 /// Handles one of Klamm's own messages. The inner `None` means that this node has no recipient for it.
-async fn between_controllers(services: &Services, contents: &Bytes) -> Option<Option<Bytes>> {
+async fn between_controllers(controller: &Controller, contents: &Bytes) -> Option<Option<Bytes>> {
     let kind = contents.get(..QUORUM_MESSAGE.len())?;
-    let (message, controller) = (contents.slice(kind.len()..), &services.controller);
-    Some(match (kind, controller.quorum(), controller.takeover()) {
-        (QUORUM_MESSAGE, Some(quorum), _) => Some(quorum.receive(message).await),
-        (TAKEOVER_MESSAGE, _, Some(takeover)) => Some(takeover.receive(message).await),
-        (FORCE_TAKEOVER, _, Some(takeover)) => Some(takeover.force().await.err().unwrap_or_default().into()),
-        (QUORUM_MESSAGE | TAKEOVER_MESSAGE | FORCE_TAKEOVER, ..) => None,
+    let message = contents.slice(kind.len()..);
+    Some(match (kind, controller.takeover()) {
+        (QUORUM_MESSAGE, _) => Some(controller.quorum().receive(message).await),
+        (TAKEOVER_MESSAGE, Some(takeover)) => Some(takeover.receive(message).await),
+        (FORCE_TAKEOVER, Some(takeover)) => Some(takeover.force().await.err().unwrap_or_default().into()),
+        (TAKEOVER_MESSAGE | FORCE_TAKEOVER, None) => None,
         _ => return None,
     })
 }

@@ -13,7 +13,7 @@
 use super::forward::requester;
 use super::group::text;
 use super::{Call, Services};
-use crate::controller::{Created, Decided, Mode, NewTopic, TopicError};
+use crate::controller::{Created, Decided, NewTopic, TopicError};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::coordinator::share_state::{SHARE_STATE_TOPIC, ShareKey};
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
@@ -189,7 +189,7 @@ struct Internal {
 /// Creates an internal topic. Returns `false` if it already exists.
 async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Result<bool, ErrorCode> {
     let Internal { name, partitions, segment_bytes, cleanup, replicas, insync_replicas_min } = internal;
-    let has_others = services.controller.member().is_some();
+    let has_others = services.router.has_remote_nodes();
     if services.image().topic(name).is_some() {
         return Ok(false);
     }
@@ -208,14 +208,14 @@ async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Res
         configs: settings.map(|(name, value)| (name.to_owned(), Some(value))).collect(),
         ..NewTopic::default()
     };
-    let quota = &mut MutationQuota::unlimited();
-    let mut created = services.controller.create_topics(vec![topic.clone()], Mode::Apply, quota).await;
+    let mut created = services.membership.create_topics(vec![topic.clone()]).await;
     let is_unauthorized = |created: &Decided<Created>| {
         created.reply.iter().any(|(_, made)| matches!(made, Err(TopicError::Unauthorized(_))))
     };
     if created.as_ref().is_ok_and(is_unauthorized) {
         // Apache Kafka's brokers give up here. But the client may have the permission that this broker lacks.
-        created = services.controller.create_topics_for(&requester(call), vec![topic], quota).await;
+        let quota = &mut MutationQuota::unlimited();
+        created = services.membership.create_topics_for(&requester(call), vec![topic], quota).await;
     }
     let created = created.map_err(|error| {
         warn!(topic = name, %error, "could not create internal topic");

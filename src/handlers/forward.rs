@@ -17,9 +17,7 @@ use std::time::Duration;
 
 /// Whether the active controller handles this request.
 pub fn is_forwarded(services: &Services, call: &Call<'_>, body: &[u8]) -> bool {
-    call.api.api().handled_by == HandledBy::Controller
-        && services.controller.member().is_some()
-        && !has_loggers(call, body)
+    call.api.api().handled_by == HandledBy::Controller && services.controller.is_none() && !has_loggers(call, body)
 }
 
 /// Whether a request changes log levels of this broker. Also true for a malformed request, which the local handler rejects.
@@ -49,15 +47,12 @@ pub async fn forward(
     frame: Bytes,
     out: &mut Outgoing,
 ) -> Result<Option<Duration>, RequestError> {
-    let Some(member) = services.controller.member() else {
-        unreachable!("only a broker of a cluster forwards requests")
-    };
     if let Ok((_, body)) = parse_header(&frame)
         && Box::pin(has_invalid_group(services, call, body)).await
     {
         return Box::pin(respond(services, call, body, out)).await;
     }
-    match member.forward(frame.clone(), &requester(call)).await {
+    match services.membership.forward(frame.clone(), &requester(call)).await {
         Ok(answered) => {
             let length = i32::try_from(answered.len()).map_err(|_| RequestError::UnansweredError(-1))?;
             out.bytes.extend_from_slice(&length.to_be_bytes());

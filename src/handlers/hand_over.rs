@@ -37,7 +37,8 @@ pub(super) async fn hand_over(services: &Services, quorum: &Quorum, ids: &[u8]) 
             Err(error) => error,
             Ok(successors) => {
                 // If this writes records, the image is stale, and the successors must fetch them first.
-                services.controller.retire_controllers(&ids).await.map_err(|error| error.to_string())?;
+                let controller = services.controller().map_err(|error| error.to_string())?;
+                controller.retire_controllers(&ids).await.map_err(|error| error.to_string())?;
                 match quorum.end_with(image.position.offset, successors).await {
                     Ok(()) => break,
                     Err(error @ ProposeError::Stale) => error.to_string(),

@@ -68,7 +68,7 @@ impl Point {
 pub(super) async fn handle(services: &Services, call: &Call<'_>, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let bound = match request.isolation_level == READ_COMMITTED && call.version >= 2 {
         // Followers and debugging consumers.
-        _ if request.replica_id.0 != CONSUMER && services.controller.member().is_some() => Bound::LogEnd,
+        _ if request.replica_id.0 != CONSUMER && services.router.has_remote_nodes() => Bound::LogEnd,
         true => Bound::LastStable,
         false => Bound::HighWatermark,
     };

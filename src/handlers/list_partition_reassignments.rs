@@ -6,7 +6,7 @@
 //! Source: `ReplicationControlManager.listPartitionReassignments`.
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
-use super::{Call, Services};
+use super::{Call, Services, authorized_controller};
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
@@ -18,8 +18,10 @@ pub(super) async fn handle(
     call: &Call<'_>,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    if services.role == NodeRole::Controller && call.authorize(Operation::Describe, Resource::Cluster).is_ok() {
-        return services.controller.list_partition_reassignments(request).await;
+    if services.role == NodeRole::Controller
+        && let Ok(controller) = authorized_controller(services, call, Operation::Describe)
+    {
+        return controller.list_partition_reassignments(request).await;
     }
     match call.authorize(Operation::Describe, Resource::Cluster).is_ok() {
         true => ListPartitionReassignmentsResponse::default().with_error_message(None),

@@ -125,11 +125,9 @@ fn answer(services: &Services, call: &Call<'_>) -> MetadataResponse {
     };
     let brokers = image.brokers.values().filter(is_listed);
     let mut brokers: Vec<_> = brokers.filter_map(|broker| listed(broker.id, &broker.endpoints, &broker.rack)).collect();
-    if let Some(member) = services.controller.member()
-        && brokers.iter().all(|broker| broker.node_id.0 != local.0)
-    {
+    if brokers.iter().all(|broker| broker.node_id.0 != local.0) {
         // The broker was unregistered, or its stored registration lacks this listener.
-        brokers.extend(listed(local, &member.membership().endpoints, &member.membership().rack));
+        brokers.extend(listed(local, services.membership.endpoints(), &services.config.rack));
     }
     MetadataResponse::default()
         .with_brokers(brokers)
@@ -208,7 +206,7 @@ async fn create(services: &Services, call: &Call<'_>, names: Vec<String>) {
     let topics = names.iter().map(|name| NewTopic::automatic(name, &services.config)).collect();
     // Strict in every version, because Kafka's broker uses the newest version of CreateTopics here.
     let mut quota = mutation_quota(services, call, 0);
-    let created = match services.controller.create_topics_for(&requester(call), topics, &mut quota).await {
+    let created = match services.membership.create_topics_for(&requester(call), topics, &mut quota).await {
         Ok(created) => created,
         Err(error) => {
             warn!(topics = ?names, %error, "could not create topics automatically");

@@ -97,7 +97,7 @@ pub(super) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRe
 }
 
 fn quorum(services: &Services) -> &Quorum {
-    services.controller.quorum().expect("only a controller serves the metadata log")
+    services.quorum().expect("only a controller serves the metadata log")
 }
 
 /// Checks the permissions and the cluster of another node.

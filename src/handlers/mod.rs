@@ -84,10 +84,12 @@ mod unregister_broker;
 mod update_features;
 mod write_txn_markers;
 
+use crate::controller::Controller;
 use crate::quota::{MutationQuota, QuotaKind, QuotaStrictness};
 use crate::runtime::{Outgoing, polled};
+use crate::security::{Operation, Resource};
 use crate::wire::api::{HandledBy, NodeRole, each_api};
-use crate::wire::{self, ApiKey, EncodeError, Malformed};
+use crate::wire::{self, ApiKey, EncodeError, ErrorCode, Malformed};
 use finish::{Used, finish, finish_sending};
 use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
@@ -95,11 +97,11 @@ use std::time::{Duration, Instant};
 
 pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};
-pub use describe_quorum::describe_own_quorum;
+pub use describe_quorum::describe_active_quorum;
 pub use faults::Fault;
 pub use forward::{forward, is_forwarded};
 pub use produce_one::produce_one;
-pub use services::Services;
+pub use services::{ClusterAccess, Services};
 
 /// Why the broker closes a connection instead of responding.
 #[derive(Debug, thiserror::Error)]
@@ -180,6 +182,19 @@ async fn handle<'a>(services: &Services, call: &Call<'_>, body: &'a [u8]) -> Res
         return Ok(AnyResponse::Fetch(metadata_log::fetch(services, call, wire::decode(call.version, body)?).await));
     }
     Ok(each_api!(dispatch))
+}
+
+/// The controller for a request that needs `operation` on the cluster.
+///
+/// # Errors
+/// The client is not authorized, or this broker forwards such requests.
+fn authorized_controller<'a>(
+    services: &'a Services,
+    call: &Call<'_>,
+    operation: Operation,
+) -> Result<&'a Controller, ErrorCode> {
+    call.authorize(operation, Resource::Cluster)?;
+    services.controller().map_err(|_| ErrorCode::NotController)
 }
 
 /// The client's quota on metadata changes. From version `strict_from` on, clients understand THROTTLING_QUOTA_EXCEEDED.

@@ -59,7 +59,7 @@ fn check<'a>(services: &'a Services, call: &Call<'_>, cluster_id: Option<&str>) 
             format!("the request is for cluster {other}, but this is {own}"),
         ));
     }
-    services.controller.quorum().filter(|quorum| quorum.is_active()).ok_or_else(|| refusal(VoterError::NotLeader))
+    services.quorum().filter(|quorum| quorum.is_active()).ok_or_else(|| refusal(VoterError::NotLeader))
 }
 
 fn check_voter(id: BrokerId, directory: Uuid) -> Result<(), Refusal> {

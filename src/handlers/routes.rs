@@ -6,20 +6,18 @@
 //! * this broker stands for the controller, because it forwards requests to it.
 
 use super::in_process::InProcess;
-use super::{Client, Services};
+use super::{Client, ClusterAccess, Services};
 use crate::client::{Destination, Error, Leaders, RawRequest, RawResponse, Refused, Router, Topology, Transport, text};
 use crate::config::BrokerConfig;
-use crate::controller::Controller;
+use crate::controller::Membership;
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
-use crate::kraft::ClusterMembership;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::runtime::Clock;
 use crate::security::Authorizer;
 use crate::types::PartitionIndex;
 use crate::wire::ErrorCode;
-use crate::wire::api::NodeRole;
 use arc_swap::ArcSwap;
 use futures_util::future::{BoxFuture, ready};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -35,15 +33,15 @@ impl Services {
         config: Arc<BrokerConfig>,
         clock: Clock,
         partitions: Arc<PartitionManager>,
-        controller: Arc<Controller>,
-        role: NodeRole,
+        access: ClusterAccess,
     ) -> Arc<Services> {
         Arc::new_cyclic(|services| {
             let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
             let client = Client::new(listener(&config), peer, Arc::new(Authorizer::off()));
             let client_id = text(&format!("broker-{}", config.node_id));
-            let router = router(&config, &controller, InProcess { services: services.clone(), client, client_id });
-            Services::with_router(config, clock, partitions, controller, role, router)
+            let local = InProcess { services: services.clone(), client, client_id };
+            let router = router(&config, &*access.membership, local);
+            Services::with_router(config, clock, partitions, access, router)
         })
     }
 
@@ -51,7 +49,7 @@ impl Services {
     pub fn router_for(self: &Arc<Self>, client: Client, client_id: &str) -> Router {
         let client = Client { listener: listener(&self.config).to_owned(), ..client };
         let local = InProcess { services: Arc::downgrade(self), client, client_id: text(client_id) };
-        router(&self.config, &self.controller, local)
+        router(&self.config, &*self.membership, local)
     }
 }
 
@@ -61,9 +59,10 @@ fn listener(config: &BrokerConfig) -> &str {
     between_brokers.or(config.listeners.first().map(|listener| listener.name.as_str())).unwrap_or_default()
 }
 
-fn router(config: &BrokerConfig, controller: &Controller, local: InProcess) -> Router {
-    let network = controller.member().cloned();
-    let routes = Arc::new(Routes { node_id: config.node_id.0, images: controller.images(), local, network });
+fn router(config: &BrokerConfig, membership: &dyn Membership, local: InProcess) -> Router {
+    let network = membership.transport();
+    let images = membership.published().images();
+    let routes = Arc::new(Routes { node_id: config.node_id.0, images, local, network });
     Router::new(routes.clone(), routes, REQUEST_TIMEOUT)
 }
 
@@ -73,7 +72,7 @@ struct Routes {
     images: Arc<ArcSwap<ClusterImage>>,
     local: InProcess,
     /// `None` for a single broker.
-    network: Option<ClusterMembership>,
+    network: Option<Arc<dyn Transport>>,
 }
 
 impl Routes {

@@ -100,7 +100,8 @@ pub(super) async fn alter(
     let results = if let Err(code) = call.authorize(Operation::Alter, Resource::Cluster) {
         all(changes, code, CLUSTER_AUTHORIZATION_FAILED)
     } else {
-        match services.controller.alter_scram_credentials(&changes).await {
+        let decision = async { services.controller()?.alter_scram_credentials(&changes).await };
+        match decision.await {
             Ok(altered) => altered
                 .reply
                 .into_iter()

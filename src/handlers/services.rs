@@ -8,14 +8,14 @@ use super::produce::{AppendSpeed, recompression_permits};
 use super::producer_ids::ProducerIds;
 use crate::client::Router;
 use crate::config::{BrokerConfig, QuotasConfig};
-use crate::controller::{Controller, Mode, NewTopic};
+use crate::controller::{self, Controller, Membership, NewTopic, Quorum};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share_state::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
-use crate::kraft::{BrokerState, NewerLeaders};
+use crate::kraft::NewerLeaders;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
-use crate::quota::{ClientQuotas, MutationQuota, ReplicationTraffic, Windows};
+use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
 use crate::runtime::{BlockingPermits, Clock};
 use crate::security::Authorizer;
 use crate::share::SharePartitions;
@@ -30,6 +30,16 @@ const COLD_READS_AT_ONCE_MAX: usize = 4;
 /// How long a controller delays a response for the broker in its process. Brokers of earlier versions repeat a request after five seconds.
 const OWN_BROKER_WAIT_MAX: Duration = Duration::from_secs(3);
 
+/// The place of some listeners in the cluster.
+pub struct ClusterAccess {
+    /// The role in which the node receives their requests.
+    pub role: NodeRole,
+    /// The node's membership.
+    pub membership: Arc<dyn Membership>,
+    /// The controller that decides the requests of clients; `None` if they are forwarded.
+    pub controller: Option<Arc<Controller>>,
+}
+
 /// The parts of the broker that handlers call.
 pub struct Services {
     /// The settings at startup. The partition manager has those that were changed at run time.
@@ -38,8 +48,10 @@ pub struct Services {
     pub clock: Clock,
     /// The partitions on this broker.
     pub partitions: Arc<PartitionManager>,
-    /// Changes the metadata.
-    pub controller: Arc<Controller>,
+    /// The metadata of the cluster, and the decisions that this broker needs from the active controller.
+    pub membership: Arc<dyn Membership>,
+    /// The controller that decides the requests of clients; `None` if they are forwarded.
+    pub controller: Option<Arc<Controller>>,
     /// Sends requests to this broker, without ACLs, and to the others.
     pub router: Router,
     /// The groups that this broker coordinates.
@@ -79,13 +91,13 @@ impl Services {
         config: Arc<BrokerConfig>,
         clock: Clock,
         partitions: Arc<PartitionManager>,
-        controller: Arc<Controller>,
-        role: NodeRole,
+        access: ClusterAccess,
         router: Router,
     ) -> Services {
+        let ClusterAccess { role, membership, controller } = access;
+        let images = membership.published().images();
         let sessions = FetchSessions::new(config.answers.fetch_sessions_max as usize);
-        let groups =
-            GroupCoordinator::new(config.groups.clone(), clock.clone(), partitions.clone(), controller.images());
+        let groups = GroupCoordinator::new(config.groups.clone(), clock.clone(), partitions.clone(), images.clone());
         let groups = Arc::new(groups);
         let transactions = TransactionCoordinator::new(
             config.transactions.clone(),
@@ -95,19 +107,20 @@ impl Services {
             router.clone(),
         );
         let states =
-            ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), controller.images());
+            ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), images.clone());
         let states = StateStore::new(Arc::new(states), &router);
         let shares = Arc::new(SharePartitions::new(
             clock.clone(),
             partitions.clone(),
-            controller.clone(),
+            membership.clone(),
             router.clone(),
             states,
         ));
-        let authorizer = Authorizer::new(config.authorizer.as_ref(), controller.images());
+        let authorizer = Authorizer::new(config.authorizer.as_ref(), images);
         Services {
             clock,
             partitions,
+            membership,
             controller,
             router,
             groups,
@@ -124,7 +137,7 @@ impl Services {
             first_topics: OnceLock::new(),
             role,
             sessions,
-            producer_ids: ProducerIds::new(config.node_id),
+            producer_ids: ProducerIds::default(),
             observers: Observers::default(),
             config,
         }
@@ -135,7 +148,7 @@ impl Services {
     /// # Errors
     /// Kafka's error message.
     pub async fn create_topic(&self, topic: NewTopic) -> Result<(), String> {
-        let created = self.controller.create_topics(vec![topic], Mode::Apply, &mut MutationQuota::unlimited()).await;
+        let created = self.membership.create_topics(vec![topic]).await;
         let created = created.map_err(|error| error.to_string())?;
         self.partitions.wait_applied(created.end).await;
         created.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
@@ -150,15 +163,29 @@ impl Services {
     /// The reason why nothing was deleted.
     pub async fn reset(&self) -> Result<(), String> {
         let topics = self.first_topics.get().ok_or("only an ephemeral broker can be reset")?;
+        let controller = self.controller().map_err(|error| error.to_string())?;
         self.faults.clear();
         self.groups.let_unknown_members_rejoin();
-        let replaced = self.controller.replace_topics(topics, TRANSACTIONS_TOPIC).await;
+        let replaced = controller.replace_topics(topics, TRANSACTIONS_TOPIC).await;
         let replaced = replaced.map_err(|error| error.to_string())?;
         self.partitions.wait_applied(replaced.end).await;
         self.transactions.remove_partitions();
         // The coordinator removes its groups when their topic is deleted.
         self.groups.wait_followed(replaced.end).await;
         replaced.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
+    }
+
+    /// The controller that decides the requests of clients.
+    ///
+    /// # Errors
+    /// This broker forwards them.
+    pub fn controller(&self) -> Result<&Controller, controller::Error> {
+        self.controller.as_deref().ok_or(controller::Error::OnlyControllers)
+    }
+
+    /// The metadata quorum of the [controller](Services::controller).
+    pub(super) fn quorum(&self) -> Option<&Quorum> {
+        self.controller.as_deref().map(Controller::quorum)
     }
 
     /// Waits until a committed change is in effect on this node. A single broker waits however long that takes. For a controller, its own
@@ -183,17 +210,17 @@ impl Services {
 
     /// The elections that the [image](Services::image) lacks; `None` if it is up to date, as far as this broker can tell.
     pub fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
-        Some(self.controller.member()?.newer_leaders()).filter(|newer| newer.is_outdated())
+        self.membership.newer_leaders()
     }
 
     /// Whether the controllers may have given this broker's partitions to others without its knowledge.
     pub(super) fn may_be_replaced(&self) -> bool {
-        self.controller.member().is_some_and(|member| !member.has_contact() || member.state() != BrokerState::Serving)
+        self.membership.may_be_replaced()
     }
 
     /// The current metadata of the cluster.
     pub fn image(&self) -> Arc<ClusterImage> {
-        self.controller.image()
+        self.membership.image()
     }
 }
 

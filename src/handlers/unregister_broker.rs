@@ -6,7 +6,7 @@
 //! Source: `ControllerApis.handleUnregisterBroker`, `ReplicationControlManager.unregisterBroker` (KIP-631).
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
-use super::{Call, Services};
+use super::{Call, Services, authorized_controller};
 use crate::security::{Operation, Resource};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
@@ -19,8 +19,10 @@ pub(super) async fn handle(
     call: &Call<'_>,
     request: UnregisterBrokerRequest,
 ) -> UnregisterBrokerResponse {
-    if services.role == NodeRole::Controller && call.authorize(Operation::Alter, Resource::Cluster).is_ok() {
-        return services.controller.unregister_broker(request).await;
+    if services.role == NodeRole::Controller
+        && let Ok(controller) = authorized_controller(services, call, Operation::Alter)
+    {
+        return controller.unregister_broker(request).await;
     }
     let id = BrokerId(request.broker_id.0);
     let (code, message) = if let Err(code) = call.authorize(Operation::Alter, Resource::Cluster) {

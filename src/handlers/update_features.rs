@@ -29,7 +29,8 @@ pub(super) async fn handle(
     }
     let mode = if request.validate_only { Mode::Validate } else { Mode::Apply };
     let updates = request.feature_updates.iter().map(wanted).collect();
-    match services.controller.update_features(updates, services.config.node_id, mode).await {
+    let decision = async { services.controller()?.update_features(updates, services.config.node_id, mode).await };
+    match decision.await {
         Ok(decided) => match decided.reply {
             Ok(()) if call.version < 2 => {
                 success().with_results(request.feature_updates.into_iter().map(done).collect())

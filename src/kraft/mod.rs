@@ -345,9 +345,9 @@ impl ClusterMembership {
         self.0.published.image()
     }
 
-    /// A shared pointer to the newest image, for code that reads it very often.
-    pub fn images(&self) -> Arc<ArcSwap<ClusterImage>> {
-        self.0.published.images()
+    /// The newest image, and notifications of new ones.
+    pub fn published(&self) -> &Published {
+        &self.0.published
     }
 
     /// Subscribes to the images of the cluster.

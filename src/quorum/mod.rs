@@ -60,7 +60,6 @@ use crate::record::BatchBuilder;
 use crate::runtime::Disk;
 use crate::storage::{self, QuorumStateFile, StoredMetadata};
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs};
-use arc_swap::ArcSwap;
 use bytes::Bytes;
 use engine::{Proposal, Retention, Verdict, node_id};
 use files::{read_files, read_state};
@@ -274,11 +273,6 @@ impl Quorum {
     /// The newest image, and notifications of new ones.
     pub fn published(&self) -> Arc<Published> {
         self.0.node.published.clone()
-    }
-
-    /// A shared pointer to the newest image, for code that reads it very often.
-    pub fn images(&self) -> Arc<ArcSwap<ClusterImage>> {
-        self.0.node.published.images()
     }
 
     /// The state of the quorum, including all changes for which [`Quorum::propose`] has returned.

@@ -89,7 +89,7 @@ impl Server {
     /// The process has no free file descriptors.
     pub fn connect(&self) -> io::Result<TcpStream> {
         let (near, far) = connected_pair()?;
-        let everything = Authorizer::new(None, self.services.controller.images());
+        let everything = Authorizer::new(None, self.services.membership.published().images());
         let client = Client::new("", (Ipv4Addr::LOCALHOST, 0).into(), Arc::new(everything));
         self.spawn(Stream::plain(far), client, None, ());
         Ok(near)

@@ -3,7 +3,7 @@
 use super::batch_cache::BatchCache;
 use super::window::{Now, WaitingMemory};
 use crate::client::Router;
-use crate::controller::Controller;
+use crate::controller::Membership;
 use crate::coordinator::share_state::StateStore;
 use crate::partition::PartitionManager;
 use crate::runtime::{BlockingPermits, Clock};
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 pub(super) struct ShareContext {
     pub clock: Clock,
     pub partitions: Arc<PartitionManager>,
-    pub controller: Arc<Controller>,
+    pub membership: Arc<dyn Membership>,
     pub router: Router,
     pub states: StateStore,
     /// Permits to read from the disk on blocking threads.

@@ -11,10 +11,9 @@ use super::window::Failure;
 use super::{ShareError, batches};
 use crate::client::{Destination, ProduceError};
 use crate::config::{DeadLetterSettings, LogConfig};
-use crate::controller::{Mode, NewTopic};
+use crate::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::partition::{Acks, Bound, LeaderBatch, Partition, ReadError};
-use crate::quota::MutationQuota;
 use crate::record::{
     BatchBuilder, Compression, DECOMPRESSED_BYTES_MAX, RecordView, Rules, Strictness, validate_produced,
 };
@@ -90,7 +89,7 @@ async fn find_topic(cx: &ShareContext, source: &Source<'_>, name: &str) -> Resul
             "Cannot write dead letters to {name}: the group reads this topic, so each failure would cause another."
         ));
     }
-    let found = cx.controller.image().topic(name).cloned();
+    let found = cx.membership.image().topic(name).cloned();
     cx.partitions.config().check_dead_letter_topic(name, found.as_ref().map(|topic| &topic.configs))?;
     if let Some(topic) = found {
         return Ok(topic);
@@ -98,14 +97,10 @@ async fn find_topic(cx: &ShareContext, source: &Source<'_>, name: &str) -> Resul
     let configs = DeadLetterSettings::TOPIC_CONFIGS.map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
     let new = NewTopic { configs: configs.into_iter().collect(), ..NewTopic::automatic(name, &cx.partitions.config()) };
     let failed = |error: &dyn std::fmt::Display| format!("Could not create {name}: {error}");
-    let created = cx
-        .controller
-        .create_topics(vec![new], Mode::Apply, &mut MutationQuota::unlimited())
-        .await
-        .map_err(|error| failed(&error))?;
+    let created = cx.membership.create_topics(vec![new]).await.map_err(|error| failed(&error))?;
     cx.partitions.wait_applied(created.end).await;
     let refusal = created.reply.into_iter().find_map(|(_, made)| made.err());
-    cx.controller
+    cx.membership
         .image()
         .topic(name)
         .cloned()

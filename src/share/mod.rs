@@ -29,7 +29,7 @@ pub use window::{AckError, AckType, Acknowledgement, AcquireMode, AcquiredRange}
 
 use crate::client::Router;
 use crate::config::ShareGroupSettings;
-use crate::controller::Controller;
+use crate::controller::Membership;
 use crate::coordinator::share_state::{ShareKey, StateStore};
 use crate::metadata::{ClusterImage, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use crate::partition::{Partition, PartitionManager, ReadError};
@@ -90,7 +90,7 @@ impl SharePartitions {
     pub fn new(
         clock: Clock,
         partitions: Arc<PartitionManager>,
-        controller: Arc<Controller>,
+        membership: Arc<dyn Membership>,
         router: Router,
         states: StateStore,
     ) -> SharePartitions {
@@ -98,7 +98,7 @@ impl SharePartitions {
         let cx = Arc::new(ShareContext {
             clock,
             partitions,
-            controller,
+            membership,
             router,
             states,
             cold_reads,
@@ -230,7 +230,7 @@ impl SharePartitions {
         loop {
             let end = images.borrow_and_update().position.offset;
             self.cx.partitions.wait_applied(end).await;
-            let image = self.cx.controller.image();
+            let image = self.cx.membership.image();
             self.groups.lock().retain(|id, group| {
                 group.update_settings(self.settings(id, &image), &image);
                 let is_kept = group.unused_since.is_none_or(|since| since.elapsed() < TOTALS_KEPT_FOR);
@@ -271,7 +271,7 @@ impl SharePartitions {
     /// Calls `work` with the share partitions of a group and its current settings.
     fn with_group<T>(&self, id: &GroupId, work: impl FnOnce(&mut GroupShares) -> T) -> T {
         let mut groups = self.groups.lock();
-        let image = self.cx.controller.image();
+        let image = self.cx.membership.image();
         let group = groups.entry(id.clone()).or_insert_with(|| GroupShares {
             settings: Arc::new(self.settings(id, &image)),
             settings_at: image.position.offset,

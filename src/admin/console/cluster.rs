@@ -8,10 +8,10 @@ use super::table::{Column, first, table};
 use super::text::{bytes, count, counted, list};
 use super::visit::Visit;
 use crate::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
-use crate::handlers::describe_own_quorum;
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, PartitionIndex};
+use crate::wire::api::NodeRole;
 use axum::http::StatusCode;
 use axum::response::Response;
 use futures_util::future::join;
@@ -61,34 +61,28 @@ struct Move {
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     visit.authorize(Operation::Describe, Resource::Cluster)?;
-    let (mut overview, services) = (visit.blocking(local_overview).await, visit.services());
-    match services.controller.member() {
-        Some(member) => {
-            let others = Vec::from_iter(overview.brokers.keys().copied().filter(|id| *id != services.config.node_id.0));
-            let sizes = visit.admin.available_log_directories(others, RESPONSE_TIMEOUT);
-            let (sizes, quorum) = join(sizes, member.describe_quorum(RESPONSE_TIMEOUT)).await;
-            for (id, response) in sizes {
-                overview.add_sizes(id, &response);
-            }
-            overview.quorum = quorum;
-        }
-        None if overview.brokers.contains_key(&services.config.node_id.0) => {
-            overview.quorum = describe_own_quorum(services)
-        }
-        None => {
-            return Err(Problem::new(
-                StatusCode::BAD_REQUEST,
-                "This node is only a controller. Open this page on a broker.",
-            ));
-        }
+    let services = visit.services();
+    if services.role == NodeRole::Controller {
+        return Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            "This node is only a controller. Open this page on a broker.",
+        ));
     }
+    let mut overview = visit.blocking(local_overview).await;
+    let others = Vec::from_iter(overview.brokers.keys().copied().filter(|id| *id != services.config.node_id.0));
+    let sizes = visit.admin.available_log_directories(others, RESPONSE_TIMEOUT);
+    let (sizes, quorum) = join(sizes, services.membership.describe_quorum(RESPONSE_TIMEOUT)).await;
+    for (id, response) in sizes {
+        overview.add_sizes(id, &response);
+    }
+    overview.quorum = quorum;
     Ok(page::show(visit, move |visit| Ok(Cluster::new(&overview, &visit.services().image()))).await)
 }
 
 /// The metadata, and the sizes of this broker's replicas.
 fn local_overview(visit: &Visit) -> Overview {
     let parts = &visit.running.parts;
-    let (image, hosted, mut overview) = (parts.controller.image(), &parts.services.partitions, Overview::default());
+    let (image, hosted, mut overview) = (parts.services.image(), &parts.services.partitions, Overview::default());
     let config = hosted.config();
     for broker in image.brokers.values().filter(|broker| !broker.fenced) {
         let space = (broker.id == config.node_id).then(|| hosted.space().ok()).flatten();

@@ -6,12 +6,16 @@ use super::visit::Visit;
 use crate::admin::snapshot::Snapshot;
 use crate::metadata::Topic;
 use crate::types::{PartitionIndex, TopicPartition};
+use crate::wire::api::NodeRole;
 use std::collections::BTreeSet;
 
 pub(super) fn check_nodes(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
-    let Some(member) = visit.services().controller.member() else { return Vec::new() };
+    let services = visit.services();
+    if services.role == NodeRole::Controller {
+        return Vec::new();
+    }
     let mut findings = Vec::new();
-    if member.active_controller().is_none() {
+    if services.membership.quorum_state().leader.is_none() {
         let problem = "No controller is active, so no leader can be elected, and topics cannot change.";
         findings.push(Harm::Outage.finding("no_controller", problem, "Start a majority of the controllers."));
     }

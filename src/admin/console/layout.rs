@@ -67,7 +67,7 @@ impl Frame<'_> {
     pub(super) fn render(&self, head: &Head, content: &Markup) -> Markup {
         let (tabs, current) = &head.tabs;
         let node = self.access.map(|(running, _)| {
-            (running.parts.services.config.node_id, running.parts.controller.image().cluster_id.to_string())
+            (running.parts.services.config.node_id, running.parts.services.image().cluster_id.to_string())
         });
         html! {
             (DOCTYPE)

@@ -90,7 +90,7 @@ pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
     let notes = html! { @for error in errors(visit) { p.problem { (error) " This page may be incomplete." } } };
     let content = html! {
         @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.problem.sentence) } }
-        @if is_live(content) && visit.services().controller.member().is_some() { (live("errors", notes)) } @else { (notes) }
+        @if is_live(content) && visit.services().router.has_remote_nodes() { (live("errors", notes)) } @else { (notes) }
         (content)
     };
     frame.render(head, &content)

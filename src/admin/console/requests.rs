@@ -42,13 +42,9 @@ pub(super) async fn send<R: Request + Send>(visit: &Visit, version: i16, request
 
 async fn wait_until_applied(visit: &Visit) {
     let services = visit.services();
-    let end = match services.controller.member() {
-        Some(member) => member.describe_quorum(APPLIED_WITHIN).await.map(|quorum| Offset(quorum.high_watermark)),
-        None => Some(services.image().position.offset),
-    };
-    if let Some(end) = end {
+    if let Some(quorum) = services.membership.describe_quorum(APPLIED_WITHIN).await {
         // The change is made. If this broker lags, the next refresh of the page shows it.
-        let _ = timeout(APPLIED_WITHIN, services.partitions.wait_applied(end)).await;
+        let _ = timeout(APPLIED_WITHIN, services.partitions.wait_applied(Offset(quorum.high_watermark))).await;
     }
 }
 

@@ -3,7 +3,7 @@
 use super::super::snapshot::Snapshot;
 use super::super::{RunningBroker, process};
 use super::Page;
-use crate::kraft::{BrokerState, ClusterMembership};
+use crate::kraft::BrokerState;
 use crate::security::ListenerSecurity;
 use prometheus_client::metrics::MetricType;
 use std::fmt;
@@ -41,9 +41,8 @@ fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
     let fenced = image.brokers.values().filter(|broker| broker.fenced).count();
     page.gauge(&name("activebrokercount"), "Brokers that are not fenced", image.brokers.len() - fenced)?;
     page.gauge(&name("fencedbrokercount"), "Fenced brokers", fenced)?;
-    let controller = &running.parts.controller;
     // Other nodes do not know why a leader was elected.
-    if controller.member().is_none() {
+    if let Some(controller) = &running.parts.controller {
         let (metric, help) =
             ("kafka_controller_controllerstats_uncleanleaderelections", "Elections of leaders that were not in sync");
         page.counter(metric, help, controller.unclean_elections())?;
@@ -60,7 +59,8 @@ fn quorum(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> 
     let (quorum_state, node_id) = (&snapshot.quorum_state, running.parts.services.config.node_id);
     let name = |name| format!("kafka_server_raftmetrics_{name}");
     let leader = quorum_state.leader.map_or(-1, |leader| leader.0);
-    let members = running.parts.controller.quorum().map(|quorum| quorum.members()).unwrap_or_default();
+    let quorum = running.parts.controller.as_ref().map(|controller| controller.quorum());
+    let members = quorum.map(|quorum| quorum.members()).unwrap_or_default();
     let is_observer = !members.iter().any(|member| member.id == node_id && member.is_voter);
     let is_leader = quorum_state.leader == Some(node_id);
     page.gauge(&name("current_leader"), "The leader of the metadata quorum, or -1", leader)?;
@@ -86,10 +86,8 @@ fn quorum(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> 
     page.gauge(&name("append_records_rate"), help, appended)?;
     let help = "Records per second of the metadata log fetched from another node";
     page.gauge(&name("fetch_records_rate"), help, fetched)?;
-    if is_observer {
-        return Ok(());
-    }
-    let commits = running.parts.controller.authority().commit_times();
+    let Some(quorum) = quorum.filter(|_| !is_observer) else { return Ok(()) };
+    let commits = quorum.commit_times();
     let average = commits.sum().as_secs_f64() * 1000.0 / commits.count() as f64;
     page.gauge(
         &name("commit_latency_avg"),
@@ -122,7 +120,7 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     page.gauge("klamm_disk_free_bytes", "Free bytes on the file system of the data directory", free)?;
     page.gauge("klamm_disk_size_bytes", "Size of the file system of the data directory", total)?;
     let data: u64 = snapshot.partitions.iter().map(|state| state.partition.size_bytes()).sum();
-    if running.parts.services.controller.member().is_some() {
+    if running.parts.services.router.has_remote_nodes() {
         let labels = [("cluster_id", &*snapshot.image.cluster_id.0)];
         page.gauges("klamm_replica_bytes", "The size of all replicas on this broker of a cluster", [(labels, data)])?;
     }
@@ -153,10 +151,10 @@ fn load(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     let help = "The share of time in which worker threads were idle";
     page.gauge("kafka_network_socketserver_networkprocessoravgidle_percent", help, idle)?;
     page.gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", help, idle)?;
-    let state = match running.parts.services.controller.member().map(ClusterMembership::state) {
-        None | Some(BrokerState::Serving | BrokerState::Alone) => 3_u32,
-        Some(BrokerState::Unknown | BrokerState::CatchingUp | BrokerState::Fenced) => 2,
-        Some(BrokerState::Free) => 6,
+    let state = match running.parts.services.membership.state() {
+        BrokerState::Serving | BrokerState::Alone => 3_u32,
+        BrokerState::Unknown | BrokerState::CatchingUp | BrokerState::Fenced => 2,
+        BrokerState::Free => 6,
     };
     let help = "The state of the broker: 3 is running, 2 is fenced or catching up, 6 has moved its leaderships before shutdown";
     page.gauge("kafka_server_kafkaserver_brokerstate", help, state)

@@ -91,7 +91,7 @@ async fn a_background_flush_releases_a_deleted_partition() {
     let (broker, _clock) = start(&data, None).await;
     store(&broker, "one").await;
     let one = Arc::downgrade(&partition(&broker, "one"));
-    let controller = controller(&broker.config, broker.metadata.clone(), &Clock::system());
+    let controller = controller(&broker.config, broker.quorum().clone(), &Clock::system());
     let topic = controller::TopicToDelete::Name("one".into());
     controller.delete_topics(vec![topic], &mut MutationQuota::unlimited()).await.unwrap();
     until("something has its files open", || one.upgrade().is_none()).await;

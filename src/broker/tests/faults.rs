@@ -66,7 +66,7 @@ async fn a_rejected_request_changes_nothing_and_returns_the_error() {
     let request = CreateTopicsRequest::default().with_topics(vec![topic]);
     let created = cluster.ask(Destination::AnyBroker, |_| request).await.unwrap();
     assert_eq!(created.topics[0].error_code, busy.code());
-    assert!(broker.metadata.image().topics().all(|topic| topic.name.as_str() != "new"));
+    assert!(broker.services.image().topics().all(|topic| topic.name.as_str() != "new"));
 
     refuse(ApiKey::Heartbeat);
     let beat =

@@ -44,7 +44,7 @@ pub(super) fn partition(broker: &Broker, topic: &str) -> Arc<Partition> {
 }
 
 async fn alter(broker: &Broker, topic: &str, name: &str, value: &str) {
-    let controller = controller(&broker.config, broker.metadata.clone(), &Clock::system());
+    let controller = controller(&broker.config, broker.quorum().clone(), &Clock::system());
     let changes = controller::ConfigChanges {
         of: controller::ConfiguredResource::Topic(topic.into()),
         operations: vec![(name.into(), controller::ConfigOperation::Set(Some(value.into())))],
@@ -412,7 +412,7 @@ async fn unflushed_records_are_flushed_after_a_crash_before_they_can_be_read() {
     assert_eq!(produced(answer(&mut stream).await.1), (NONE, 0));
     assert_eq!(partition(&first, "free").log_in_tests().synced(), Offset(0), "nothing was flushed");
     drop(stream);
-    first.metadata.shutdown().await;
+    first.quorum().shutdown().await;
     drop(first);
     // The lock of the directory is released when the last task has dropped the partitions.
     let again = loop {

@@ -83,7 +83,7 @@ async fn a_reset_broker_has_its_initial_topics_and_clients_continue() {
             broker.reset().await.unwrap();
         });
         assert_eq!(refusal, Some(GroupError::Unavailable(Unavailable::NotCoordinator)), "waiting members get an error");
-        let image = broker.metadata.image();
+        let image = broker.services.image();
         let topics: Vec<_> = image.topics().map(|topic| (topic.name.as_str(), topic.partitions.len())).collect();
         assert_eq!(topics, [(TRANSACTIONS_TOPIC, 1), ("orders", 3), ("payments", 1)]);
         let transaction = transactions.describe(&"t".into()).unwrap().unwrap();

@@ -37,7 +37,7 @@ impl Controller {
     /// Fences silent brokers, moves leaderships back to preferred replicas, and elects leaders uncleanly where a topic allows it, as long as
     /// this node is the active controller. Never returns.
     pub async fn run_cluster_duties(self: Arc<Self>) {
-        let Some(quorum) = self.quorum() else { return std::future::pending().await };
+        let quorum = self.quorum();
         let settings = &self.cluster.settings;
         let mut images = quorum.subscribe();
         loop {

@@ -322,13 +322,13 @@ impl Controller {
 
     /// Whether this node leads the metadata quorum, and the log has its first records.
     pub fn is_active(&self) -> bool {
-        self.quorum().is_some_and(|quorum| quorum.is_active() && !quorum.image().features.is_empty())
+        self.quorum.is_active() && !self.image().features.is_empty()
     }
 
     /// The sessions of the brokers in this image.
     fn sessions(&self, image: &ClusterImage) -> parking_lot::MutexGuard<'_, Sessions> {
         let mut sessions = self.cluster.sessions.lock();
-        sessions.activate(image, self.clock.steady(), self.quorum().and_then(|quorum| quorum.previous_leader()));
+        sessions.activate(image, self.clock.steady(), self.quorum.previous_leader());
         sessions
     }
 }

@@ -50,7 +50,7 @@ impl Limits {
         let is_follower = !matches!(request.replica_id, CONSUMER | DEBUGGING_CONSUMER);
         let epoch = Some(BrokerEpoch(request.replica_epoch)).filter(|epoch| epoch.0 >= 0);
         let follower = Fetcher { id: BrokerId(request.replica_id), epoch };
-        let is_in_cluster = services.controller.member().is_some();
+        let is_in_cluster = services.router.has_remote_nodes();
         Limits {
             version: request.version,
             is_follower,

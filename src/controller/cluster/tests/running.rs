@@ -84,7 +84,7 @@ async fn a_new_controller_gives_every_broker_a_whole_session() {
     let folder = tempfile::tempdir().unwrap();
     let (controller, clock) = controller(folder.path()).await;
     let epoch = live(&controller, 1).await;
-    controller.authority().shutdown().await;
+    controller.quorum().shutdown().await;
     drop(controller);
     clock.advance(SESSION * 2);
 
@@ -149,7 +149,7 @@ async fn the_task_restores_preferred_leaders_and_fences_silent_brokers_but_not_a
     live(&controller, 2).await;
     create(&controller, &[1, 2]).await;
     controller.alter_partition_reassignments(reassignments::request("a", Some(&[2, 1]), true)).await;
-    let mut images = controller.authority().subscribe();
+    let mut images = controller.quorum().subscribe();
     images.wait_for(|image| image.topic("a").unwrap().partitions[0].leader == Some(BrokerId(2))).await.unwrap();
 
     clock.advance(SESSION * 3);
@@ -214,7 +214,7 @@ async fn a_broker_with_a_new_address_waits_until_the_others_have_confirmed_their
     assert_eq!(controller.broker_registration(at_port(1, 1)).await.error_code, 0);
     let two = live(&controller, 2).await;
     live(&controller, 3).await;
-    controller.authority().shutdown().await;
+    controller.quorum().shutdown().await;
     drop(controller);
 
     let controller = open(folder.path(), clock.clone(), ClusterSettings::default()).await;

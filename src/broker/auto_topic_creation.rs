@@ -1,9 +1,8 @@
 //! Creates topics in a cluster: those that clients or coordinators of this broker need. Other changes that clients request are forwarded to
 //! the controllers unchanged.
 
-use super::topic::Created;
-use super::{Decided, Error, Mode, NewTopic, TopicError};
 use crate::client::{text, topic_name};
+use crate::controller::{Created, Decided, Error, NewTopic, TopicError};
 use crate::kraft::{ClusterMembership, Requester};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -21,20 +20,17 @@ const TIMEOUT_MS: i32 = 30_000;
 /// Asks the controllers to create topics, on behalf of a client if there is one. Returns when the metadata shows them.
 pub(super) async fn create_topics(
     member: &ClusterMembership,
-    topics: &[NewTopic],
-    mode: Mode,
+    topics: Vec<NewTopic>,
     requester: Option<&Requester<'_>>,
 ) -> Result<Decided<Created>, Error> {
-    let request = CreateTopicsRequest::default()
-        .with_topics(topics.iter().map(creatable).collect())
-        .with_timeout_ms(TIMEOUT_MS)
-        .with_validate_only(mode == Mode::Validate);
+    let request =
+        CreateTopicsRequest::default().with_topics(topics.iter().map(creatable).collect()).with_timeout_ms(TIMEOUT_MS);
     let answer = match requester {
         Some(requester) => member.create_topics_for(requester, &request).await,
         None => member.create_topics(request).await,
     };
     let answer = answer.map_err(|error| Error::ControllerUnavailable(error.to_string()))?;
-    let made = answer.topics.iter().filter(|topic| topic.error_code == 0 && mode == Mode::Apply);
+    let made = answer.topics.iter().filter(|topic| topic.error_code == 0);
     let made: Vec<&str> = made.map(|topic| topic.name.as_str()).collect();
     let mut images = member.subscribe();
     let shown = images.wait_for(|image| made.iter().all(|name| image.topic(name).is_some()));
