@@ -46,9 +46,7 @@ pub use partitions::{CreatedPartitions, NewPartitions};
 pub use quotas::{AlteredQuotas, QuotaChanges};
 pub use scram::{AlteredScram, InvalidScramChange, ScramChange};
 pub use takeover::Takeover;
-pub use topic::{
-    Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete, check_assignment,
-};
+pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete};
 
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings};
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};

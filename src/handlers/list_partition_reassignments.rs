@@ -1,15 +1,12 @@
 //! ListPartitionReassignments (key 46), version 0.
 //!
-//! A single broker always returns an empty list, because nothing moves there. As in Kafka, partitions that are not being reassigned are
-//! left out, and so are unknown ones.
+//! As in Kafka, partitions that are not being reassigned are left out, and so are unknown ones.
 //!
 //! Source: `ReplicationControlManager.listPartitionReassignments`.
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
 use super::{Call, Services, authorized_controller};
-use crate::security::{Operation, Resource};
-use crate::wire::ErrorCode;
-use crate::wire::api::NodeRole;
+use crate::security::Operation;
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use kafka_protocol::protocol::StrBytes;
 
@@ -18,15 +15,10 @@ pub(super) async fn handle(
     call: &Call<'_>,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    if services.role == NodeRole::Controller
-        && let Ok(controller) = authorized_controller(services, call, Operation::Describe)
-    {
-        return controller.list_partition_reassignments(request).await;
-    }
-    match call.authorize(Operation::Describe, Resource::Cluster).is_ok() {
-        true => ListPartitionReassignmentsResponse::default().with_error_message(None),
-        false => ListPartitionReassignmentsResponse::default()
-            .with_error_code(ErrorCode::ClusterAuthorizationFailed.code())
+    match authorized_controller(services, call, Operation::Describe) {
+        Ok(controller) => controller.list_partition_reassignments(request).await,
+        Err(code) => ListPartitionReassignmentsResponse::default()
+            .with_error_code(code.code())
             .with_error_message(Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED))),
     }
 }
