@@ -5,9 +5,11 @@
 //! * work that blocks on the disk runs on blocking threads;
 //! * tasks only end when the broker stops.
 
+use crate::config::BrokerConfig;
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
 use crate::quota::ClientQuotas;
+use crate::runtime::Task;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +28,38 @@ const CHECKPOINT_PAUSE: Duration = Duration::from_secs(1);
 /// Stands for "no time limit".
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
+/// The maximum interval for retrying partitions that could not be opened on a full disk.
+const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
 /// At this niceness, a thread gets about a tenth of a busy processor.
 const CLEANER_NICENESS: i32 = 10;
+
+/// The work on logs that repeats at fixed intervals.
+pub(super) fn periodic_tasks(maintenance: &Arc<Maintenance>, config: &BrokerConfig) -> Vec<Task> {
+    let every = |interval: Duration, work: fn(&Maintenance)| -> Task {
+        let maintenance = maintenance.clone();
+        Box::pin(repeat(interval, move || work(&maintenance)))
+    };
+    let storage = &config.storage;
+    let checkpoint_interval = storage.recovery_point_checkpoint_interval.min(storage.log_start_checkpoint_interval);
+    let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
+    vec![
+        every(storage.retention_check_interval, Maintenance::delete_old_segments),
+        every(storage.producer_expiry_check_interval, Maintenance::expire_producers),
+        every(checkpoint_interval, Maintenance::move_recovery_points),
+        every(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk()),
+    ]
+}
+
+/// The work on logs that waits until something is due.
+pub(super) fn on_demand_tasks(maintenance: &Arc<Maintenance>) -> Vec<Task> {
+    vec![
+        Box::pin(delete_due(maintenance.clone())),
+        Box::pin(clean_logs(maintenance.clone())),
+        Box::pin(sync_old(maintenance.clone())),
+        Box::pin(checkpoint_recovery_points(maintenance.clone())),
+    ]
+}
 
 /// Applies each new metadata image to the quotas, then to the partitions. Code that waits for the partitions thus waits for both.
 pub(super) async fn follow_metadata(
@@ -59,7 +91,7 @@ pub(super) fn address_of(host: &str) -> Option<IpAddr> {
 }
 
 /// Repeats `work` with a pause of `interval` in between.
-pub(super) async fn repeat(interval: Duration, work: impl Fn() + Clone + Send + 'static) {
+async fn repeat(interval: Duration, work: impl Fn() + Clone + Send + 'static) {
     let interval = interval.max(INTERVAL_MIN);
     let mut ticks = tokio::time::interval_at(Instant::now() + interval, interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -87,7 +119,7 @@ pub(super) async fn flush_due(maintenance: Arc<Maintenance>) {
 }
 
 /// Cleans compacted logs on separate threads with low priority.
-pub(super) async fn clean_logs(maintenance: Arc<Maintenance>) {
+async fn clean_logs(maintenance: Arc<Maintenance>) {
     let (mut applied, mut config) =
         (maintenance.partitions().subscribe_applied(), maintenance.partitions().subscribe_config());
     loop {
@@ -124,7 +156,7 @@ fn cleaner_thread(maintenance: &Arc<Maintenance>) -> Option<oneshot::Receiver<()
 }
 
 /// Deletes files and directories of deleted segments and topics after their `file.delete.delay.ms`.
-pub(super) async fn delete_due(maintenance: Arc<Maintenance>) {
+async fn delete_due(maintenance: Arc<Maintenance>) {
     loop {
         let shared = maintenance.clone();
         let pause = on_blocking_pool(move || shared.delete_due()).await;
@@ -136,7 +168,7 @@ pub(super) async fn delete_due(maintenance: Arc<Maintenance>) {
 }
 
 /// Flushes records that are older than `flush.ms`. Checks when the next ones are due, or every `log.flush.scheduler.interval.ms`.
-pub(super) async fn sync_old(maintenance: Arc<Maintenance>) {
+async fn sync_old(maintenance: Arc<Maintenance>) {
     let mut applied = maintenance.partitions().subscribe_applied();
     loop {
         applied.mark_unchanged();
@@ -152,7 +184,7 @@ pub(super) async fn sync_old(maintenance: Arc<Maintenance>) {
 }
 
 /// Writes a checkpoint when recovery points have moved after large flushes, and in a cluster when logs were opened or removed.
-pub(super) async fn checkpoint_recovery_points(maintenance: Arc<Maintenance>) {
+async fn checkpoint_recovery_points(maintenance: Arc<Maintenance>) {
     loop {
         maintenance.recovery_points_moved().await;
         let moved = maintenance.clone();

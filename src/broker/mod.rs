@@ -66,7 +66,6 @@ use roles::{Node, Roles};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use supervisor::Supervisor;
 use temporary::Temporary;
 use threads::Threads;
@@ -81,9 +80,6 @@ pub use crate::wire::{ApiKey, ErrorCode};
 pub use builder::{BuildError, Builder};
 pub use error::Error;
 pub use listeners::BoundListener;
-
-/// The maximum interval for retrying partitions that could not be opened on a full disk.
-const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A running broker.
 pub struct Broker {
@@ -176,8 +172,7 @@ impl Broker {
                 transactions.host().await;
             }
         }
-        let (shares, share_states) = (services.shares.clone(), services.shares.states().local().clone());
-        share_states.host();
+        services.shares.states().local().host();
         apply_quotas(&quotas, services.image()).await;
         let server = Server::new(services.clone(), broker_config, stop.clone());
         let broker = Broker {
@@ -203,18 +198,7 @@ impl Broker {
             broker.own_controller.as_ref().map(|own| own.services.quotas.clone()),
             broker.partitions.clone(),
         ));
-        let storage = &broker.config.storage;
-        let checkpoints = storage.recovery_point_checkpoint_interval.min(storage.log_start_checkpoint_interval);
-        let maintenance = &broker.maintenance;
-        let repeat = |interval: Duration, work: fn(&Maintenance)| {
-            let maintenance = maintenance.clone();
-            broker.supervisor.run(housekeeping::repeat(interval, move || work(&maintenance)));
-        };
-        repeat(storage.retention_check_interval, Maintenance::delete_old_segments);
-        repeat(storage.producer_expiry_check_interval, Maintenance::expire_producers);
-        repeat(checkpoints, Maintenance::move_recovery_points);
-        let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
-        repeat(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk());
+        broker.supervisor.run_all(housekeeping::periodic_tasks(&broker.maintenance, &broker.config));
         let recovering =
             broker.member.as_ref().filter(|member| lost_transactions::may_exist(member, &broker.partitions));
         let leads_early = recovering.is_some();
@@ -223,19 +207,10 @@ impl Broker {
             broker.lead(member, cluster).await?;
             lost_transactions::abort(member, &broker.services).await;
         }
-        broker.supervisor.run(groups.clone().follow(broker.subscribe()));
-        broker.supervisor.run(groups.clone().expire_groups());
-        broker.supervisor.run(groups.expire_offsets());
-        broker.supervisor.run(transactions.clone().follow(broker.subscribe()));
-        broker.supervisor.run(transactions.clone().expire());
-        broker.supervisor.run(transactions.expire_unused_ids());
-        broker.supervisor.run(share_states.clone().follow(broker.subscribe()));
-        broker.supervisor.run(share_states.prune());
-        broker.supervisor.run(shares.follow(broker.subscribe()));
-        broker.supervisor.run(housekeeping::delete_due(maintenance.clone()));
-        broker.supervisor.run(housekeeping::clean_logs(maintenance.clone()));
-        broker.supervisor.run(housekeeping::sync_old(maintenance.clone()));
-        broker.supervisor.run(housekeeping::checkpoint_recovery_points(maintenance.clone()));
+        broker.supervisor.run_all(groups.tasks(broker.subscribe()));
+        broker.supervisor.run_all(transactions.tasks(broker.subscribe()));
+        broker.supervisor.run_all(broker.services.shares.tasks(broker.subscribe()));
+        broker.supervisor.run_all(housekeeping::on_demand_tasks(&broker.maintenance));
         if let Some(quorum) = broker.controller().map(|controller| controller.quorum()).filter(|_| !is_standalone) {
             broker.supervisor.run(quorum.clone().resign_while_stuck(broker.partitions.disk().subscribe_condition()));
         }
@@ -293,11 +268,8 @@ impl Broker {
             cluster.clone(),
             self.services.replication.clone(),
         );
-        self.supervisor.run(replication.clone().follow_leaders());
-        self.supervisor.run(replication.clone().keep_in_sync());
+        self.supervisor.run_all(replication.tasks());
         self.supervisor.run(self.server.clone().disconnect_stuck_producers());
-        self.supervisor.run(replication.clone().watch_disk());
-        self.supervisor.run(replication.clone().watch_leaders());
         if member.state() != BrokerState::Alone {
             // Do this before the controllers elect leaders for partitions that had none while this broker was down.
             tokio::select! {
@@ -305,9 +277,7 @@ impl Broker {
                 _ = self.failed() => return,
             }
         }
-        self.supervisor.run(replication.clone().follow_logs());
-        self.supervisor.run(replication.clone().report_leaderless_logs());
-        self.supervisor.run(replication.watch_directory());
+        self.supervisor.run_all(replication.reporting_tasks());
     }
 
     /// The controller in this process.

@@ -1,5 +1,6 @@
 //! The background tasks of a node. If one ends before the node stops, the whole node fails.
 
+use crate::runtime::Task;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -19,6 +20,11 @@ impl Supervisor {
             task.await;
             "a background task ended".into()
         });
+    }
+
+    /// Runs the tasks of a part of the node.
+    pub(super) fn run_all(&self, tasks: Vec<Task>) {
+        tasks.into_iter().for_each(|task| self.run(task));
     }
 
     /// Runs a task that ends only with the reason for a failure.

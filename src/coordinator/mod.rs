@@ -66,7 +66,7 @@ pub use share_group::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
 use crate::partition::{Acks, PartitionManager};
-use crate::runtime::{BlockingPermits, Clock};
+use crate::runtime::{BlockingPermits, Clock, Task};
 use crate::types::{GroupId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use arc_swap::ArcSwap;
 use classic_group::{ClassicGroupContext, PendingReply};
@@ -242,9 +242,18 @@ impl GroupCoordinator {
         Ok(self.runtime.list(Groups::list)?)
     }
 
+    /// The background tasks, which follow the metadata and expire members and offsets.
+    pub fn tasks(self: &Arc<Self>, images: watch::Receiver<Arc<ClusterImage>>) -> Vec<Task> {
+        vec![
+            Box::pin(self.clone().follow(images)),
+            Box::pin(self.clone().expire_groups()),
+            Box::pin(self.clone().expire_offsets()),
+        ]
+    }
+
     /// Follows the metadata: hosts the partitions that this broker leads, and deletes the offsets of deleted topics. Runs until the
     /// sender of `images` is dropped.
-    pub async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
+    async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         let mut known = topics(&images.borrow_and_update());
         let mut group_configs = images.borrow().group_configs.clone();
         loop {

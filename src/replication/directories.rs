@@ -27,7 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl Replication {
     /// Assigns replicas to directories until the broker stops.
-    pub async fn follow_logs(self: Arc<Self>) {
+    pub(super) async fn follow_logs(self: Arc<Self>) {
         let (mut applied, mut failures) = (self.partitions.subscribe_applied(), self.partitions.subscribe_log_health());
         loop {
             applied.mark_unchanged();
@@ -90,7 +90,7 @@ impl Replication {
     }
 
     /// Checks the data directory after each failure of a log, and stops the broker if the directory cannot be written.
-    pub async fn watch_directory(self: Arc<Self>) {
+    pub(super) async fn watch_directory(self: Arc<Self>) {
         let mut failures = self.partitions.subscribe_log_health();
         // A log may have failed before this task started.
         failures.mark_changed();

@@ -19,7 +19,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Replication {
     /// Reports the disk until the broker stops.
-    pub async fn watch_disk(self: Arc<Self>) {
+    pub(super) async fn watch_disk(self: Arc<Self>) {
         // A check of the space may hang, too.
         tokio::join!(self.report_condition(), self.report_space());
     }

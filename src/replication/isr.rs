@@ -22,7 +22,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Replication {
     /// Maintains the ISRs of the partitions led here until the broker stops.
-    pub async fn keep_in_sync(self: Arc<Self>) {
+    pub(super) async fn keep_in_sync(self: Arc<Self>) {
         let mut images = self.member.subscribe();
         self.partitions.set_isr_criteria(criteria(&images.borrow_and_update(), self.cluster.replicas.lag_max));
         tokio::join!(self.follow_brokers(images), self.propose_changes());

@@ -27,7 +27,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Replication {
     /// Reports logs until the broker stops.
-    pub async fn report_leaderless_logs(self: Arc<Self>) {
+    pub(super) async fn report_leaderless_logs(self: Arc<Self>) {
         let mut applied = self.partitions.subscribe_applied();
         let mut repeated_errors = RepeatedErrors::default();
         let mut compared = Vec::new();

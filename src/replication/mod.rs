@@ -27,6 +27,7 @@ use crate::config::ClusterConfig;
 use crate::kraft::{ClusterMembership, RepeatedErrors};
 use crate::partition::{Partition, PartitionManager};
 use crate::quota::ReplicationTraffic;
+use crate::runtime::Task;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
 use session::Key;
@@ -61,8 +62,28 @@ impl Replication {
         Arc::new(Replication { member, partitions, cluster, traffic, log_start_moved: Notify::new() })
     }
 
+    /// The tasks that fetch from leaders, change ISRs, and let this broker give way to others.
+    pub fn tasks(self: &Arc<Self>) -> Vec<Task> {
+        vec![
+            Box::pin(self.clone().follow_leaders()),
+            Box::pin(self.clone().keep_in_sync()),
+            Box::pin(self.clone().watch_disk()),
+            Box::pin(self.clone().watch_leaders()),
+        ]
+    }
+
+    /// The tasks that report logs and the data directory to the controllers. They start after
+    /// [`assign_replicas`](Replication::assign_replicas).
+    pub fn reporting_tasks(self: &Arc<Self>) -> Vec<Task> {
+        vec![
+            Box::pin(self.clone().follow_logs()),
+            Box::pin(self.clone().report_leaderless_logs()),
+            Box::pin(self.clone().watch_directory()),
+        ]
+    }
+
     /// Runs the fetchers, `num.replica.fetchers` for each leader.
-    pub async fn follow_leaders(self: Arc<Self>) {
+    async fn follow_leaders(self: Arc<Self>) {
         tokio::select! {
             () = self.run_fetchers() => {}
             () = self.save_log_starts() => {}

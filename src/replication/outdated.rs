@@ -45,7 +45,7 @@ pub fn await_confirmation(
 
 impl Replication {
     /// Looks for newer leaders until the broker stops.
-    pub async fn watch_leaders(self: Arc<Self>) {
+    pub(super) async fn watch_leaders(self: Arc<Self>) {
         let mut newer = NewerLeaders::default();
         let mut asked_at = Instant::now();
         let mut is_applied = true;

@@ -14,6 +14,7 @@ mod outgoing;
 mod parallel;
 mod polled;
 mod system_calls;
+mod task;
 
 pub use blocking::{BlockingPermit, BlockingPermits};
 pub use clock::Clock;
@@ -28,6 +29,7 @@ pub use outgoing::{Mark, Next, Outgoing, Splices};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use system_calls::{FileLock, lock_file, unlock_file};
+pub use task::Task;
 
 /// The processor time of this thread, which other load on the machine hardly changes.
 #[cfg(test)]

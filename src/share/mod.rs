@@ -33,7 +33,7 @@ use crate::controller::Membership;
 use crate::coordinator::share_state::{ShareKey, StateStore};
 use crate::metadata::{ClusterImage, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use crate::partition::{Partition, PartitionManager, ReadError};
-use crate::runtime::{BlockingPermits, Clock};
+use crate::runtime::{BlockingPermits, Clock, Task};
 use crate::types::{GroupId, Offset, TopicPartition};
 use crate::wire::share_status::{ShareStatus, ShareTotals};
 use batch_cache::BatchCache;
@@ -223,9 +223,16 @@ impl SharePartitions {
         group.map_or_else(all, |group| self.shares_of(group)).iter().map(describe).collect()
     }
 
+    /// The background tasks, including those of the share coordinator on this broker.
+    pub fn tasks(self: &Arc<Self>, images: watch::Receiver<Arc<ClusterImage>>) -> Vec<Task> {
+        let mut tasks = self.states().local().tasks(images.clone());
+        tasks.push(Box::pin(self.clone().follow(images)));
+        tasks
+    }
+
     /// Follows the metadata: applies new settings, and removes share partitions that this broker no longer leads. Runs until the sender of
     /// `images` is dropped. When it is cancelled, all background work of share partitions ends.
-    pub async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
+    async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         let _stop = self.stopped.clone().drop_guard();
         loop {
             let end = images.borrow_and_update().position.offset;

@@ -26,7 +26,7 @@ use super::runtime::{Done, Runtime, Slot};
 use crate::config::ShareGroupsConfig;
 use crate::metadata::ClusterImage;
 use crate::partition::{PartitionManager, ReadError};
-use crate::runtime::Clock;
+use crate::runtime::{Clock, Task};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::ArcSwap;
 use shard::ShareStates;
@@ -116,8 +116,13 @@ impl ShareCoordinator {
         partition.map(drop).ok_or(StateError::UnknownPartition)
     }
 
+    /// The background tasks, which follow the metadata and prune the log of states.
+    pub fn tasks(self: &Arc<Self>, images: watch::Receiver<Arc<ClusterImage>>) -> Vec<Task> {
+        vec![Box::pin(self.clone().follow(images)), Box::pin(self.clone().prune())]
+    }
+
     /// Hosts the partitions that this broker leads. Runs until the sender of `images` is dropped.
-    pub async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
+    async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         loop {
             let end = images.borrow_and_update().position.offset;
             self.runtime.partitions().wait_applied(end).await;
@@ -129,7 +134,7 @@ impl ShareCoordinator {
     }
 
     /// Deletes records that later snapshots have replaced, and the states of deleted topics. Never returns.
-    pub async fn prune(self: Arc<Self>) {
+    async fn prune(self: Arc<Self>) {
         loop {
             tokio::time::sleep(self.config.prune_interval).await;
             let slots: Vec<_> = self.runtime.slots().iter().flatten().cloned().collect();

@@ -11,7 +11,7 @@ use tracing::info;
 
 impl TransactionCoordinator {
     /// Aborts transactions that have not ended within their timeouts. Never returns.
-    pub async fn expire(self: Arc<Self>) {
+    pub(super) async fn expire(self: Arc<Self>) {
         loop {
             let Wake::Due(id) = self.runtime.reminders.next().await else { continue };
             let Ok(slot) = self.runtime.slot(&id) else { continue };
@@ -29,7 +29,7 @@ impl TransactionCoordinator {
     }
 
     /// Deletes transactional ids that have been unused for `transactional.id.expiration.ms`. Never returns.
-    pub async fn expire_unused_ids(self: Arc<Self>) {
+    pub(super) async fn expire_unused_ids(self: Arc<Self>) {
         loop {
             sleep(self.config.expiry_check_interval).await;
             let unused_since = self.runtime.clock().settled().0.saturating_sub(self.config.id_expiry_ms);

@@ -39,7 +39,7 @@ use crate::config::TransactionsConfig;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::record::TransactionEnd;
-use crate::runtime::Clock;
+use crate::runtime::{Clock, Task};
 use crate::types::{PartitionIndex, ProducerId, TopicPartition, TransactionalId};
 use schema::TransactionRecord;
 use shard::Transactions;
@@ -285,8 +285,17 @@ impl TransactionCoordinator {
         Ok(self.runtime.list(Transactions::list)?)
     }
 
+    /// The background tasks, which follow the metadata and expire transactions and their ids.
+    pub fn tasks(self: &Arc<Self>, images: watch::Receiver<Arc<ClusterImage>>) -> Vec<Task> {
+        vec![
+            Box::pin(self.clone().follow(images)),
+            Box::pin(self.clone().expire()),
+            Box::pin(self.clone().expire_unused_ids()),
+        ]
+    }
+
     /// Follows the metadata: hosts the partitions that this broker leads. Runs until the sender of `images` is dropped.
-    pub async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
+    async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         loop {
             let end = images.borrow_and_update().position.offset;
             self.runtime.partitions().wait_applied(end).await;
