@@ -5,9 +5,11 @@
 //! * `unsafe` appears only in listed files.
 //! * Files of a module do not import each other in a circle ([`cycles`]).
 //! * Log lines use consistent field names ([`log_fields`]).
+//! * Only listed files outside `broker` ask for the kind of their node ([`node_kind`]).
 
 mod cycles;
 mod log_fields;
+mod node_kind;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use std::collections::BTreeSet;
