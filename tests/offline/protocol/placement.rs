@@ -5,11 +5,12 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest, ListConfigResourcesRequest,
+    AlterPartitionReassignmentsRequest, ApiVersionsRequest, BrokerId, ElectLeadersRequest, ListConfigResourcesRequest,
     ListPartitionReassignmentsRequest,
 };
 
 use crate::protocol::connect;
+use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, wait_until_led};
 
@@ -52,6 +53,16 @@ fn kip_460_a_partition_with_its_preferred_leader_needs_no_election_at_every_vers
     }
 }
 
+#[test]
+fn kip_460_an_unknown_election_type_fails_the_whole_request() {
+    let (_broker, mut client) = connect();
+    Topic::create(&mut client, 1, &[]);
+    let request = ElectLeadersRequest::default().with_election_type(7).with_topic_partitions(None);
+    let response = client.call(&request, 2);
+    assert_eq!(response.error_code, ResponseError::InvalidRequest.code(), "{response:?}");
+    assert!(response.replica_election_results.is_empty(), "{response:?}");
+}
+
 /// Requests these replicas for one partition, and returns the error code.
 fn reassign(client: &mut Client, version: i16, topic: &Topic, index: i32, brokers: Option<Vec<i32>>) -> i16 {
     let brokers = brokers.map(|ids| ids.into_iter().map(BrokerId).collect());
@@ -89,6 +100,21 @@ fn kip_455_a_partition_can_only_be_assigned_to_the_only_broker_at_every_version(
             assert_eq!(reassign(&mut client, version, topic, index, brokers), error.code(), "{case}");
         }
     }
+}
+
+#[test]
+fn assigning_a_partition_to_its_current_replicas_writes_no_metadata() {
+    let broker = Broker::start_ours(&[]);
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let leader = wait_until_led(&mut client, &topic.name).partitions[0].leader_id.0;
+    // The epoch of the features is the end of the metadata log.
+    let versions =
+        ApiVersionsRequest::default().with_client_software_name("test".into()).with_client_software_version("1".into());
+    let before = client.call(&versions, 3).finalized_features_epoch;
+    assert!(before > 0);
+    assert_eq!(reassign(&mut client, 1, &topic, 0, Some(vec![leader])), 0);
+    assert_eq!(client.call(&versions, 3).finalized_features_epoch, before);
 }
 
 #[test]
