@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use klamm::config::{TargetCompression, TimestampType};
+use klamm::types::{TargetCompression, TimestampType};
 use klamm::record::{BatchBuilder, Compression, Rules, Strictness, recompress};
 use klamm::types::{Offset, TimestampMs};
 use std::hint::black_box;

@@ -9,7 +9,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use kafka_protocol::protocol::{Encodable, StrBytes};
-use klamm::config::TimestampType;
+use klamm::types::TimestampType;
 use klamm::metadata::records::ClientQuotaRecord;
 use klamm::metadata::{ClusterImage, EntityName, QuotaEntity, QuotaValue};
 use klamm::quota::{ClientIdentity, ClientQuotas, QuotaKind, Windows};

@@ -5,7 +5,7 @@
 //! * the timestamp of each first unread record is read from the log only once.
 
 use crate::client::admin::{GroupLag, ONLY_MARKERS, PartitionLag};
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::coordinator::{GroupCoordinator, ListedGroup};
 use crate::partition::{Bound, HostedTopics, Partition, Read, ReadError, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};

@@ -2,23 +2,15 @@
 //!
 //! Names, defaults and meanings are Kafka's (`org.apache.kafka.common.config.TopicConfig`).
 
-use super::compression::TargetCompression;
+use crate::types::TargetCompression;
 use super::setting::InvalidConfig;
 use super::settings::Settings;
 use super::throttles::Throttled;
 use super::topic_table;
 use super::value::Value;
 use std::collections::BTreeMap;
+use crate::types::TimestampType;
 use std::time::Duration;
-
-/// The source of a record's timestamp (`message.timestamp.type`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimestampType {
-    /// The producer: the batch keeps its timestamp.
-    CreateTime,
-    /// The broker: each batch gets the time of its append.
-    LogAppendTime,
-}
 
 /// How a log is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

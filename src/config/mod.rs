@@ -84,7 +84,8 @@ pub use broker_table::all as broker_settings;
 pub use check::Check;
 pub use client_metrics::check as check_client_metrics;
 pub use cluster::{ClusterConfig, ReplicasConfig};
-pub use compression::{CompressedBatches, TargetCompression};
+pub use compression::CompressedBatches;
+pub use crate::types::{TargetCompression, TimestampType};
 pub use describe::{
     ConfigEntry, ConfigSource, ConfigSynonym, broker_entries, client_metrics_entries, default_broker_entries,
     group_entries, topic_entries,
@@ -104,7 +105,7 @@ pub use import::{Imported, import_file, import_properties};
 pub use initial_controllers::parse as parse_initial_controllers;
 pub use jaas::{LoginModule, parse as parse_login_module};
 pub use listener::{HostPort, Listener, Protocol};
-pub use log::{Compaction, LogConfig, TimestampType};
+pub use log::{Compaction, LogConfig};
 pub use mask::{Mask, MaskedField};
 pub use names::{is_known_name, unknown_name};
 pub use outgoing::{LoginConfig, OutgoingConfig};

@@ -7,7 +7,8 @@
 //!
 //! Otherwise it copies the whole log again. This is pure state; `follower` updates it. Apache Kafka keeps the deleted keys.
 
-use crate::config::{LogConfig, TimestampType};
+use crate::config::LogConfig;
+use crate::types::TimestampType;
 use crate::types::{LeaderEpoch, TimestampMs};
 use std::time::Duration;
 

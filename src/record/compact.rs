@@ -12,7 +12,7 @@
 use super::header::crc_of;
 use super::rewriter::Rewriter;
 use super::{Attributes, BatchInfo, BatchView, Compression, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::types::TimestampMs;
 
 /// The result of compacting a batch.

@@ -11,7 +11,7 @@
 //!
 //! Compression is in [`encoder`](super::encoder).
 
-use crate::config::TargetCompression;
+use crate::types::TargetCompression;
 use std::io::{self, Read};
 
 /// The default limit for the decompressed size of a batch.

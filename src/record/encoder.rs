@@ -11,7 +11,7 @@
 
 use super::Compression;
 use super::compression::{XERIAL_BLOCK_BYTES, XERIAL_MAGIC};
-use crate::config::TargetCompression;
+use crate::types::TargetCompression;
 use lz4::block::CompressionMode;
 use std::io::{self, Write};
 

@@ -4,7 +4,7 @@
 
 use super::compression::Compression;
 use super::malformed::Malformed;
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use std::borrow::Cow;
 use std::ops::Range;

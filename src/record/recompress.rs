@@ -17,7 +17,7 @@
 use super::rewriter::Rewriter;
 use super::validate::{RecordChecker, check_batch, check_payload, invalid_records};
 use super::{Attributes, BatchInfo, BatchView, Compression, DECOMPRESSED_BYTES_MAX, InvalidBatch, Records, Rules};
-use crate::config::{TargetCompression, TimestampType};
+use crate::types::{TargetCompression, TimestampType};
 
 /// Whether `batch` has another codec than `target`. Returns `false` if it has no valid header or codec, which the checks reject later.
 pub fn must_recompress(batch: &[u8], target: TargetCompression) -> bool {

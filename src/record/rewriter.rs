@@ -8,7 +8,7 @@
 use super::encoder::Encoder;
 use super::header::crc_of;
 use super::{BatchInfo, HEADER_BYTES, RecordView};
-use crate::config::TargetCompression;
+use crate::types::TargetCompression;
 use crate::types::TimestampMs;
 use std::io::{self, Write};
 

@@ -1,7 +1,7 @@
 //! Batches from a real broker, and random ones.
 
 use super::*;
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use proptest::collection::vec;
 use proptest::option;

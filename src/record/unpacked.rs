@@ -5,7 +5,7 @@
 use super::rewriter::Rewriter;
 use super::varint::Cursor;
 use super::{BatchInfo, BatchView, Malformed, RecordView};
-use crate::config::TargetCompression;
+use crate::types::TargetCompression;
 use crate::types::{Offset, TimestampMs};
 use std::ops::Range;
 

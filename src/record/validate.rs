@@ -21,7 +21,7 @@
 use super::header::crc_of;
 use super::records::{LENGTH, split_record};
 use super::{BatchInfo, BatchView, Compression, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::time::Duration;
 

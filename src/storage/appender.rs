@@ -8,7 +8,8 @@
 //!   that were just written took half of the time of an append;
 //! * a disk failure takes the log offline. A full disk does not: bytes that were not published are cut off.
 
-use crate::config::{LogConfig, TimestampType};
+use crate::config::LogConfig;
+use crate::types::TimestampType;
 use crate::record::{self, HEADER_BYTES, TransactionEnd};
 use crate::runtime::is_disk_full;
 use crate::storage::aborted_transactions::AbortedTransaction;

@@ -5,6 +5,7 @@
 //! * the protocol's special values (−1, −2) are constants here, and are translated in `handlers`;
 //! * a [`TopicName`] always follows Kafka's naming rules.
 
+mod batch;
 mod duration;
 mod group;
 mod moment;
@@ -14,6 +15,7 @@ mod regex_work;
 #[cfg(test)]
 pub(crate) mod test_caps;
 
+pub use batch::{TargetCompression, TimestampType};
 pub use duration::parse_duration;
 pub use group::{GroupId, GroupKind, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment};

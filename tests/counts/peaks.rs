@@ -1,7 +1,7 @@
 //! Input from the network must not make the broker allocate more than a small multiple of its size, whatever its length fields
 //! claim.
 
-use klamm::config::{TargetCompression, TimestampType};
+use klamm::types::{TargetCompression, TimestampType};
 use klamm::metadata::records::ClientQuotaRecord;
 use klamm::metadata::{ClusterImage, EntityName, QuotaEntity, QuotaValue};
 use klamm::quota::{ClientIdentity, ClientQuotas, QuotaKind, QuotaStrictness, Windows};

@@ -1,7 +1,7 @@
 //! One log without crashes: appends, reads, rolls, retention, producers.
 
 use super::*;
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::record::BatchView;
 use crate::storage::{LogReadError, ProducerRefusal};
 use std::fs;

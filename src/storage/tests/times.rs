@@ -1,7 +1,7 @@
 //! Offsets by timestamp.
 
 use super::*;
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::record::Compression;
 use crate::storage::FoundRecord;
 

@@ -9,7 +9,7 @@ use super::context::PartitionContext;
 use super::entries::{Entries, IndexKind, IndexTail, exists};
 use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary};
-use crate::config::TimestampType;
+use crate::types::TimestampType;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use crate::storage::headers::{Fault, Headers};
 use crate::storage::index;
