@@ -26,7 +26,6 @@ mod handlers;
 mod kraft;
 #[doc(hidden)]
 pub mod metadata;
-mod metrics;
 mod net;
 mod partition;
 mod quorum;

@@ -7,7 +7,7 @@ use super::lag::Lags;
 use super::snapshot::{PartitionState, partitions};
 use super::traffic::{Traffic, Volume};
 use crate::client::admin::GroupLag;
-use crate::metrics::Distribution;
+use crate::runtime::metrics::Distribution;
 use crate::server::RequestStatistics;
 use crate::storage::Leftovers;
 use crate::types::{GroupId, TimestampMs, TopicName};

@@ -5,7 +5,7 @@
 //!
 //! Source: `RequestChannel.updateErrorMetrics`, `AbstractResponse.errorCounts`.
 
-use crate::metrics::PerThread;
+use crate::runtime::metrics::PerThread;
 use crate::wire::{ApiKey, NONE};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

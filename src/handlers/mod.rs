@@ -69,7 +69,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod partition_view;
 pub mod produce;
-mod produce_one;
+pub(crate) mod produce_one;
 mod producer_ids;
 mod raft_voters;
 mod response;

@@ -21,7 +21,7 @@ use super::waits::Waits;
 use super::{AppendError, ReadError};
 use crate::config::LogConfig;
 use crate::metadata;
-use crate::metrics::{Counter, PerThread};
+use crate::runtime::metrics::{Counter, PerThread};
 use crate::runtime::timeout_at;
 use crate::storage::{self, LeaderBatch, Log, Positions};
 use crate::types::{BrokerId, Offset, TimestampMs, TopicId, TopicPartition};

@@ -2,7 +2,7 @@
 //! change, and how often ISRs have changed.
 
 use super::follower_state::Fetcher;
-use crate::metrics::Counter;
+use crate::runtime::metrics::Counter;
 use crate::types::{BrokerEpoch, BrokerId};
 use arc_swap::ArcSwap;
 use indexmap::IndexMap;

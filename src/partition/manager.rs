@@ -17,7 +17,7 @@ use super::isr_queue::{IsrChanges, IsrCriteria};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
-use crate::metrics::Counter;
+use crate::runtime::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space};
 use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs};

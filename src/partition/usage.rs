@@ -2,7 +2,7 @@
 //!
 //! Each thread has its own counters, so that concurrent requests do not contend for a cache line.
 
-use crate::metrics::Counter;
+use crate::runtime::metrics::Counter;
 
 /// Client requests for a partition since it was opened.
 #[derive(Debug, Default)]

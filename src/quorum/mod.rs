@@ -55,7 +55,7 @@ pub use settings::{PeerSettings, Transport, without_cluster};
 
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, Published};
-use crate::metrics::{Distribution, Histogram};
+use crate::runtime::metrics::{Distribution, Histogram};
 use crate::record::BatchBuilder;
 use crate::runtime::Disk;
 use crate::storage::{self, QuorumStateFile, StoredMetadata};

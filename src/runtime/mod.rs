@@ -10,6 +10,7 @@ mod file_reader;
 mod file_slice;
 mod locks;
 mod loggers;
+pub(crate) mod metrics;
 mod outgoing;
 mod parallel;
 mod polled;

@@ -3,7 +3,7 @@
 //! Source: `RequestChannel.Metrics`.
 
 use crate::handlers::Call;
-use crate::metrics::{Distribution, Histogram, PerThread};
+use crate::runtime::metrics::{Distribution, Histogram, PerThread};
 use crate::wire::api::{APIS, Api, ApiKey};
 use std::sync::OnceLock;
 use std::time::Duration;

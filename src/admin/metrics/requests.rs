@@ -105,7 +105,7 @@ fn quantiles(
     name: &str,
     help: &str,
     recent: &[RequestStatistics],
-    of: fn(&RequestStatistics) -> &crate::metrics::Distribution,
+    of: fn(&RequestStatistics) -> &crate::runtime::metrics::Distribution,
 ) -> fmt::Result {
     let samples = recent.iter().flat_map(|requests| {
         let time = |share| of(requests).quantile(share).map(|time| time.as_secs_f64() * 1000.0);

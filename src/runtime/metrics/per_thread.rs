@@ -47,7 +47,7 @@ impl<T> Default for PerThread<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Counter;
+    use crate::runtime::metrics::Counter;
 
     #[test]
     fn counts_of_all_threads_add_up() {
