@@ -8,10 +8,10 @@
 //! `cli` calls this module. `docs/operations/migration.md` has the steps.
 
 mod encode;
-mod grow;
+pub(crate) mod grow;
 mod member;
-mod plan;
-mod release;
+pub(crate) mod plan;
+pub(crate) mod release;
 
 pub use grow::{grow, plan_growth};
 pub use release::{Released, plan_release, release};

@@ -4,7 +4,7 @@
 
 mod health;
 mod overview;
-mod plan;
+pub(crate) mod plan;
 #[cfg(test)]
 mod tests;
 

@@ -1,22 +1,22 @@
 //! Turns merged settings into a [`BrokerConfig`] and checks that they agree with each other.
 
-use super::admin::{ADMIN, AdminConfig};
-use super::authorizer::AuthorizerConfig;
-use super::broker::{
-    AnswersConfig, BrokerConfig, CleanerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig,
-    TopicsConfig, TransactionsConfig,
-};
-use super::dynamic_settings::DynamicSettings;
+use super::model::admin::{ADMIN, AdminConfig};
+use super::model::authorizer::AuthorizerConfig;
+use super::model::broker::{AnswersConfig, BrokerConfig, CleanerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig, TopicsConfig, TransactionsConfig};
+use super::dynamic::stored::DynamicSettings;
 use super::error::Error;
-use super::groups::GroupsConfig;
-use super::log::{self, LogConfig};
-use super::native_table::Native;
-use super::node_listeners::{ListenersFor, listeners};
-use super::own_controller;
-use super::setting::Setting;
-use super::settings::Settings;
-use super::single_bootstrap::SingleBootstrap;
-use super::{Warning, broker_table, cluster, roles, security, voters, warnings};
+use super::model::groups::GroupsConfig;
+use super::model::log::{self, LogConfig};
+use super::tables::native_table::Native;
+use super::model::listeners::node_listeners::{ListenersFor, listeners};
+use super::model::own_controller;
+use super::tables::setting::Setting;
+use super::sources::settings::Settings;
+use super::model::single_bootstrap::SingleBootstrap;
+use super::{Warning, warnings};
+use super::tables::broker_table;
+use super::model::{cluster, roles, voters};
+use super::model::listeners::security;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::PathBuf;

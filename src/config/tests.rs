@@ -9,8 +9,8 @@ mod names;
 mod security;
 mod texts;
 
-use super::native_table::{KEYS, LISTENER_KEYS, ListenerKey};
-use super::setting::Family;
+use super::tables::native_table::{KEYS, LISTENER_KEYS, ListenerKey};
+use super::tables::setting::Family;
 use super::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,11 +56,11 @@ fn topic_settings_inherit_from_broker_settings_of_the_same_type() {
     let broker = BrokerConfig::default();
     for topic in TOPIC_SETTINGS.iter() {
         let Some(broker_name) = topic.broker_name else {
-            let is_of_log = topic.disposition == Disposition::Served && topic.name != topic_table::TAKES_DEAD_LETTERS;
+            let is_of_log = topic.disposition == Disposition::Served && topic.name != super::tables::topic_table::TAKES_DEAD_LETTERS;
             assert!(!is_of_log && topic.default.is_some(), "{}", topic.name);
             continue;
         };
-        let inherited = broker_table::find(broker_name).unwrap();
+        let inherited = super::tables::broker_table::find(broker_name).unwrap();
         assert_eq!(topic.kind, inherited.kind, "{}", topic.name);
         let value = broker.settings.effective_text(inherited.name).or(topic.default.map(str::to_owned)).unwrap();
         topic.parse(&value).unwrap();
@@ -71,11 +71,11 @@ fn topic_settings_inherit_from_broker_settings_of_the_same_type() {
 fn settings_of_a_family_refer_to_each_other() {
     for setting in broker_settings() {
         for name in setting.family.names(setting.name) {
-            assert_eq!(broker_table::find(name).unwrap().family, setting.family, "{name}");
+            assert_eq!(super::tables::broker_table::find(name).unwrap().family, setting.family, "{name}");
         }
         match setting.family {
             Family::Alone => {}
-            Family::OrElse(other) => assert_eq!(broker_table::find(other).unwrap().kind, setting.kind),
+            Family::OrElse(other) => assert_eq!(super::tables::broker_table::find(other).unwrap().kind, setting.kind),
             Family::Scaled(_) | Family::Aliases(_) => assert!(setting.family.names("").contains(&setting.name)),
         }
     }

@@ -44,7 +44,7 @@ mod faults;
 pub mod fetch;
 mod find_coordinator;
 pub mod finish;
-mod forward;
+pub(crate) mod forward;
 mod group;
 mod hand_over;
 mod heartbeat;

@@ -21,14 +21,14 @@
 
 mod batch;
 mod builder;
-mod compact;
+pub(crate) mod compact;
 mod compression;
 mod encoder;
 mod header;
 mod malformed;
 mod marker;
 mod partitioner;
-mod recompress;
+pub(crate) mod recompress;
 mod records;
 mod rewriter;
 mod unpacked;

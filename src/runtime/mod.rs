@@ -13,7 +13,7 @@ mod loggers;
 pub(crate) mod metrics;
 mod outgoing;
 mod parallel;
-mod polled;
+pub(crate) mod polled;
 mod system_calls;
 mod task;
 

@@ -8,7 +8,7 @@
 mod batch;
 mod duration;
 mod group;
-mod moment;
+pub(crate) mod moment;
 mod name;
 mod number;
 mod regex_work;

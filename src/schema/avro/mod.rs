@@ -10,8 +10,8 @@
 //!
 //! The `apache-avro` crate is not used because its limits for untrusted data are global to the process, and Klamm is also a library.
 
-mod decode;
-mod encode;
+pub(super) mod decode;
+pub(super) mod encode;
 mod logical;
 mod schema;
 

@@ -279,7 +279,7 @@ pub(super) mod tests {
     }
 
     /// A token without `kid`, or with this one, signed with a secret.
-    pub(in super::super) fn token(algorithm: &str, kid: Option<&str>, secret: &[u8]) -> String {
+    pub(crate) fn token(algorithm: &str, kid: Option<&str>, secret: &[u8]) -> String {
         let mut header = serde_json::json!({ "alg": algorithm });
         if let Some(kid) = kid {
             header["kid"] = kid.into();
@@ -289,7 +289,7 @@ pub(super) mod tests {
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
 
-    pub(in super::super) fn secret_key(kid: &str, secret: &[u8]) -> String {
+    pub(crate) fn secret_key(kid: &str, secret: &[u8]) -> String {
         format!(r#"{{"kty":"oct","kid":"{kid}","k":"{}"}}"#, URL_SAFE_NO_PAD.encode(secret))
     }
 

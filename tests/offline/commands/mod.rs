@@ -6,7 +6,7 @@ mod hints;
 mod lag;
 mod outages;
 mod profiles;
-mod queues;
+pub(crate) mod queues;
 mod records;
 mod registries;
 mod schemas;

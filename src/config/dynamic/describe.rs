@@ -1,0 +1,207 @@
+//! What DescribeConfigs returns for the broker, its topics and its groups.
+//!
+//! Invariants:
+//! * all settings of Kafka's that are not internal are included. The documentation of those without effect says so;
+//! * values, sources and synonyms are those of `ConfigHelper` and `DynamicBrokerConfig.brokerConfigSynonyms`. Synonyms that were set
+//!   come before defaults, and values for a single broker before those for all. The list is empty or begins with the requested name;
+//! * a value is normalized; a broker's synonym is shown as it was set.
+
+use crate::config::tables::broker_table::setting;
+use crate::config::tables::setting::{Family, Setting, Update, Visibility};
+use crate::config::tables::value::Kind;
+use crate::config::{BrokerConfig, dynamic};
+use crate::config::tables::{broker_table, group_table, topic_table};
+use super::client_metrics;
+use std::collections::BTreeMap;
+
+/// The source of a value (`DescribeConfigsResponse.ConfigSource`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConfigSource {
+    /// The topic's configuration.
+    DynamicTopic,
+    /// Set at run time for this broker.
+    DynamicBroker,
+    /// Set at run time for all brokers.
+    DynamicDefaultBroker,
+    /// The file, the environment or the command line.
+    StaticBroker,
+    /// The default.
+    Default,
+    /// A client metrics subscription.
+    ClientMetrics,
+    /// The group's configuration.
+    Group,
+}
+
+impl ConfigSource {
+    /// The source's number in the protocol.
+    pub fn code(self) -> i8 {
+        match self {
+            ConfigSource::DynamicTopic => 1,
+            ConfigSource::DynamicBroker => 2,
+            ConfigSource::DynamicDefaultBroker => 3,
+            ConfigSource::StaticBroker => 4,
+            ConfigSource::Default => 5,
+            ConfigSource::ClientMetrics => 7,
+            ConfigSource::Group => 8,
+        }
+    }
+}
+
+/// A value that may apply to a setting, with the name under which it was set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfigSynonym {
+    /// The name.
+    pub name: &'static str,
+    /// The value.
+    pub value: Option<String>,
+    /// Its source.
+    pub source: ConfigSource,
+}
+
+/// A setting as DescribeConfigs returns it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfigEntry {
+    /// Kafka's name.
+    pub name: &'static str,
+    /// The value; `None` for Kafka's `null` and for secrets.
+    pub value: Option<String>,
+    /// Whether it can only change with a restart.
+    pub read_only: bool,
+    /// The source of the value.
+    pub source: ConfigSource,
+    /// Whether the value is secret.
+    pub sensitive: bool,
+    /// All values that may apply, in order of precedence.
+    pub synonyms: Vec<ConfigSynonym>,
+    /// The type.
+    pub kind: Kind,
+    /// What the setting does.
+    pub documentation: &'static str,
+}
+
+/// The broker's settings, sorted by name. Settings that exist only at run time are included if they are set.
+pub fn broker_entries(broker: &BrokerConfig) -> Vec<ConfigEntry> {
+    let shown = broker_table::all().iter().copied().filter(|setting| match setting.visibility {
+        Visibility::Shown => true,
+        Visibility::WhenSet => broker.settings.assigned(setting.name).is_some(),
+        Visibility::Internal => false,
+    });
+    let throttles = broker_table::THROTTLES.iter().filter(|setting| broker.dynamic.text(setting.name).is_some());
+    // As in Kafka, a value that was set at run time replaces other units of the same setting in the file, which show their defaults.
+    let value = |setting: &Setting| match broker_table::find(setting.name) {
+        Some(_) => broker.effective.text(setting.name),
+        None => broker.dynamic.text(setting.name),
+    };
+    let mut entries: Vec<ConfigEntry> = shown
+        .chain(throttles)
+        .map(|setting| entry(setting, value(setting), broker_synonyms(setting, broker)))
+        .collect();
+    entries.sort_by_key(|entry| entry.name);
+    entries
+}
+
+/// The settings that were set at run time for all brokers, sorted by name.
+pub fn default_broker_entries(broker: &BrokerConfig) -> Vec<ConfigEntry> {
+    let set = broker.dynamic.defaults.iter().filter_map(|(name, text)| Some((dynamic::find(name)?, text)));
+    set.map(|(setting, text)| {
+        let synonym = synonym(setting, text, ConfigSource::DynamicDefaultBroker);
+        entry(setting, Some(text), vec![synonym])
+    })
+    .collect()
+}
+
+/// A topic's settings with these overrides, sorted by name.
+pub fn topic_entries(overrides: &BTreeMap<String, String>, broker: &BrokerConfig) -> Vec<ConfigEntry> {
+    let shown = topic_table::SETTINGS.iter().filter(|topic| topic.visibility == Visibility::Shown);
+    shown.map(|topic| overridden(topic, Vec::new(), overrides, ConfigSource::DynamicTopic, broker)).collect()
+}
+
+/// A group's settings with these overrides, sorted by name. The group need not exist.
+pub fn group_entries(overrides: &BTreeMap<String, String>, broker: &BrokerConfig) -> Vec<ConfigEntry> {
+    let entry = |group: &'static Setting| {
+        // Unlike for topics, Kafka returns a synonym for the default if there is no broker setting.
+        let default = group.default.map(|default| synonym(group, default, ConfigSource::Default));
+        overridden(group, default.into_iter().collect(), overrides, ConfigSource::Group, broker)
+    };
+    group_table::SETTINGS.iter().map(entry).collect()
+}
+
+/// The settings of a client metrics subscription, sorted by name. The subscription need not exist.
+pub fn client_metrics_entries(overrides: &BTreeMap<String, String>) -> Vec<ConfigEntry> {
+    let entry = |setting| upon(setting, Vec::new(), None, overrides, ConfigSource::ClientMetrics);
+    client_metrics::SETTINGS.iter().map(entry).collect()
+}
+
+/// A setting that `source` can override, with the broker's value as its default. `alone` are the synonyms if there is no broker
+/// setting.
+fn overridden(
+    own: &'static Setting,
+    alone: Vec<ConfigSynonym>,
+    overrides: &BTreeMap<String, String>,
+    source: ConfigSource,
+    broker: &BrokerConfig,
+) -> ConfigEntry {
+    let synonyms = own.broker_name.map_or(alone, |name| broker_synonyms(setting(name), broker));
+    let inherited = own.broker_name.and_then(|name| broker.effective.effective_text(name));
+    upon(own, synonyms, inherited, overrides, source)
+}
+
+/// A setting that `source` can override, with the inherited value and its synonyms, or else its default.
+fn upon(
+    own: &'static Setting,
+    mut synonyms: Vec<ConfigSynonym>,
+    inherited: Option<String>,
+    overrides: &BTreeMap<String, String>,
+    source: ConfigSource,
+) -> ConfigEntry {
+    let value = overrides.get(own.name).map(|text| own.normalized(text));
+    if let Some(value) = &value {
+        synonyms.insert(0, synonym(own, value, source));
+    }
+    let counts = value.or(inherited).or_else(|| own.default.map(str::to_owned));
+    entry(own, counts.as_deref(), synonyms)
+}
+
+fn entry(setting: &'static Setting, value: Option<&str>, synonyms: Vec<ConfigSynonym>) -> ConfigEntry {
+    let sensitive = setting.is_sensitive();
+    ConfigEntry {
+        name: setting.name,
+        value: value.filter(|_| !sensitive).map(|text| setting.normalized(text)),
+        read_only: setting.update == Update::ReadOnly,
+        source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
+        sensitive,
+        synonyms,
+        kind: setting.kind,
+        documentation: setting.documentation,
+    }
+}
+
+fn synonym(setting: &'static Setting, text: &str, source: ConfigSource) -> ConfigSynonym {
+    let value = Some(text.to_owned()).filter(|_| !setting.is_sensitive());
+    ConfigSynonym { name: setting.name, value, source }
+}
+
+fn broker_synonyms(asked: &'static Setting, broker: &BrokerConfig) -> Vec<ConfigSynonym> {
+    // In Kafka's responses, units of the same duration are synonyms, and aliases are not.
+    let settings: Vec<&'static Setting> = match asked.family {
+        Family::Scaled(_) => asked.family.names(asked.name).into_iter().map(setting).collect(),
+        Family::OrElse(other) => vec![asked, setting(other)],
+        Family::Alone | Family::Aliases(_) => vec![asked],
+    };
+    let mut synonyms = Vec::new();
+    let dynamic = [
+        (ConfigSource::DynamicBroker, &broker.dynamic.own),
+        (ConfigSource::DynamicDefaultBroker, &broker.dynamic.defaults),
+    ];
+    for (source, texts) in dynamic {
+        let set = settings.iter().filter_map(|setting| Some(synonym(setting, texts.get(setting.name)?, source)));
+        synonyms.extend(set);
+    }
+    let assigned = |name: &str| broker.settings.assigned(name).map(|given| given.text.trim());
+    let given = settings.iter().filter_map(|one| Some(synonym(one, assigned(one.name)?, ConfigSource::StaticBroker)));
+    synonyms.extend(given);
+    let defaults = settings.iter().filter_map(|one| Some(synonym(one, one.default?, ConfigSource::Default)));
+    synonyms.extend(defaults);
+    synonyms.into_iter().skip_while(|synonym| synonym.name != asked.name).collect()
+}

@@ -1,0 +1,215 @@
+//! The broker's configuration, resolved and typed.
+//!
+//! Invariants:
+//! * every value is within its bounds and agrees with the others: code that reads a [`BrokerConfig`] checks nothing again;
+//! * an empty configuration is a working broker.
+
+use super::admin::AdminConfig;
+use super::authorizer::AuthorizerConfig;
+use super::cluster::ClusterConfig;
+use super::compression::CompressedBatches;
+use crate::config::dynamic::stored::DynamicSettings;
+use crate::config::error::Warning;
+use super::groups::GroupsConfig;
+use super::listeners::listener::Listener;
+use super::log::LogConfig;
+use super::roles::ControllerConfig;
+use crate::config::sources::settings::Settings;
+use super::single_bootstrap::SingleBootstrap;
+use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The broker's configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BrokerConfig {
+    /// `node.id`.
+    pub node_id: BrokerId,
+    /// `log.dirs`: the data directory; only one is supported.
+    pub data_dir: PathBuf,
+    /// `metadata.log.dir`. `None`: the data directory has the metadata log.
+    pub metadata_dir: Option<PathBuf>,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// `listeners` with `advertised.listeners`: at least one.
+    pub listeners: Vec<Listener>,
+    /// Limits on connections and requests.
+    pub network: NetworkConfig,
+    /// Creation and deletion of topics.
+    pub topics: TopicsConfig,
+    /// Limits on responses.
+    pub answers: AnswersConfig,
+    /// The time windows of client quotas.
+    pub quotas: QuotasConfig,
+    /// Consumer groups and their offsets.
+    pub groups: GroupsConfig,
+    /// Transactions.
+    pub transactions: TransactionsConfig,
+    /// How ACLs are enforced. `None`: every client may do everything.
+    pub authorizer: Option<AuthorizerConfig>,
+    /// The console, metrics and health checks.
+    pub admin: AdminConfig,
+    /// Settings that concern all logs together.
+    pub storage: StorageConfig,
+    /// The log settings of a topic without overrides.
+    pub log: LogConfig,
+    /// How thoroughly compressed batches are validated. Not a setting of Kafka's.
+    pub compressed_batches: CompressedBatches,
+    /// A file with SCRAM users to create at the first start. Not a setting of Kafka's.
+    pub first_users: Option<PathBuf>,
+    /// The cluster to join. `None`: a standalone broker, or a controller.
+    pub cluster: Option<ClusterConfig>,
+    /// How the node controls a cluster. `None`: a broker.
+    pub controller: Option<ControllerConfig>,
+    /// The only bootstrap address of a node with a listener for controllers in its settings.
+    pub(crate) single_bootstrap: Option<SingleBootstrap>,
+    /// The cluster ID for a new data directory. `None`: a generated one.
+    pub cluster_id: Option<ClusterId>,
+    /// The ID of a cluster that this node founds. Unlike `cluster_id`, it does not keep the node from joining a cluster with another one.
+    pub proposed_cluster_id: Option<ClusterId>,
+    /// Problems that do not keep the broker from starting.
+    pub warnings: Vec<Warning>,
+    /// Settings from the file, the environment and the command line.
+    pub(in crate::config) settings: Settings,
+    /// Settings that were changed at run time.
+    pub(in crate::config) dynamic: DynamicSettings,
+    /// Both merged: the values that apply.
+    pub(in crate::config) effective: Settings,
+}
+
+impl BrokerConfig {
+    /// The folder of the metadata log.
+    pub fn metadata_folder(&self) -> PathBuf {
+        self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)
+    }
+}
+
+/// Limits on connections and requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NetworkConfig {
+    /// `socket.request.max.bytes`: the largest request, without its length field.
+    pub request_bytes_max: u32,
+    /// `queued.max.request.bytes`: the memory for all requests together; at least `request_bytes_max`.
+    pub request_memory_bytes: u64,
+    /// `connections.max.idle.ms`. `None`: idle connections stay open.
+    pub idle_time_max: Option<Duration>,
+    /// `max.connections`.
+    pub connections_max: u32,
+    /// `max.connections.per.ip`.
+    pub connections_per_address_max: u32,
+    /// `max.connections.per.ip.overrides`, with host names resolved.
+    pub connections_per_address_overrides: BTreeMap<IpAddr, u32>,
+    /// `socket.listen.backlog.size`.
+    pub listen_backlog: u32,
+    /// `connection.failed.authentication.delay.ms`.
+    pub failed_login_delay: Duration,
+}
+
+/// Creation and deletion of topics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicsConfig {
+    /// `num.partitions`: for topics that are created without a partition count.
+    pub partitions: u32,
+    /// `default.replication.factor`: for topics that are created without a replication factor.
+    pub replication_factor: u16,
+    /// `auto.create.topics.enable`.
+    pub auto_create: bool,
+    /// `delete.topic.enable`.
+    pub delete: bool,
+}
+
+/// Limits on responses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AnswersConfig {
+    /// `fetch.max.bytes`.
+    pub fetch_bytes_max: u32,
+    /// `max.incremental.fetch.session.cache.slots`.
+    pub fetch_sessions_max: u32,
+    /// `max.request.partition.size.limit`: partitions in one DescribeTopicPartitions response.
+    pub described_partitions_max: u32,
+}
+
+/// The time windows of client quotas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QuotasConfig {
+    /// `quota.window.num`.
+    pub windows: u32,
+    /// `quota.window.size.seconds`.
+    pub window_length: Duration,
+    /// `controller.quota.window.num`.
+    pub controller_windows: u32,
+    /// `controller.quota.window.size.seconds`.
+    pub controller_window_length: Duration,
+}
+
+/// Settings of the transaction coordinator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TransactionsConfig {
+    /// `transaction.max.timeout.ms`.
+    pub timeout_max_ms: u64,
+    /// `transactional.id.expiration.ms`.
+    pub id_expiry_ms: i64,
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`.
+    pub expiry_check_interval: Duration,
+    /// `transaction.partition.verification.enable`.
+    pub is_verified: bool,
+    /// `request.timeout.ms`: how long a response waits until its records are committed.
+    pub log_timeout: Duration,
+    /// `transaction.state.log.num.partitions`.
+    pub topic_partitions: u32,
+    /// `transaction.state.log.segment.bytes`.
+    pub topic_segment_bytes: u32,
+    /// `transaction.state.log.replication.factor`; applies in a cluster.
+    pub topic_replication_factor: i16,
+    /// `transaction.state.log.min.isr`; applies in a cluster.
+    pub topic_insync_replicas_min: u32,
+}
+
+/// Settings that concern all logs together.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StorageConfig {
+    /// `log.retention.check.interval.ms`.
+    pub retention_check_interval: Duration,
+    /// `log.flush.offset.checkpoint.interval.ms`.
+    pub recovery_point_checkpoint_interval: Duration,
+    /// `log.flush.start.offset.checkpoint.interval.ms`.
+    pub log_start_checkpoint_interval: Duration,
+    /// `log.flush.scheduler.interval.ms`. `None`: the broker checks whenever a flush is due.
+    pub flush_check_interval: Option<Duration>,
+    /// `num.recovery.threads.per.data.dir`.
+    pub recovery_threads: u32,
+    /// `producer.id.expiration.ms`.
+    pub producer_expiry: Duration,
+    /// `producer.id.expiration.check.interval.ms`.
+    pub producer_expiry_check_interval: Duration,
+    /// The log cleaner. `None`: disabled by `log.cleaner.enable` or `log.cleaner.threads`.
+    pub cleaner: Option<CleanerConfig>,
+    /// Disk space that clients' records leave free. Not a setting of Kafka's.
+    pub reserve_bytes: u64,
+    /// The delay between an append and a background flush. `None`: no background flush. Not a setting of Kafka's.
+    pub flush_delay: Option<Duration>,
+}
+
+/// The log cleaner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CleanerConfig {
+    /// `log.cleaner.threads`; at least 1.
+    pub threads: u32,
+    /// The limits for each thread.
+    pub limits: CleanerLimits,
+    /// `log.cleaner.backoff.ms`.
+    pub backoff: Duration,
+}
+
+/// Limits for one thread of the log cleaner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CleanerLimits {
+    /// Memory for keys: this thread's share of `log.cleaner.dedupe.buffer.size`.
+    pub key_memory_bytes: u64,
+    /// `log.cleaner.io.buffer.load.factor`: how full that memory may get, in percent.
+    pub key_load_percent_max: u32,
+    /// `log.cleaner.io.max.bytes.per.second`: bytes read and written. `None`: no limit.
+    pub bytes_per_second_max: Option<u64>,
+}

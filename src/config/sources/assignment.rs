@@ -1,0 +1,65 @@
+//! A value that a configuration assigns to one of Kafka's settings, before the sources are merged.
+
+use crate::config::error::{Error, Place};
+use crate::config::model::listeners::sasl_config::SaslMechanism;
+use crate::config::tables::setting::{InvalidConfig, Setting};
+use crate::config::tables::value::Value;
+use std::fmt;
+
+/// A value for one setting of the broker.
+#[derive(Clone, PartialEq, Eq)]
+pub(in crate::config) struct Assignment {
+    pub(in crate::config) setting: &'static Setting,
+    /// The part of the name before the setting's own: empty, or the prefix of a listener, mechanism or provider.
+    pub(in crate::config) scope: String,
+    pub(in crate::config) text: String,
+    pub(in crate::config) place: Place,
+}
+
+/// Hides passwords.
+impl fmt::Debug for Assignment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.name(), if self.setting.is_sensitive() { "[hidden]" } else { &self.text })
+    }
+}
+
+impl Assignment {
+    /// The full name.
+    pub(in crate::config) fn name(&self) -> String {
+        format!("{}{}", self.scope, self.setting.name)
+    }
+
+    /// Whether it applies to one mechanism of one listener.
+    pub(in crate::config) fn is_for_mechanism(&self) -> bool {
+        SaslMechanism::ALL
+            .iter()
+            .any(|mechanism| self.scope.ends_with(&format!(".{}.", mechanism.name().to_lowercase())))
+    }
+
+    /// The parsed value.
+    ///
+    /// # Errors
+    /// The setting does not accept the text.
+    pub(in crate::config) fn value(&self) -> Result<Value, Error> {
+        let refused = |error: InvalidConfig| {
+            let hint = if self.is_quoted() { ": leave the quotes out" } else { "" };
+            Error::At { place: self.place.clone(), message: format!("{error}{hint}") }
+        };
+        self.setting.parse(&self.text).map_err(refused)
+    }
+
+    /// Whether the text has quotes around it. In properties files and environment variables they are part of the value.
+    pub(super) fn is_quoted(&self) -> bool {
+        let text = self.text.trim();
+        text.len() > 1 && ['"', '\''].iter().any(|quote| text.starts_with(*quote) && text.ends_with(*quote))
+    }
+}
+
+/// The values from one source, such as the file or the command line.
+#[derive(Clone, Debug, Default)]
+pub(in crate::config) struct Layer {
+    /// Values from Klamm's own keys and flags.
+    pub(in crate::config) typed: Vec<Assignment>,
+    /// Values under Kafka's names.
+    pub(in crate::config) verbatim: Vec<Assignment>,
+}

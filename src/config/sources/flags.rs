@@ -1,0 +1,119 @@
+//! Settings from the command line of `klamm serve`.
+
+use super::assignment::{Assignment, Layer};
+use crate::config::tables::broker_table::setting;
+use crate::config::error::{Error, Place};
+use crate::config::model::listeners::listener;
+use crate::config::tables::names::{self, unknown_kafka_name};
+use crate::config::tables::native_table::Native;
+use super::settings::Settings;
+
+/// The configuration flags of `klamm serve`, as they were given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    /// `--listen`: `HOST:PORT` or `NAME://HOST:PORT`; repeatable.
+    pub listen: Vec<String>,
+    /// `--advertise`: `HOST` or `HOST:PORT`, optionally with `NAME://` before it; repeatable.
+    pub advertise: Vec<String>,
+    /// `--data-dir`.
+    pub data_dir: Option<String>,
+    /// `--node-id`.
+    pub node_id: Option<String>,
+    /// `--admin-listen`: `HOST:PORT`, or empty to disable the console, metrics and health checks.
+    pub admin_listen: Option<String>,
+    /// `--override`: `NAME=VALUE` with one of Kafka's names. If a name occurs twice, the last value applies.
+    pub overrides: Vec<String>,
+}
+
+impl Flags {
+    /// The flags as settings. An `--advertise` without a name applies to the only listener, which `below`, the settings from other
+    /// sources, may contain.
+    ///
+    /// # Errors
+    /// An unknown name, or an address without a name although there are several listeners.
+    pub(in crate::config) fn layer(&self, below: &Settings) -> Result<Layer, Error> {
+        let mut layer = Layer::default();
+        for text in &self.overrides {
+            layer.verbatim.push(verbatim(text)?);
+        }
+        let mut typed = |name, text: String, flag: String| {
+            let (setting, scope) = (setting(name), String::new());
+            layer.typed.push(Assignment { setting, scope, text, place: Place::Flag(flag) });
+        };
+        if let Some(directory) = &self.data_dir {
+            typed("log.dirs", directory.clone(), format!("--data-dir {directory}"));
+        }
+        if let Some(id) = &self.node_id {
+            typed("node.id", id.clone(), format!("--node-id {id}"));
+        }
+        if !self.listen.is_empty() {
+            let named = self.listen.iter().map(|address| match address.contains("://") {
+                true => address.clone(),
+                false => format!("PLAINTEXT://{address}"),
+            });
+            let text = named.collect::<Vec<_>>().join(",");
+            typed("listeners", text, format!("--listen {}", self.listen.join(" --listen ")));
+        }
+        let assigned = |name| layer.verbatim.iter().chain(&layer.typed).rfind(|given| given.setting.name == name);
+        let text = |name| assigned(name).map(|given| given.text.as_str()).or(below.text(name)).unwrap_or_default();
+        let controller_listeners: Vec<String> =
+            text("controller.listener.names").split(',').map(|name| name.trim().into()).collect();
+        let names = listener::names(&listener::split(text("listeners"), &controller_listeners).1);
+        let map = "listener.security.protocol.map";
+        if !self.listen.is_empty()
+            && assigned(map).is_none()
+            && let Some(text) = listener::protocols_for(&names, below.text(map).unwrap_or_default())
+        {
+            let place = Place::Flag(format!("--listen {}", self.listen.join(" --listen ")));
+            layer.typed.push(Assignment { setting: setting(map), scope: String::new(), text, place });
+        }
+        if !self.advertise.is_empty() {
+            let text = self.advertised(&names)?;
+            let place = Place::Flag(format!("--advertise {}", self.advertise.join(" --advertise ")));
+            let setting = setting("advertised.listeners");
+            layer.typed.push(Assignment { setting, scope: String::new(), text, place });
+        }
+        Ok(layer)
+    }
+
+    /// Applies the flags without a name in Kafka.
+    ///
+    /// # Errors
+    /// An invalid address.
+    pub(super) fn set_native(&self, native: &mut Native) -> Result<(), Error> {
+        let Some(address) = &self.admin_listen else { return Ok(()) };
+        let place = Place::Flag(format!("--admin-listen {address}"));
+        native.set("admin", "listen", address).map_err(|message| Error::At { place, message })
+    }
+
+    fn advertised(&self, names: &[String]) -> Result<String, Error> {
+        let named = self.advertise.iter().map(|address| match (address.contains("://"), names) {
+            (true, _) => Ok(listener::with_port(address)),
+            (false, [name]) => Ok(listener::with_port(&format!("{name}://{address}"))),
+            (false, _) => {
+                let message = format!("there are several listeners: choose one with NAME://{address}");
+                Err(Error::At { place: Place::Flag(format!("--advertise {address}")), message })
+            }
+        });
+        Ok(named.collect::<Result<Vec<_>, _>>()?.join(","))
+    }
+}
+
+fn verbatim(text: &str) -> Result<Assignment, Error> {
+    let sensitive = |(name, _): (&str, &str)| names::find(name.trim()).filter(|(_, known)| known.is_sensitive());
+    let place = Place::Flag(match text.split_once('=').and_then(sensitive) {
+        Some((scope, secret)) => format!("--override {scope}{}=[hidden]", secret.name),
+        None => format!("--override {text}"),
+    });
+    let Some((name, value)) = text.split_once('=') else {
+        return Err(Error::At { place, message: "write NAME=VALUE".into() });
+    };
+    match names::find(name.trim()) {
+        Some((scope, setting)) => Ok(Assignment { setting, scope, text: value.trim().into(), place }),
+        // Without the value, which may be the password of a misspelled setting.
+        None => Err(Error::At {
+            place: Place::Flag(format!("--override {name}")),
+            message: unknown_kafka_name(name.trim()),
+        }),
+    }
+}

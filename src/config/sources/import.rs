@@ -1,0 +1,138 @@
+//! Converts a `server.properties` to a TOML file.
+//!
+//! Invariants:
+//! * [`BrokerConfig::parse`] accepts the result, which configures the same as the properties. Otherwise there is no result;
+//! * comments stay where they are. Settings without effect and unknown names become comments with the reason;
+//! * as in Kafka, unknown names cause a warning. An unknown name for a single listener is an error, because its author may rely on it
+//!   for security;
+//! * the importer reports all errors, not only the first.
+
+use super::assignment::{Assignment, Layer};
+use crate::config::error::{Error, Warning};
+use crate::config::tables::native_table::Native;
+use super::properties::{self, Line};
+use super::properties_file::read;
+use super::references::Providers;
+use crate::config::tables::setting::Setting;
+use super::settings::Settings;
+use crate::config::tables::value::Value;
+use crate::config::BrokerConfig;
+use super::{references, text};
+use std::path::Path;
+
+/// The result of an import.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Imported {
+    /// The text of the TOML file.
+    pub text: String,
+    /// Ignored lines, with the reasons.
+    pub warnings: Vec<Warning>,
+}
+
+/// Defaults that differ from Kafka's.
+const DIFFERENT_DEFAULTS: &[(&str, &str)] = &[
+    ("listeners", "listeners is not set: Kafka would listen on all addresses, Klamm listens on 127.0.0.1:9092."),
+    ("log.dirs", "log.dirs is not set: Kafka would write to /tmp/kafka-logs, Klamm writes to ./klamm-data."),
+];
+
+/// Converts a `server.properties` in UTF-8 or Latin-1.
+///
+/// # Errors
+/// The file could not be read, or all errors in it, each with its location.
+pub fn import_file(path: &Path) -> Result<Imported, Vec<Error>> {
+    let name = path.display().to_string();
+    let bytes = std::fs::read(path).map_err(|error| vec![Error::Read { file: name.clone(), error }])?;
+    import_properties(&name, &text::of_properties(&name, bytes).map_err(|error| vec![error])?)
+}
+
+/// Converts the text of a `server.properties`; `file` is the file's name in messages.
+///
+/// # Errors
+/// All errors, each with its location.
+pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>> {
+    let lines = properties::parse(text);
+    let pairs = read(file, &lines)?;
+    let known: Vec<Assignment> = pairs.iter().filter_map(|pair| pair.as_ref().ok().cloned()).collect();
+    let config = resolve(known.clone()).map_err(|error| vec![error])?;
+    let has_effect =
+        |Assignment { setting, text, .. }: &Assignment| !config.ignores(setting) || setting.changes_nothing(text);
+    let mut warnings = config.warnings.clone();
+    warnings.extend(pairs.iter().filter_map(|pair| pair.as_ref().err().cloned()));
+
+    let mut out = String::new();
+    for (name, sentence) in DIFFERENT_DEFAULTS {
+        let is_set = |given: &Assignment| given.setting.family.names(given.setting.name).contains(name);
+        if !known.iter().any(is_set) {
+            out.push_str(&comment(&format!(" {sentence}")));
+        }
+    }
+    out.push_str("[kafka]\n");
+    let mut pairs = pairs.iter();
+    for (index, line) in lines.iter().enumerate() {
+        match line {
+            Line::Blank => out.push('\n'),
+            Line::Comment(text) => out.push_str(&comment(text)),
+            Line::Pair(pair) => out.push_str(&match pairs.next().expect("each pair was read") {
+                Ok(given) if lines[index + 1..].iter().any(|later| is_named(later, &pair.name)) => {
+                    comment(" Set again below.") + &comment(&format!(" {}", written(given)))
+                }
+                Ok(given) if has_effect(given) => written(given) + "\n",
+                Ok(given) => {
+                    let why = given.setting.why_ignored();
+                    comment(&format!(" No effect: {why}")) + &comment(&format!(" {}", written(given)))
+                }
+                Err(warning) => {
+                    let value = if is_secret(&pair.name) { "[hidden]" } else { &pair.value };
+                    let line = format!(" {} = {}", toml_text(&pair.name), toml_text(value));
+                    comment(&format!(" Left out: {}", warning.message)) + &comment(&line)
+                }
+            }),
+        }
+    }
+    Ok(Imported { text: out, warnings })
+}
+
+/// The configuration with these settings.
+fn resolve(verbatim: Vec<Assignment>) -> Result<BrokerConfig, Error> {
+    let (mut providers, mut layer) = (Providers::default(), Layer { verbatim, typed: Vec::new() });
+    providers.configure(&mut layer);
+    let unresolved = providers.resolve_layer(&mut layer)?;
+    let mut config = BrokerConfig::resolve(Settings::default().merged_with(layer)?, Native::default())?;
+    config.warnings.extend(unresolved);
+    Ok(config)
+}
+
+/// Whether an unknown name may stand for a secret. The new file may have other readers, so it does not repeat the value.
+fn is_secret(name: &str) -> bool {
+    ["credential", "jaas", "key", "license", "password", "secret", "token"].iter().any(|word| name.contains(word))
+}
+
+fn is_named(line: &Line<'_>, name: &str) -> bool {
+    matches!(line, Line::Pair(pair) if pair.name == name)
+}
+
+fn written(given: &Assignment) -> String {
+    format!("\"{}\" = {}", given.name(), toml_value(given.setting, &given.text))
+}
+
+fn toml_value(setting: &Setting, text: &str) -> String {
+    if references::are_in(text) {
+        return toml_text(text);
+    }
+    match setting.parse(text).expect("values were checked") {
+        Value::Number(number) => number.to_string(),
+        Value::Boolean(boolean) => boolean.to_string(),
+        Value::Fraction(_) | Value::Text(_) | Value::List(_) => toml_text(text.trim()),
+    }
+}
+
+fn toml_text(text: &str) -> String {
+    toml::Value::String(text.into()).to_string()
+}
+
+/// A comment line without the characters that TOML forbids.
+fn comment(text: &str) -> String {
+    let printable: String =
+        text.trim_end().chars().map(|c| if c.is_control() && c != '\t' { ' ' } else { c }).collect();
+    format!("#{printable}\n")
+}

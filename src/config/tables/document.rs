@@ -1,0 +1,326 @@
+//! The text of `docs/reference/configuration.md`, rendered from the tables of settings. A test compares it with the committed file.
+
+use super::check::Check;
+use crate::config::dynamic::is_fixed_at_start;
+use super::native_table::{KEYS, LISTENER_KEYS};
+use super::setting::{Disposition, Setting, Update, Visibility};
+use super::{broker_table, group_table, topic_table};
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+const START: &str = "\
+# Configuration
+
+This page is generated from the tables in `src/config`.
+
+## Sources
+
+`klamm serve` reads its settings from these sources. Later ones take precedence:
+
+1. defaults
+2. the file named by `--config`
+3. environment variables
+4. the command line
+
+[config/klamm.toml](../../config/klamm.toml) shows all of Klamm's own keys, and [config/minimal.toml](../../config/minimal.toml) is the
+smallest useful file. `klamm config check FILE` lists the errors in a file with their lines.
+
+The broker does not start if a TOML file or the command line contains an unknown name, or if one source sets the same thing to different
+values under Klamm's key and under Kafka's name. Settings that do not fit a single broker, such as three replicas, cause a warning.
+
+### server.properties
+
+`--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. As in
+Kafka, unknown names are ignored with a warning. `klamm config import FILE` converts such a file to TOML, and keeps settings without effect
+as comments.
+
+### Environment variables
+
+| variable | what it sets |
+|---|---|
+| `KAFKA_NUM_PARTITIONS` | `num.partitions`, as in Apache Kafka's image: `_` for `.`, `__` for `_` and `___` for `-` |
+| `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`: `KLAMM_`, the section and the key, for keys without a name in Kafka |
+| `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY`. They count as `controller.quorum.voters` unless that is set; the directory IDs are ignored |
+| `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../operations/cluster-setup.md#format-a-data-directory), unless `controller.quorum.voters` is set. Other options cause a warning |
+| `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
+| `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins a cluster takes its ID |
+
+Unknown `KAFKA_` variables are ignored with a warning, except those for a JVM or a script, such as `KAFKA_HEAP_OPTS`. The
+[container image](../operations/operations.md#containers) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
+
+If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the users in this JAAS file can log in. A listener uses the section
+`listener.KafkaServer`, with its own name in lower case, or else `KafkaServer`. `sasl.jaas.config` takes precedence over the file.
+
+### Secrets
+
+A value can refer to one that is stored elsewhere:
+
+| reference | value |
+|---|---|
+| `${env:NAME}` | an environment variable |
+| `${file:PATH:KEY}` | a value in a properties file |
+| `${directory:PATH:FILE}` | the content of a file, such as a mounted secret |
+
+Kafka needs `config.providers` for this. In Klamm, that setting only renames or restricts the providers. If a password's reference
+cannot be resolved, the broker does not start.
+
+## Klamm's own keys
+
+| key | default | Kafka's name | description |
+|---|---|---|---|
+";
+
+const EXCEPTIONS_START: &str = "
+## Differences from Kafka
+
+| settings | difference | reason |
+|---|---|---|
+";
+
+/// The deliberate differences: settings, difference, reason.
+const EXCEPTIONS: &[(&str, &str, &str)] = &[
+    (
+        "`listeners`",
+        "default: 127.0.0.1:9092 instead of all addresses",
+        "without a configuration there is no authentication, so only this machine has access",
+    ),
+    ("`log.dir`", "default: `./klamm-data` instead of `/tmp/kafka-logs`", "files in `/tmp` do not survive a reboot"),
+    (
+        "`node.id`, `broker.id`, `process.roles`, `controller.listener.names`",
+        "optional",
+        "a single broker does not need them",
+    ),
+    (
+        "`queued.max.request.bytes`",
+        "default: 256 MiB instead of no limit. −1 means the default",
+        "clients must not be able to exhaust the memory",
+    ),
+    (
+        "`listeners`, `listener.security.protocol.map`, `ssl.…`, `sasl.…`",
+        "only change with a restart",
+        "Klamm opens listeners when it starts",
+    ),
+    (
+        "unknown names",
+        "rejected in a TOML file, on the command line and at run time. Kafka stores them",
+        "there are no plug-ins that could read them, and a typo would go unnoticed",
+    ),
+    (
+        "`sasl.server.max.receive.size`",
+        "default: 16 KiB instead of 512 KiB",
+        "clients that have not authenticated need no more, unless their tokens have very many claims",
+    ),
+    (
+        "`log.flush.scheduler.interval.ms`",
+        "if it is not set, records are flushed at the age in `flush.ms` instead of never",
+        "Kafka's default would disable `flush.ms`",
+    ),
+    (
+        "`socket.listen.backlog.size`",
+        "4096 if it is not set",
+        "with 50, clients that connect at the same time would wait for a second. A longer queue costs nothing",
+    ),
+    (
+        "`socket.send.buffer.bytes`, `socket.receive.buffer.bytes`",
+        "no effect",
+        "the operating system tunes the buffers of each connection better than a constant",
+    ),
+    (
+        "`offsets.topic.replication.factor`, `transaction.state.log.replication.factor`, `transaction.state.log.min.isr`",
+        "no effect on a single broker",
+        "with Kafka's defaults, a single node could not create these topics",
+    ),
+];
+
+const BROKER_START: &str = "
+## Broker settings
+
+Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, with
+the differences above.
+
+The column *changes* says how a setting can change: at run time for all brokers, at run time for a single broker, or with a restart. Use
+AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
+take precedence over the file, the environment and the command line. A value for a single broker takes precedence over one for all brokers.
+
+| name | type | default | values | changes | description |
+|---|---|---|---|---|---|
+";
+
+const CLUSTER_START: &str = "
+### In a cluster
+
+A single broker accepts these settings with a warning.
+
+| name | type | default | values | changes | description |
+|---|---|---|---|---|---|
+";
+
+const TOPIC_START: &str = "
+## Topic settings
+
+Set them when you create a topic, or later with AlterConfigs or IncrementalAlterConfigs. The broker's setting is the default.
+
+| name | type | default, or the broker's setting with it | values | description |
+|---|---|---|---|---|
+";
+
+const GROUP_START: &str = "
+## Group settings
+
+Set them with IncrementalAlterConfigs on a GROUP resource, even before the group exists:
+`klamm config set group billing consumer.session.timeout.ms=60000`. The broker's settings with `min` and `max` in their names limit
+the values. [queues.md](../guide/queues.md) explains those of share groups.
+
+| name | type | default, or the broker's setting with it | values | description |
+|---|---|---|---|---|
+";
+
+const IGNORED_START: &str = "
+## Settings without effect
+
+Klamm accepts all other settings of Kafka, so that existing files work. DescribeConfigs shows them with these explanations. The broker warns
+about a value that differs from the default.
+
+| settings | reason |
+|---|---|
+";
+
+const REFUSED_START: &str = "
+These settings affect safety or security, so Klamm accepts only their defaults:
+
+| settings | reason |
+|---|---|
+";
+
+/// The text of `docs/reference/configuration.md`.
+#[must_use]
+pub fn configuration_document() -> String {
+    let mut document = String::from(START);
+    for key in KEYS {
+        let kafkas = key.setting().map_or_else(|| "–".into(), |setting| code(setting.name));
+        row(&mut document, &[&format!("`[{}]` `{}`", key.section, key.key), &code(key.default), &kafkas, key.sentence]);
+    }
+    for key in LISTENER_KEYS {
+        let name = format!("`[[listener]]` `{}`", key.key);
+        row(&mut document, &[&name, &code(key.default), &code(key.name), key.sentence]);
+    }
+    document.push_str(EXCEPTIONS_START);
+    for (names, difference, reason) in EXCEPTIONS {
+        row(&mut document, &[names, difference, reason]);
+    }
+    broker_settings(&mut document, BROKER_START, Disposition::Served);
+    broker_settings(&mut document, CLUSTER_START, Disposition::InCluster);
+    inherited_settings(&mut document, TOPIC_START, &topic_table::SETTINGS);
+    inherited_settings(&mut document, GROUP_START, &group_table::SETTINGS);
+    settings_by_reason(&mut document, IGNORED_START, Disposition::Ignored);
+    settings_by_reason(&mut document, REFUSED_START, Disposition::Refused);
+    document
+}
+
+fn broker_settings(document: &mut String, start: &str, disposition: Disposition) {
+    document.push_str(start);
+    for setting in documented().filter(|setting| setting.disposition == disposition) {
+        let default = setting.default.map_or_else(|| "–".into(), code);
+        let (kind, values, update) = (setting.kind.name(), values(setting.check), update(setting));
+        row(document, &[&code(setting.name), kind, &default, &values, update, setting.documentation]);
+    }
+}
+
+fn inherited_settings(document: &mut String, start: &str, settings: &[Setting]) {
+    document.push_str(start);
+    for setting in settings {
+        let note = match setting.disposition {
+            Disposition::Served => "",
+            Disposition::InCluster => " Applies in a cluster.",
+            Disposition::Ignored | Disposition::Refused => continue,
+        };
+        let default =
+            setting.broker_name.or(setting.default).filter(|text| !text.is_empty()).map_or_else(|| "–".into(), code);
+        let (kind, values) = (setting.kind.name(), values(setting.check));
+        row(document, &[&code(setting.name), kind, &default, &values, &format!("{}{note}", setting.documentation)]);
+    }
+}
+
+fn settings_by_reason(document: &mut String, start: &str, disposition: Disposition) {
+    document.push_str(start);
+    let all = || documented().chain(topic_table::SETTINGS.iter()).chain(group_table::SETTINGS.iter());
+    let mut names_by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for setting in all().filter(|setting| setting.disposition == disposition) {
+        names_by_reason.entry(setting.documentation).or_default().push(setting.name);
+    }
+    let mut rows: Vec<(String, &str)> = Vec::new();
+    for (reason, names) in names_by_reason {
+        let others: Vec<&str> = all().map(|setting| setting.name).filter(|name| !names.contains(name)).collect();
+        let mut short: Vec<String> = names.iter().map(|name| code(&with_wildcard(name, &names, &others))).collect();
+        short.dedup();
+        rows.push((short.join(", "), reason));
+    }
+    rows.sort();
+    for (names, reason) in rows {
+        row(document, &[&names, reason]);
+    }
+}
+
+/// `PREFIX.*` for the shortest prefix that at least three of `names` have and none of `others`, or else the name itself.
+fn with_wildcard(name: &str, names: &[&str], others: &[&str]) -> String {
+    let mut prefixes = name.match_indices('.').map(|(dot, _)| &name[..=dot]);
+    let prefix = prefixes.find(|prefix| {
+        let has_prefix = |other: &&&str| other.starts_with(prefix);
+        names.iter().filter(has_prefix).count() >= 3 && !others.iter().any(|other| other.starts_with(prefix))
+    });
+    prefix.map_or_else(|| name.into(), |prefix| format!("{prefix}*"))
+}
+
+/// The broker's settings that DescribeConfigs shows.
+fn documented() -> impl Iterator<Item = &'static Setting> {
+    broker_table::all().iter().copied().filter(|setting| setting.visibility != Visibility::Internal)
+}
+
+fn row(document: &mut String, cells: &[&str]) {
+    let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
+    writeln!(document, "| {} |", cells.join(" | ")).expect("writing to a string does not fail");
+}
+
+/// A value as code, which cannot be empty in Markdown.
+fn code(text: &str) -> String {
+    if text.is_empty() { "empty".into() } else { format!("`{text}`") }
+}
+
+fn update(setting: &Setting) -> &'static str {
+    match setting.update {
+        Update::PerBroker if !is_fixed_at_start(setting.name) => "single broker",
+        Update::ClusterWide if !is_fixed_at_start(setting.name) => "all brokers",
+        Update::ReadOnly | Update::PerBroker | Update::ClusterWide => "restart",
+    }
+}
+
+fn values(check: Check) -> String {
+    match check {
+        Check::Any => String::new(),
+        Check::AtLeast(least) => format!("{least} …"),
+        Check::Between(least, most) => format!("{least} … {most}"),
+        Check::BetweenOrUnset(least, most) => format!("{least} … {most}, -1"),
+        Check::PositiveOrUnlimited => "1 …, -1".into(),
+        Check::OneOf(texts) | Check::OneOfAnyCase(texts) => texts.join(", "),
+        Check::NotEmpty => "not empty".into(),
+        Check::FirstOffset => "latest, earliest, by_duration:…".into(),
+        Check::ThrottledReplicas => "PARTITION:BROKER, or *".into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_example_file_shows_the_defaults() {
+        let shown: toml::Table = include_str!("../../../config/klamm.toml").parse().unwrap();
+        let text = |value: &toml::Value| value.to_string().trim_matches('"').to_owned();
+        for key in KEYS {
+            assert_eq!(text(&shown[key.section][key.key]), key.default, "{}.{}", key.section, key.key);
+        }
+        for key in LISTENER_KEYS {
+            assert_eq!(text(&shown["listener"][0][key.key]), key.default, "listener.{}", key.key);
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The types of settings, and their values.
+//!
+//! Source: `org.apache.kafka.common.config.ConfigDef.Type`.
+
+use std::fmt;
+
+/// The type of a setting's value (`ConfigDef.Type`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// `true` or `false`.
+    Boolean,
+    /// Any text.
+    String,
+    /// A whole number of 32 bits.
+    Int,
+    /// A whole number of 16 bits.
+    Short,
+    /// A whole number of 64 bits.
+    Long,
+    /// A number with a fraction.
+    Double,
+    /// Texts, separated by commas.
+    List,
+    /// The name of a Java class.
+    Class,
+    /// A secret text.
+    Password,
+}
+
+impl Kind {
+    pub(in crate::config) const ALL: [Kind; 9] = [
+        Kind::Boolean,
+        Kind::String,
+        Kind::Int,
+        Kind::Short,
+        Kind::Long,
+        Kind::Double,
+        Kind::List,
+        Kind::Class,
+        Kind::Password,
+    ];
+    /// The type's number in DescribeConfigs (`DescribeConfigsResponse.ConfigType`).
+    pub fn code(self) -> i8 {
+        match self {
+            Kind::Boolean => 1,
+            Kind::String => 2,
+            Kind::Int => 3,
+            Kind::Short => 4,
+            Kind::Long => 5,
+            Kind::Double => 6,
+            Kind::List => 7,
+            Kind::Class => 8,
+            Kind::Password => 9,
+        }
+    }
+
+    /// The type's name in our tables and documents.
+    pub(in crate::config) fn name(self) -> &'static str {
+        match self {
+            Kind::Boolean => "boolean",
+            Kind::String => "string",
+            Kind::Int => "int",
+            Kind::Short => "short",
+            Kind::Long => "long",
+            Kind::Double => "double",
+            Kind::List => "list",
+            Kind::Class => "class",
+            Kind::Password => "password",
+        }
+    }
+
+    pub(in crate::config) fn parse(self, text: &str) -> Result<Value, String> {
+        let trimmed = text.trim();
+        match self {
+            Kind::Boolean if trimmed.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),
+            Kind::Boolean if trimmed.eq_ignore_ascii_case("false") => Ok(Value::Boolean(false)),
+            Kind::Boolean => Err("Expected value to be either true or false".into()),
+            Kind::String | Kind::Class | Kind::Password => Ok(Value::Text(trimmed.into())),
+            Kind::Short => trimmed
+                .parse::<i16>()
+                .map(|number| Value::Number(number.into()))
+                .map_err(|_| "Not a number of type SHORT".into()),
+            Kind::Int => trimmed
+                .parse::<i32>()
+                .map(|number| Value::Number(number.into()))
+                .map_err(|_| "Not a number of type INT".into()),
+            Kind::Long => trimmed.parse().map(Value::Number).map_err(|_| "Not a number of type LONG".into()),
+            Kind::Double => match trimmed.parse::<f64>() {
+                Ok(number) if number.is_finite() => Ok(Value::Fraction(number)),
+                _ => Err("Not a number of type DOUBLE".into()),
+            },
+            Kind::List if trimmed.is_empty() => Ok(Value::List(Vec::new())),
+            Kind::List => Ok(Value::List(trimmed.split(',').map(|item| item.trim().into()).collect())),
+        }
+    }
+}
+
+/// A parsed value.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::config) enum Value {
+    Boolean(bool),
+    Number(i64),
+    Fraction(f64),
+    Text(String),
+    List(Vec<String>),
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Value::Boolean(boolean) => boolean.fmt(f),
+            Value::Number(number) => number.fmt(f),
+            // As in Java, whole numbers have a decimal point, too.
+            Value::Fraction(number) => fmt::Debug::fmt(number, f),
+            Value::Text(text) => f.write_str(text),
+            Value::List(items) => f.write_str(&items.join(",")),
+        }
+    }
+}
