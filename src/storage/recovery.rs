@@ -10,7 +10,7 @@
 //!   writes. Up to the end of the last compaction, missing offsets are accepted anyway, because the checkpoint may be older. So
 //!   are those within a segment of a compacted log, which a follower copies from its leader.
 //!
-//! The clean-shutdown marker shows whether the last process stopped cleanly. If not, the kernel's boot id ([`boot`](super::boot)) shows
+//! The clean-shutdown marker shows whether the last process stopped cleanly. If not, the kernel's boot id ([`boot`](super::directory::boot)) shows
 //! whether it was *killed* during this boot, so that everything it wrote is in the page cache, or *lost* with its machine.
 //! Each case has a test of its name in `tests/recovery_cases.rs`:
 //!
@@ -71,13 +71,13 @@ pub(super) mod tail;
 
 use crate::config::LogConfig;
 use crate::runtime::Disk;
-use crate::storage::aborted_transactions::AbortedTransaction;
-use crate::storage::epochs::LeaderEpochs;
-use crate::storage::headers::Headers;
-use crate::storage::index_files::IndexFiles;
-use crate::storage::last_stop::LastStop;
+use crate::storage::producer::aborted_transactions::AbortedTransaction;
+use crate::storage::log::epochs::LeaderEpochs;
+use crate::storage::segment::headers::Headers;
+use crate::storage::segment::index_files::IndexFiles;
+use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
-use crate::storage::producers::Producers;
+use crate::storage::producer::producers::Producers;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};

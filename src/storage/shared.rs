@@ -2,8 +2,8 @@
 
 use crate::runtime::Disk;
 use crate::storage::Tuning;
-use crate::storage::disk_reserve::DiskReserve;
-use crate::storage::file_cache::FileCache;
+use crate::storage::directory::disk_reserve::DiskReserve;
+use crate::storage::segment::file_cache::FileCache;
 use std::sync::Arc;
 use tokio::sync::watch;
 

@@ -19,10 +19,11 @@ mod tests;
 
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 
-use crate::storage::boot::{self, BootRecord};
-use crate::storage::last_stop::LastStop;
-use crate::storage::properties::{self, FormattedBy, MetaProperties};
-use crate::storage::{Error, checkpoint, checkpoint_files, clean_shutdown, lock, partition_folder};
+use crate::storage::directory::boot::{self, BootRecord};
+use crate::storage::directory::last_stop::LastStop;
+use crate::storage::directory::properties::{self, FormattedBy, MetaProperties};
+use crate::storage::{Error, checkpoint};
+use crate::storage::directory::{checkpoint_files, clean_shutdown, lock, partition_folder};
 use crate::types::{Offset, TopicId, TopicPartition};
 use context::PartitionContext;
 use findings::{Reporter, reason};
@@ -89,7 +90,7 @@ impl Verifier {
                 folders.insert(topic_partition, path.join(name));
             }
         }
-        let metadata_directory = crate::storage::metadata_directory::find(path)?;
+        let metadata_directory = crate::storage::metadata_log::directory::find(path)?;
         if metadata_directory != path {
             let folder = metadata_directory.join(partition_folder::CLUSTER_METADATA);
             if folder.is_dir() {

@@ -4,8 +4,8 @@
 
 use crate::record::{BatchInfo, BatchView, HEADER_BYTES, Malformed};
 use crate::storage::Error;
-use crate::storage::headers::Headers;
-use crate::storage::index::{self, Index};
+use crate::storage::segment::headers::Headers;
+use crate::storage::segment::index::{self, Index};
 use crate::storage::log::Log;
 use crate::storage::segment::{self, Segment};
 use crate::types::Offset;

@@ -9,7 +9,7 @@ use super::swap::{self, CleanedSegment};
 use super::throttle::Throttle;
 use crate::record::{BatchInfo, BatchView, Compacted, Malformed, RecordAction, compact, emptied};
 use crate::storage::Error;
-use crate::storage::index::{Index, IndexProgress};
+use crate::storage::segment::index::{Index, IndexProgress};
 use crate::storage::log::Log;
 use crate::storage::segment::{self, Segment};
 use crate::types::{Offset, ProducerId, TimestampMs};

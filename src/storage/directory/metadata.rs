@@ -1,7 +1,7 @@
 //! What a data directory stores about the metadata log: where it is, and what it begins with.
 
 use super::DataDirectory;
-use crate::storage::metadata_directory::{self, MetadataDirectory};
+use crate::storage::metadata_log::directory::{self, MetadataDirectory};
 use crate::storage::{Error, checkpoint};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,7 +26,7 @@ impl DataDirectory {
     /// # Errors
     /// The log is in another directory than the configured one, or is missing.
     pub fn expect_metadata_log(&self) -> Result<(), Error> {
-        metadata_directory::expect_log(&self.path, self.metadata_directory.as_ref())
+        directory::expect_log(&self.path, self.metadata_directory.as_ref())
     }
 
     /// Stores what the metadata log begins with if this node founds a cluster.

@@ -3,9 +3,9 @@
 use super::DataDirectory;
 use crate::config::LogConfig;
 use crate::runtime::Clock;
-use crate::storage::last_stop::LastStop;
+use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::{Log, LogIdentity};
-use crate::storage::partition_folder;
+use crate::storage::directory::partition_folder;
 use crate::storage::recovery::{self, Opening};
 use crate::storage::{Error, LogReadError};
 use crate::types::{Offset, TopicId, TopicPartition};

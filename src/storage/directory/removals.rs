@@ -2,7 +2,7 @@
 
 use super::DataDirectory;
 use crate::storage::log::Log;
-use crate::storage::partition_folder::{self, DELETE, FoundPartition, STRAY};
+use crate::storage::directory::partition_folder::{self, DELETE, FoundPartition, STRAY};
 use crate::storage::{Error, checkpoint};
 use crate::types::{TimestampMs, TopicId, TopicPartition};
 use std::path::{Path, PathBuf};

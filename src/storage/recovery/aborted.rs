@@ -4,8 +4,8 @@
 use super::folder::{Files, Folder};
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::storage::Error;
-use crate::storage::aborted_transactions::{AbortedTransaction, read_index, write_index};
-use crate::storage::producers::Producers;
+use crate::storage::producer::aborted_transactions::{AbortedTransaction, read_index, write_index};
+use crate::storage::producer::producers::Producers;
 use crate::storage::segment::Segment;
 use crate::types::{Offset, ProducerId};
 use std::fs::File;

@@ -2,7 +2,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::cleaner::swap;
-use crate::storage::index_files::IndexFiles;
+use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::Offset;
 use std::collections::BTreeSet;

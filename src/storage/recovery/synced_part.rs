@@ -8,8 +8,8 @@
 
 use crate::record::BatchInfo;
 use crate::storage::Error;
-use crate::storage::headers::{Fault, Headers};
-use crate::storage::index::{self, Index, IndexProgress};
+use crate::storage::segment::headers::{Fault, Headers};
+use crate::storage::segment::index::{self, Index, IndexProgress};
 use crate::storage::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs};
 use std::fs::File;

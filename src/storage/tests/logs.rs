@@ -263,10 +263,10 @@ fn a_failed_write_takes_the_log_offline_for_good() {
         let mut state = log.state.lock();
         let read_only = Arc::new(fs::File::open(&disk.files(".log")[0]).unwrap());
         let end = state.active.end();
-        state.writer = Some(crate::storage::writer::Writer::new(
+        state.writer = Some(crate::storage::segment::writer::Writer::new(
             read_only,
             end,
-            crate::storage::writer::Origin::Users,
+            crate::storage::segment::writer::Origin::Users,
             &log.shared,
         ));
     }

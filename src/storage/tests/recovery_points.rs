@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::runtime::{Change, Disk as Seam, DiskWatcher};
-use crate::storage::{segment, snapshot};
+use crate::storage::segment;
+use crate::storage::producer::snapshot;
 use std::fs;
 use std::io;
 

@@ -2,7 +2,7 @@
 
 use super::findings::{Finding, Reporter, Severity, reason};
 use crate::storage::StoredMetadata;
-use crate::storage::last_stop::LastStop;
+use crate::storage::directory::last_stop::LastStop;
 use std::path::Path;
 
 pub(super) fn verify(folder: &Path, last_stop: LastStop, reporter: &mut Reporter<'_>) {

@@ -1,0 +1,297 @@
+//! Copies a data directory while a broker may be using it. A broker that starts with the copy recovers it as after a machine failure.
+//!
+//! Invariants:
+//! * the original directory is not changed, and its broker is not involved;
+//! * the copy of each partition has the state of one moment, whatever retention and the cleaner do: all files are opened before the first
+//!   one is read, and opened again if a file was added, removed or replaced meanwhile;
+//! * the checkpoints are read at that moment, too, so that they match the files: everything below the recovery point is copied, and offsets
+//!   are missing only below it;
+//! * the copy has all records that were acknowledged when it began, because these are at least in the page cache;
+//! * committed offsets are copied before the records they refer to, and the metadata last. So no group is ahead of its topic in the copy,
+//!   and no partition is unknown;
+//! * `meta.properties` is written last. Without it, no broker starts with an incomplete copy.
+//!
+//! Called by the command line. A plain file copy guarantees none of this: the cleaner may move a record from a segment that was not copied
+//! yet to one that was.
+
+use crate::runtime::Disk;
+use crate::storage::directory::boot::{self, BootRecord};
+use crate::storage::directory::checkpoint_files::{self, CheckpointFiles};
+use crate::storage::segment::headers::{Fault, Headers};
+use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA};
+use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::storage::recovery::tail::{self, Tail};
+use crate::storage::{Error, segment};
+use crate::storage::metadata_log::directory;
+use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
+use std::fs::{self, File};
+use std::io::{self, Read, Seek};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+/// Segments are replaced by a few renames, and added by the creation of one file, so few attempts coincide with that.
+const TRIES_MAX: u32 = 1000;
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Files that belong to neither a log nor the metadata log.
+const LEFT_OUT: [&str; 4] = [segment::DELETED, segment::LOST, ".tmp", ".lock"];
+
+/// The result of a backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backup {
+    /// The cluster that the directory belongs to.
+    pub cluster_id: ClusterId,
+    /// The node that the directory belongs to.
+    pub node_id: BrokerId,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// The total size of all files.
+    pub bytes: u64,
+}
+
+/// Copies the data directory `from` to `to`, which must be new or empty. The copy records the time `now`.
+///
+/// # Errors
+/// `from` does not belong to Klamm, `to` is not empty, or a file cannot be read or written. The incomplete copy then stays, but no broker
+/// starts with it.
+pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error> {
+    let refuse = |why: &str| Error::NoBackup { from: from.into(), to: to.into(), why: why.into() };
+    let meta = MetaProperties::read(&from.join(FILE_NAME))?;
+    let meta = meta.filter(|meta| meta.formatted_by == FormattedBy::Us);
+    let meta = meta.ok_or_else(|| refuse("the source is not a data directory of Klamm"))?;
+    let disk = Disk::system();
+    // If a folder does not exist yet, its nearest existing parent counts.
+    let resolved = |path: &Path| path.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
+    if resolved(&std::path::absolute(to).map_err(Error::io("find", to))?).starts_with(resolved(from)) {
+        return Err(refuse("the target is inside the source"));
+    }
+    disk.create_folders(to).map_err(Error::io("create", to))?;
+    if fs::read_dir(to).map_err(Error::io("list", to))?.next().is_some() {
+        return Err(refuse("the target is not empty"));
+    }
+    let mut copying = Copying {
+        disk: &disk,
+        from,
+        to,
+        checkpoints: CheckpointCache::default(),
+        copied: CheckpointFiles::default(),
+        bytes: 0,
+    };
+    let mut partitions: Vec<TopicPartition> =
+        partition_folder::folders(from)?.iter().filter_map(|name| partition_folder::parse_folder_name(name)).collect();
+    partitions.retain(|partition| partition.to_string() != CLUSTER_METADATA);
+    partitions.sort_by_key(|partition| (!partition.topic.is_internal(), partition.clone()));
+    let mut count = 0;
+    for partition in &partitions {
+        count += usize::from(copying.partition(partition)?);
+    }
+    let metadata = directory::find(from)?;
+    copying.folder(&metadata, CLUSTER_METADATA, |_| Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
+    let Copying { copied, bytes, .. } = copying;
+    CheckpointFiles::default().replace(&disk, copied, to)?;
+    let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
+    let time = IsoTime::format_utc(now, 0);
+    BootRecord::of_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
+    File::open(to).and_then(|folder| Ok(rustix::fs::syncfs(&folder)?)).map_err(Error::io("sync", to))?;
+    let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
+    meta.write(&disk, &to.join(FILE_NAME))?;
+    Ok(Backup { cluster_id, node_id, partitions: count, bytes })
+}
+
+struct Copying<'a> {
+    disk: &'a Disk,
+    from: &'a Path,
+    to: &'a Path,
+    checkpoints: CheckpointCache,
+    /// The checkpoints of the copy.
+    copied: CheckpointFiles,
+    bytes: u64,
+}
+
+/// An open file in a folder.
+struct Opened {
+    name: String,
+    file: File,
+    /// The inode number.
+    number: u64,
+}
+
+impl Copying<'_> {
+    /// Copies a partition. Returns whether it still existed.
+    fn partition(&mut self, partition: &TopicPartition) -> Result<bool, Error> {
+        let from = self.from;
+        let mut checkpoints = std::mem::take(&mut self.checkpoints);
+        let is_copied = self.folder(from, &partition.to_string(), |copied| {
+            let now = checkpoints.now(from)?;
+            if now.recovery_points.is_some() {
+                copied.recovery_points.get_or_insert_default();
+            }
+            copied.remove(partition);
+            copied.copy_lines(partition, now);
+            Ok(())
+        });
+        self.checkpoints = checkpoints;
+        Ok(is_copied?.is_some())
+    }
+
+    /// Copies the files of a folder as they are at one moment, and calls `on_opened` at that moment. `None` if the folder does not exist.
+    fn folder(
+        &mut self,
+        directory: &Path,
+        name: &str,
+        mut on_opened: impl FnMut(&mut CheckpointFiles) -> Result<(), Error>,
+    ) -> Result<Option<()>, Error> {
+        let (from, to) = (directory.join(name), self.to.join(name));
+        let mut tries = 0;
+        let files = loop {
+            let Some(names) = names_of(&from)? else { return Ok(None) };
+            if let Some(files) = open_all(&from, &names)? {
+                on_opened(&mut self.copied)?;
+                if is_unchanged(&from, &names, &files)? {
+                    break files;
+                }
+            }
+            tries += 1;
+            if tries == TRIES_MAX {
+                let source = io::Error::new(io::ErrorKind::TimedOut, "its files keep changing");
+                return Err(Error::io("copy", &from)(source));
+            }
+            std::thread::sleep(PAUSE);
+        };
+        self.disk.create_folder(&to).map_err(Error::io("create", &to))?;
+        let active = files.iter().filter_map(|file| segment::parse_file_name(&file.name, segment::LOG)).max();
+        for Opened { name, file, .. } in &files {
+            let path = from.join(name);
+            let length = match segment::parse_file_name(name, segment::LOG) {
+                Some(base) if Some(base) == active => end_of_batches(file, &path)?,
+                _ => u64::MAX,
+            };
+            let target = to.join(name);
+            let mut copy = self.disk.create(&target).map_err(Error::io("create", &target))?;
+            // `end_of_batches` may have moved the file position.
+            let mut source = file;
+            source.rewind().map_err(Error::io("read", &path))?;
+            // The kernel copies the data. Some file systems share the blocks instead.
+            self.bytes += io::copy(&mut source.take(length), &mut copy).map_err(Error::io("copy", &path))?;
+        }
+        Ok(Some(()))
+    }
+}
+
+/// The sorted names of the files to copy.
+fn names_of(folder: &Path) -> Result<Option<Vec<String>>, Error> {
+    let names = partition_folder::names(folder)?;
+    Ok(names.map(|mut names| {
+        names.retain(|name| !LEFT_OUT.iter().any(|ending| name.ends_with(ending)));
+        names.sort_unstable();
+        names
+    }))
+}
+
+/// Opens all files. `None` if one of them no longer exists.
+fn open_all(folder: &Path, names: &[String]) -> Result<Option<Vec<Opened>>, Error> {
+    let mut files = Vec::new();
+    for name in names {
+        let path = folder.join(name);
+        let file = match File::open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            opened => opened.map_err(Error::io("open", &path))?,
+        };
+        let number = file.metadata().map_err(Error::io("inspect", &path))?.ino();
+        files.push(Opened { name: name.clone(), file, number });
+    }
+    Ok(Some(files))
+}
+
+fn is_unchanged(folder: &Path, names: &[String], files: &[Opened]) -> Result<bool, Error> {
+    if names_of(folder)?.as_deref() != Some(names) {
+        return Ok(false);
+    }
+    // An inode number is not reused while the file is open.
+    Ok(files.iter().all(|file| folder.join(&file.name).metadata().is_ok_and(|found| found.ino() == file.number)))
+}
+
+/// The end of the last whole batch. After it there is preallocated space, or a batch that is being stored. If the log is damaged, the whole
+/// file is copied.
+fn end_of_batches(file: &File, path: &Path) -> Result<u64, Error> {
+    let (mut end, mut damaged_at) = (0, None);
+    loop {
+        let length = file.metadata().map_err(Error::io("inspect", path))?.len();
+        let mut headers = Headers::new(file, None, end, length);
+        let broken = loop {
+            match headers.next() {
+                Ok(Some((position, batch))) => end = position + u64::from(batch.size_bytes),
+                Ok(None) => return Ok(end),
+                Err(Fault::Broken { position, .. }) => break position,
+                Err(fault @ Fault::Io(_)) => return Err(fault.at(path)),
+            }
+        };
+        match tail::inspect(file, broken, length).map_err(Error::io("read", path))? {
+            Tail::Zeros | Tail::Incomplete => return Ok(end),
+            Tail::Damaged { .. } if damaged_at == Some(broken) => return Ok(u64::MAX),
+            // The batch may have been completed between reading the headers and the tail. Try again once.
+            Tail::Damaged { .. } => damaged_at = Some(broken),
+        }
+    }
+}
+
+/// The checkpoint files of the original directory. They are read again when one was replaced.
+#[derive(Default)]
+struct CheckpointCache {
+    known: Option<(Vec<Option<FileIdentity>>, CheckpointFiles)>,
+}
+
+/// Inode number, and the time of the last change.
+type FileIdentity = (u64, i64, i64);
+
+impl CheckpointCache {
+    fn now(&mut self, folder: &Path) -> Result<&CheckpointFiles, Error> {
+        let names = [
+            checkpoint_files::RECOVERY_POINTS,
+            checkpoint_files::LOG_STARTS,
+            checkpoint_files::HIGH_WATERMARKS,
+            checkpoint_files::CLEANED,
+        ];
+        let identity = |name: &str| {
+            let found = folder.join(name).metadata();
+            found.ok().map(|found| (found.ino(), found.ctime(), found.ctime_nsec()))
+        };
+        let identities: Vec<_> = names.iter().map(|name| identity(name)).collect();
+        if self.known.as_ref().is_none_or(|(known, _)| *known != identities) {
+            self.known = Some((identities, CheckpointFiles::read(folder)?));
+        }
+        Ok(&self.known.as_ref().expect("it was just read").1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::DataDirectory;
+
+    #[test]
+    fn a_backup_needs_a_folder_of_its_own_and_a_refused_one_changes_nothing() {
+        let root = tempfile::tempdir().unwrap();
+        let (data, full) = (root.path().join("data"), root.path().join("full"));
+        let mut directory = DataDirectory::open(&data, BrokerId(1)).unwrap();
+        directory.format(&ClusterId::random()).unwrap();
+        fs::create_dir(data.join(CLUSTER_METADATA)).unwrap();
+        fs::write(data.join(CLUSTER_METADATA).join("log"), b"entries").unwrap();
+        fs::create_dir(&full).unwrap();
+        fs::write(full.join("x"), b"mine").unwrap();
+        let back_up = |to: &Path| back_up(&data, to, SystemTime::UNIX_EPOCH).map_err(|error| error.to_string());
+        let names = || fs::read_dir(&data).unwrap().count();
+        let before = names();
+        for (to, why) in
+            [(data.join("a/b"), "is inside the source"), (data.clone(), "is inside the source"), (full, "is not empty")]
+        {
+            assert!(back_up(&to).unwrap_err().ends_with(why), "{}", to.display());
+        }
+        assert_eq!(names(), before);
+        let copy = root.path().join("new/copy");
+        assert_eq!(back_up(&copy).unwrap().cluster_id, *directory.cluster_id().unwrap());
+        assert_eq!(fs::read(copy.join(CLUSTER_METADATA).join("log")).unwrap(), b"entries");
+        assert!(fs::read_to_string(copy.join("klamm.boot")).unwrap().contains("backup 1970-01-01T00:00:00Z"));
+    }
+}

@@ -1,0 +1,179 @@
+//! `klamm.boot`: during which boot of the machine the logs of a directory were last written, and whether the directory is a copy.
+//!
+//! Invariants:
+//! * the file names a boot only after everything from an earlier boot was recovered, except for the partitions it lists, and before
+//!   anything is appended. If a process finds its own boot id there, the page cache has all that was written;
+//! * a file that is missing, damaged or of a newer format counts as that of another boot, after which recovery tolerates more;
+//! * the file contains its own inode number. If that differs, the directory was copied, perhaps while a broker was using it, so its files
+//!   may be from different moments.
+//!
+//! | line | contents |
+//! |---|---|
+//! | 1 | version, 0 |
+//! | 2 | number of lines that follow |
+//! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup` and its time |
+//! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
+
+use crate::runtime::Disk;
+use crate::storage::directory::last_stop::LastStop;
+use crate::storage::{Error, checkpoint};
+use crate::storage::directory::original;
+use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use tracing::{info, warn};
+
+/// The name of the file.
+pub(in crate::storage) const FILE_NAME: &str = "klamm.boot";
+
+const BACKUP: &str = "backup";
+
+/// Where the directory was last written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::storage) enum Origin {
+    /// Probably here: an earlier version wrote the file.
+    Unknown,
+    /// Here.
+    Here,
+    /// Elsewhere: the directory is a copy.
+    Copied,
+    /// Elsewhere: the directory is a backup made at this time.
+    Backup(String),
+}
+
+/// The contents of the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::storage) struct BootRecord {
+    pub(in crate::storage) boot_id: String,
+    pub(in crate::storage) origin: Origin,
+    /// The partitions that could not be opened, and how the last process that wrote to them ended.
+    pub(in crate::storage) failed: BTreeMap<TopicPartition, LastStop>,
+}
+
+/// The id of this boot; `None` if the system does not provide it.
+pub(in crate::storage) fn boot_id() -> Option<String> {
+    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    Some(id.trim().to_owned()).filter(|id| !id.is_empty())
+}
+
+impl BootRecord {
+    /// Reads the file; `None` if it is missing or damaged.
+    pub(in crate::storage) fn read(path: &Path) -> Result<Option<BootRecord>, Error> {
+        let lines = match checkpoint::read_lines(path) {
+            Ok(lines) => lines,
+            Err(error @ (Error::Corrupt { .. } | Error::NewerFormat { .. })) => {
+                warn!(%error, "ignoring klamm.boot; recovery assumes that the machine restarted");
+                return Ok(None);
+            }
+            Err(other) => return Err(other),
+        };
+        let mut lines = lines.into_iter();
+        let Some(first) = lines.next() else { return Ok(None) };
+        let (boot_id, origin) = match first.split_once(' ') {
+            None => (first, Origin::Unknown),
+            Some((BACKUP, time)) => (BACKUP.into(), Origin::Backup(time.into())),
+            Some((boot_id, number)) => {
+                let found = path.metadata().map_err(Error::io("inspect", path))?;
+                let is_here = original::has_identity(&found, number);
+                (boot_id.into(), if is_here { Origin::Here } else { Origin::Copied })
+            }
+        };
+        let failed = lines.map(|line| parse(&line)).collect::<Option<_>>();
+        Ok(failed.map(|failed| BootRecord { boot_id, origin, failed }))
+    }
+
+    pub(super) fn of_backup(time: String, failed: BTreeMap<TopicPartition, LastStop>) -> BootRecord {
+        BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time), failed }
+    }
+
+    /// Whether the logs were last written here and during this boot, so that the page cache has all that was written.
+    pub(in crate::storage) fn is_of(&self, boot_id: Option<&str>) -> bool {
+        matches!(self.origin, Origin::Here | Origin::Unknown) && Some(&*self.boot_id) == boot_id
+    }
+
+    /// Whether the directory is a copy. If so, this is logged.
+    pub(super) fn log_if_copy(&self, directory: &Path) -> bool {
+        let path = directory.display();
+        match &self.origin {
+            Origin::Unknown | Origin::Here => return false,
+            Origin::Copied => info!(%path, "data directory is a copy; recovering it"),
+            Origin::Backup(time) => info!(%path, %time, "data directory is a backup; recovering it"),
+        }
+        true
+    }
+
+    /// Replaces the file durably.
+    pub(in crate::storage) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
+        checkpoint::replace_by(disk, path, |file| {
+            let origin = match &self.origin {
+                Origin::Backup(time) => time.clone(),
+                Origin::Unknown | Origin::Here | Origin::Copied => original::identity(&file.metadata()?),
+            };
+            let mut lines = vec![format!("{} {origin}", self.boot_id)];
+            for (TopicPartition { topic, partition }, stop) in &self.failed {
+                let how = match stop {
+                    LastStop::Killed => "killed",
+                    LastStop::Clean | LastStop::Lost => "lost",
+                };
+                lines.push(format!("{topic} {partition} {how}"));
+            }
+            Ok(checkpoint::format_lines(lines.into_iter()).into_bytes())
+        })
+    }
+}
+
+fn parse(line: &str) -> Option<(TopicPartition, LastStop)> {
+    let mut words = line.split(' ');
+    let topic = TopicName::new(words.next()?).ok()?;
+    let partition = PartitionIndex(words.next()?.parse().ok()?);
+    let stop = match words.next()? {
+        "killed" => LastStop::Killed,
+        "lost" => LastStop::Lost,
+        _ => return None,
+    };
+    words.next().is_none().then_some((TopicPartition { topic, partition }, stop))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_written_file_is_read_back_and_a_damaged_one_is_ignored() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE_NAME);
+        assert_eq!(BootRecord::read(&path).unwrap(), None);
+        let partition =
+            |number| TopicPartition { topic: TopicName::new("orders").unwrap(), partition: PartitionIndex(number) };
+        let failed = BTreeMap::from([(partition(3), LastStop::Killed), (partition(4), LastStop::Lost)]);
+        let written = BootRecord { boot_id: boot_id().unwrap(), origin: Origin::Here, failed };
+        written.write(&Disk::system(), &path).unwrap();
+        assert_eq!(BootRecord::read(&path).unwrap(), Some(written.clone()));
+        let text = fs::read_to_string(&path).unwrap();
+        let number = std::os::unix::fs::MetadataExt::ino(&path.metadata().unwrap());
+        assert_eq!(text, format!("0\n3\n{} {number}\norders 3 killed\norders 4 lost\n", written.boot_id));
+        for other in ["", "1\n1\nid\n", "0\n0\n", "0\n2\nid\norders 3 else\n", "0\n2\nid\norders x lost\n"] {
+            fs::write(&path, other).unwrap();
+            assert_eq!(BootRecord::read(&path).unwrap(), None, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn a_copy_is_detected_and_a_file_of_an_earlier_version_counts_as_the_original() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, copy) = (directory.path().join(FILE_NAME), directory.path().join("copy"));
+        let is_here = |path: &Path| BootRecord::read(path).unwrap().unwrap().is_of(boot_id().as_deref());
+        let failed = BTreeMap::new();
+        let written = BootRecord { boot_id: boot_id().unwrap(), origin: Origin::Here, failed: failed.clone() };
+        written.write(&Disk::system(), &path).unwrap();
+        fs::copy(&path, &copy).unwrap();
+        assert_eq!((is_here(&path), is_here(&copy)), (true, false));
+        fs::write(&copy, format!("0\n1\n{}\n", written.boot_id)).unwrap();
+        assert!(is_here(&copy));
+        let backup = BootRecord::of_backup("2026-12-19T22:00:00Z".into(), failed);
+        backup.write(&Disk::system(), &path).unwrap();
+        assert_eq!(BootRecord::read(&path).unwrap(), Some(backup));
+        assert!(!is_here(&path));
+    }
+}

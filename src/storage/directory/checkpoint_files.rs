@@ -1,0 +1,175 @@
+//! The checkpoints of all logs in a directory: recovery points, log starts, high watermarks, and how far each log was compacted.
+//!
+//! Invariants: a file is replaced durably, and only if its contents change. As in Kafka, a file that cannot be read counts as missing; logs
+//! are then read from the start. Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
+
+use crate::runtime::Disk;
+use crate::storage::recovery::LogCheckpoints;
+use crate::storage::{Error, checkpoint};
+use crate::types::{Offset, TopicPartition};
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
+use tracing::warn;
+
+pub(in crate::storage) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
+pub(in crate::storage) const LOG_STARTS: &str = "log-start-offset-checkpoint";
+pub(in crate::storage) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+pub(in crate::storage) const CLEANED: &str = "cleaner-offset-checkpoint";
+const UNCONFIRMED: &str = "klamm.unconfirmed";
+
+type Offsets = HashMap<TopicPartition, Offset>;
+
+/// The contents of the checkpoint files.
+#[derive(Clone, Debug, Default)]
+pub(in crate::storage) struct CheckpointFiles {
+    /// `None` if the file is missing or empty. If only the line of a log is missing, its recovery point is 0.
+    pub(in crate::storage) recovery_points: Option<Offsets>,
+    pub(in crate::storage) log_starts: Offsets,
+    pub(in crate::storage) high_watermarks: Offsets,
+    /// Only compacted logs have a line.
+    pub(in crate::storage) cleaned: Offsets,
+    /// For logs whose high watermark may be out of date: the end of the records that may be committed.
+    pub(super) unconfirmed: Offsets,
+    /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
+    pub(in crate::storage) removed: HashSet<TopicPartition>,
+}
+
+impl CheckpointFiles {
+    pub(in crate::storage) fn read(folder: &Path) -> Result<CheckpointFiles, Error> {
+        let recovery_points = folder.join(RECOVERY_POINTS);
+        let is_written = recovery_points.metadata().is_ok_and(|metadata| metadata.len() > 0);
+        Ok(CheckpointFiles {
+            recovery_points: if is_written { read(&recovery_points)? } else { None },
+            log_starts: read(&folder.join(LOG_STARTS))?.unwrap_or_default(),
+            high_watermarks: read(&folder.join(HIGH_WATERMARKS))?.unwrap_or_default(),
+            cleaned: read(&folder.join(CLEANED))?.unwrap_or_default(),
+            unconfirmed: read(&folder.join(UNCONFIRMED))?.unwrap_or_default(),
+            removed: HashSet::new(),
+        })
+    }
+
+    /// Writes the files whose contents have changed.
+    pub(in crate::storage) fn replace(&mut self, disk: &Disk, now: CheckpointFiles, folder: &Path) -> Result<(), Error> {
+        if self.recovery_points != now.recovery_points
+            && let Some(offsets) = now.recovery_points
+        {
+            checkpoint::write_offsets(disk, &folder.join(RECOVERY_POINTS), &offsets)?;
+            self.recovery_points = Some(offsets);
+        }
+        let files = [
+            (HIGH_WATERMARKS, &mut self.high_watermarks, now.high_watermarks),
+            (LOG_STARTS, &mut self.log_starts, now.log_starts),
+            (CLEANED, &mut self.cleaned, now.cleaned),
+            (UNCONFIRMED, &mut self.unconfirmed, now.unconfirmed),
+        ];
+        for (name, known, now) in files {
+            if *known != now {
+                checkpoint::write_offsets(disk, &folder.join(name), &now)?;
+                *known = now;
+            }
+        }
+        self.removed.clear();
+        Ok(())
+    }
+
+    pub(in crate::storage) fn of(&self, topic_partition: &TopicPartition) -> LogCheckpoints {
+        let of = |offsets: &Offsets| offsets.get(topic_partition).copied();
+        LogCheckpoints {
+            recovery_point: self.recovery_points.as_ref().map(|points| of(points).unwrap_or(Offset::ZERO)),
+            log_start: of(&self.log_starts),
+            high_watermark: of(&self.high_watermarks),
+            cleaned: of(&self.cleaned),
+        }
+    }
+
+    /// Copies the lines of a partition from `before`, because its log is not open.
+    pub(super) fn copy_lines(&mut self, topic_partition: &TopicPartition, before: &CheckpointFiles) {
+        let copy = |now: &mut Offsets, before: &Offsets| {
+            now.extend(before.get(topic_partition).map(|offset| (topic_partition.clone(), *offset)));
+        };
+        if let (Some(now), Some(before)) = (&mut self.recovery_points, &before.recovery_points) {
+            copy(now, before);
+        }
+        copy(&mut self.log_starts, &before.log_starts);
+        copy(&mut self.high_watermarks, &before.high_watermarks);
+        copy(&mut self.cleaned, &before.cleaned);
+        copy(&mut self.unconfirmed, &before.unconfirmed);
+    }
+
+    /// Lowers the offsets of each partition to at most its end, durably, before its log is truncated there.
+    pub(in crate::storage) fn lower(
+        &mut self,
+        disk: &Disk,
+        ends: &[(&TopicPartition, Offset)],
+        folder: &Path,
+    ) -> Result<(), Error> {
+        let is_above = |(topic_partition, end): &(&TopicPartition, Offset)| {
+            self.all().any(|offsets| offsets.get(*topic_partition).is_some_and(|offset| offset > end))
+        };
+        if !ends.iter().any(is_above) {
+            return Ok(());
+        }
+        self.change(disk, folder, |now| {
+            let others = [&mut now.log_starts, &mut now.high_watermarks, &mut now.cleaned, &mut now.unconfirmed];
+            for offsets in others.into_iter().chain(&mut now.recovery_points) {
+                for (topic_partition, end) in ends {
+                    if let Some(offset) = offsets.get_mut(*topic_partition) {
+                        *offset = (*offset).min(*end);
+                    }
+                }
+            }
+        })
+    }
+
+    /// Removes the lines of a partition durably, before its log is created.
+    pub(super) fn remove_durably(
+        &mut self,
+        disk: &Disk,
+        topic_partition: &TopicPartition,
+        folder: &Path,
+    ) -> Result<(), Error> {
+        self.removed.remove(topic_partition);
+        if !self.all().any(|offsets| offsets.contains_key(topic_partition)) {
+            return Ok(());
+        }
+        self.change(disk, folder, |now| now.remove(topic_partition))
+    }
+
+    /// Changes some lines durably.
+    pub(in crate::storage) fn change(
+        &mut self,
+        disk: &Disk,
+        folder: &Path,
+        change: impl FnOnce(&mut CheckpointFiles),
+    ) -> Result<(), Error> {
+        let mut now = self.clone();
+        self.removed.iter().for_each(|topic_partition| now.remove(topic_partition));
+        change(&mut now);
+        self.replace(disk, now, folder)
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Offsets> {
+        let others = [&self.log_starts, &self.high_watermarks, &self.cleaned, &self.unconfirmed];
+        others.into_iter().chain(&self.recovery_points)
+    }
+
+    /// Removes the lines of a partition in memory.
+    pub(in crate::storage) fn remove(&mut self, topic_partition: &TopicPartition) {
+        self.recovery_points.as_mut().map(|points| points.remove(topic_partition));
+        self.log_starts.remove(topic_partition);
+        self.high_watermarks.remove(topic_partition);
+        self.cleaned.remove(topic_partition);
+        self.unconfirmed.remove(topic_partition);
+    }
+}
+
+/// `None` if the file is damaged.
+fn read(path: &Path) -> Result<Option<Offsets>, Error> {
+    match checkpoint::read_offsets(path) {
+        Err(Error::Corrupt { path, what }) => {
+            warn!(path = %path.display(), error = what, "ignoring a damaged checkpoint file");
+            Ok(None)
+        }
+        other => other.map(Some),
+    }
+}

@@ -1,0 +1,56 @@
+//! The partitions that could not be opened. Their files and checkpoints stay unchanged, for a later start that can read them.
+
+use crate::storage::directory::last_stop::LastStop;
+use crate::types::TopicPartition;
+use std::collections::BTreeMap;
+
+/// Which process could not open a partition, and how the process that last wrote to it had ended.
+#[derive(Clone, Copy, Debug)]
+enum FailedIn {
+    /// An earlier process. This one has not tried yet, or has opened the partition.
+    EarlierProcess(LastStop),
+    ThisProcess(LastStop),
+}
+
+/// The partitions that this process or earlier ones could not open.
+#[derive(Debug, Default)]
+pub(in crate::storage) struct FailedPartitions(BTreeMap<TopicPartition, FailedIn>);
+
+impl FailedPartitions {
+    /// The partitions listed in `klamm.boot`.
+    pub(super) fn of_earlier_process(listed: &BTreeMap<TopicPartition, LastStop>) -> FailedPartitions {
+        FailedPartitions(listed.iter().map(|(name, stop)| (name.clone(), FailedIn::EarlierProcess(*stop))).collect())
+    }
+
+    /// How the process that last wrote to a partition ended; `None` if that was the previous process.
+    pub(super) fn last_stop_of(&self, topic_partition: &TopicPartition) -> Option<LastStop> {
+        self.0.get(topic_partition).map(|(FailedIn::EarlierProcess(stop) | FailedIn::ThisProcess(stop))| *stop)
+    }
+
+    /// This process cannot open a partition. `last_stop` says how the process that last wrote to it had ended.
+    pub(in crate::storage) fn note(&mut self, topic_partition: &TopicPartition, last_stop: LastStop) {
+        self.0.insert(topic_partition.clone(), FailedIn::ThisProcess(last_stop));
+    }
+
+    /// This process has opened the partition after an earlier failure.
+    pub(super) fn note_opened(&mut self, topic_partition: &TopicPartition) {
+        if let Some(failed) = self.0.get_mut(topic_partition)
+            && let FailedIn::ThisProcess(stop) = *failed
+        {
+            *failed = FailedIn::EarlierProcess(stop);
+        }
+    }
+
+    /// The partition was deleted.
+    pub(in crate::storage) fn remove(&mut self, topic_partition: &TopicPartition) {
+        self.0.remove(topic_partition);
+    }
+
+    /// The partitions that this process could not open.
+    pub(super) fn of_this_process(&self) -> impl Iterator<Item = (&TopicPartition, LastStop)> {
+        self.0.iter().filter_map(|(name, failed)| match failed {
+            FailedIn::ThisProcess(stop) => Some((name, *stop)),
+            FailedIn::EarlierProcess(_) => None,
+        })
+    }
+}

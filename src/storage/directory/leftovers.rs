@@ -1,0 +1,59 @@
+//! Counts the files and folders that were set aside in a data directory. They stay until an operator removes them.
+
+use crate::storage::directory::partition_folder::{STRAY, TRUNCATED};
+use crate::storage::segment::LOST;
+use std::fs;
+use std::io;
+use std::path::Path;
+
+/// What Klamm has set aside and never removes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Leftovers {
+    /// Folders of partitions that were deleted or moved, and of records that were never committed.
+    pub strays: u64,
+    /// Files with the end of a damaged log.
+    pub lost_files: u64,
+    /// Folders with records that a follower has set aside.
+    pub truncated: u64,
+}
+
+impl Leftovers {
+    /// Searches all partition folders. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The directory cannot be read. A folder that is removed meanwhile counts as empty.
+    pub fn of(data: &Path) -> io::Result<Leftovers> {
+        let mut leftovers = Leftovers::default();
+        for entry in fs::read_dir(data)? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().ends_with(TRUNCATED) {
+                leftovers.truncated += 1;
+            } else if entry.file_name().to_string_lossy().ends_with(STRAY) {
+                leftovers.strays += 1;
+            } else if let Ok(files) = fs::read_dir(entry.path()) {
+                let is_lost = |file: &fs::DirEntry| file.file_name().to_string_lossy().ends_with(LOST);
+                leftovers.lost_files += files.flatten().filter(is_lost).count() as u64;
+            }
+        }
+        Ok(leftovers)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_and_folders_that_were_set_aside_are_counted() {
+        let data = tempfile::tempdir().unwrap();
+        for folder in ["a-0", "b-0.0123-stray", "c-0", "c-0.4567-truncated-stray"] {
+            fs::create_dir(data.path().join(folder)).unwrap();
+        }
+        for file in ["meta.properties", "a-0/1.log.lost", "a-0/1.index.lost", "a-0/1.log", "b-0.0123-stray/1.log.lost"]
+        {
+            fs::write(data.path().join(file), "").unwrap();
+        }
+        assert_eq!(Leftovers::of(data.path()).unwrap(), Leftovers { strays: 1, lost_files: 2, truncated: 1 });
+        assert!(Leftovers::of(&data.path().join("none")).is_err());
+    }
+}

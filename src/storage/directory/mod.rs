@@ -1,0 +1,533 @@
+//! The data directory: its owner, its logs, and the checkpoints of all logs.
+//!
+//! Invariants:
+//! * one process at a time: `.lock` is locked exclusively while the directory is open;
+//! * a directory of another node, another cluster or a newer format is not changed. Nothing is changed before
+//!   [`begin`](DataDirectory::begin), so that a start can fail for other reasons and leave everything as it was;
+//! * the clean-shutdown marker does not exist while the directory is open. It is written again only if all logs were closed without a
+//!   failure;
+//! * `klamm.boot` names the current boot of the machine only after everything from an earlier boot was recovered ([`boot`]);
+//! * if a partition could not be opened, its files and its lines in the checkpoints stay as they are;
+//! * folders that end in `-delete` or `-stray` are not partitions. The former are removed when the directory is opened, the latter stay.
+//!
+//! Source: Kafka's `LogManager`, `LogDirUtils`, `PartitionMetadataFile`, `CleanShutdownFileHandler`.
+
+pub(super) mod backup;
+pub(super) mod boot;
+pub(super) mod checkpoint_files;
+pub(super) mod clean_shutdown;
+pub(super) mod disk_reserve;
+mod failed_partitions;
+pub(super) mod last_stop;
+pub(super) mod leftovers;
+pub(super) mod lock;
+mod metadata;
+mod opening;
+mod original;
+pub(super) mod partition_folder;
+pub(super) mod properties;
+pub(super) mod registration;
+mod removals;
+pub(super) mod startup_reserve;
+mod truncation;
+
+pub use truncation::{Truncated, Truncation};
+
+use crate::runtime::{Disk, Parallel, in_parallel};
+use crate::storage::directory::boot::{BootRecord, Origin};
+use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS};
+use crate::storage::deletions::PendingDeletions;
+use crate::storage::directory::disk_reserve::DiskReserve;
+use crate::storage::directory::failed_partitions::FailedPartitions;
+use crate::storage::segment::file_cache::FileCache;
+use crate::storage::file_system::allocation_for;
+use crate::storage::directory::last_stop::LastStop;
+use crate::storage::log::Log;
+use crate::storage::metadata_log::directory::{self, MetadataDirectory};
+use crate::storage::directory::partition_folder::FoundPartition;
+use crate::storage::directory::properties::{FormattedBy, MetaProperties};
+use crate::storage::directory::registration::Registration;
+use crate::storage::log::segment_limits::milliseconds;
+use crate::storage::shared::Shared;
+use crate::storage::directory::startup_reserve::StartupReserve;
+use crate::storage::{Error, Tuning, checkpoint};
+use crate::storage::metadata_log::position;
+use crate::types::{BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId};
+use parking_lot::Mutex;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+/// A file that is written and removed to check whether the disk works.
+const CHECK: &str = "klamm.check";
+/// To close more logs than this, the whole file system is synced first. Measured with 2,000 logs: without that, each takes 6 ms.
+const SYNC_ONE_BY_ONE_MAX: usize = 8;
+/// The number of logs that are then synced in parallel: the disk flushes its cache once for all that wait for it.
+const SYNCS_AT_ONCE: usize = 64;
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A directory of logs, locked by this process.
+#[derive(Debug)]
+pub struct DataDirectory {
+    path: PathBuf,
+    node_id: BrokerId,
+    /// Keeps the lock.
+    _lock: lock::DirectoryLock,
+    /// The directory with the metadata log, if it is another one.
+    metadata_directory: Option<MetadataDirectory>,
+    /// The contents of `meta.properties`; `None` if the file is missing or damaged.
+    meta: Option<MetaProperties>,
+    /// Why `meta.properties` cannot be read.
+    meta_damage: Option<String>,
+    /// The id that the directory gets if it is new.
+    new_id: TopicId,
+    last_stop: LastStop,
+    last_written: Option<TimestampMs>,
+    /// The directory was copied, perhaps while a broker used it.
+    is_copy: bool,
+    boot_id: Option<String>,
+    /// The contents of `klamm.boot`.
+    boot: Mutex<Option<BootRecord>>,
+    failed: Mutex<FailedPartitions>,
+    /// The epoch of this process's registration with the controllers; −1 if it has none.
+    broker_epoch: i64,
+    /// The size of the records that recovery has checked.
+    checked_bytes: AtomicU64,
+    checkpoints: Mutex<CheckpointFiles>,
+    shared: Arc<Shared>,
+    /// Folders of removed partitions.
+    removals: PendingDeletions,
+    startup_reserve: Mutex<StartupReserve>,
+}
+
+impl DataDirectory {
+    /// Opens or creates a directory and locks it.
+    ///
+    /// # Errors
+    /// The directory is in use, belongs to another node, has a newer format, or cannot be accessed.
+    pub fn open(path: &Path, node_id: BrokerId) -> Result<DataDirectory, Error> {
+        DataDirectory::open_tuned(path, node_id, Tuning::default())
+    }
+
+    /// As [`open`](DataDirectory::open), with other thresholds than the defaults.
+    ///
+    /// # Errors
+    /// As [`open`](DataDirectory::open).
+    pub fn open_tuned(path: &Path, node_id: BrokerId, tuning: Tuning) -> Result<DataDirectory, Error> {
+        DataDirectory::open_on(Disk::system(), path, node_id, tuning)
+    }
+
+    /// As [`open_tuned`](DataDirectory::open_tuned), on a disk given by the caller.
+    ///
+    /// # Errors
+    /// As [`open`](DataDirectory::open).
+    pub fn open_on(disk: Disk, path: &Path, node_id: BrokerId, tuning: Tuning) -> Result<DataDirectory, Error> {
+        let directory = DataDirectory::inspect(disk, path, node_id, tuning)?;
+        directory.release_startup_reserve()?;
+        directory.begin()?;
+        Ok(directory)
+    }
+
+    /// Locks a directory, and reads its owner and the state that the last process left. Changes nothing before
+    /// [`begin`](DataDirectory::begin), so that a start that fails elsewhere leaves the directory as it was.
+    ///
+    /// # Errors
+    /// As [`open`](DataDirectory::open).
+    pub fn inspect(disk: Disk, path: &Path, node_id: BrokerId, tuning: Tuning) -> Result<DataDirectory, Error> {
+        if path.is_file() {
+            return Err(Error::io("open", path)(io::ErrorKind::NotADirectory.into()));
+        }
+        disk.create_folders(path).map_err(Error::io("create", path))?;
+        let lock = lock::exclusive(path)?;
+        let (meta, meta_damage) = match MetaProperties::read(&path.join(properties::FILE_NAME)) {
+            Err(Error::Corrupt { what, .. }) => (None, Some(what)),
+            other => (other?, None),
+        };
+        if let Some(meta) = &meta
+            && meta.node_id != node_id
+        {
+            return Err(Error::WrongNode { path: path.into(), found: meta.node_id, expected: node_id });
+        }
+        if meta.as_ref().is_some_and(|meta| meta.formatted_by == FormattedBy::Kafka) {
+            return Err(Error::NotOurs { path: path.into() });
+        }
+        let checkpoints = CheckpointFiles::read(path)?;
+        let (boot_id, boot) = (boot::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
+        let last_stop = match &boot {
+            _ if clean_shutdown::exists(path) => LastStop::Clean,
+            Some(written) if written.is_of(boot_id.as_deref()) => LastStop::Killed,
+            _ => LastStop::Lost,
+        };
+        let is_copy = last_stop != LastStop::Clean && boot.as_ref().is_some_and(|boot| boot.log_if_copy(path));
+        let failed = boot.as_ref().map(|boot| FailedPartitions::of_earlier_process(&boot.failed));
+        let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning };
+        Ok(DataDirectory {
+            path: path.to_owned(),
+            node_id,
+            _lock: lock,
+            metadata_directory: None,
+            meta,
+            meta_damage,
+            new_id: TopicId::random(),
+            last_stop,
+            last_written: last_written(path),
+            is_copy,
+            boot_id,
+            failed: Mutex::new(failed.unwrap_or_default()),
+            boot: Mutex::new(boot),
+            broker_epoch: -1,
+            checked_bytes: AtomicU64::new(0),
+            checkpoints: Mutex::new(checkpoints),
+            startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
+            shared: Arc::new(Shared {
+                disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
+                files: FileCache::new(tuning.open_segments_max),
+                disk,
+                tuning,
+                failures: watch::Sender::new(()),
+            }),
+            removals: PendingDeletions::default(),
+        })
+    }
+
+    /// Frees a part of the startup reserve if the disk is full.
+    ///
+    /// # Errors
+    /// The reserve file cannot be shortened.
+    pub fn release_startup_reserve(&self) -> Result<(), Error> {
+        self.startup_reserve.lock().release(&self.path)
+    }
+
+    /// Marks the directory as in use, and removes the remains of deleted partitions. To be called before the first log is opened.
+    ///
+    /// # Errors
+    /// A file or folder cannot be removed.
+    pub fn begin(&self) -> Result<(), Error> {
+        if self.last_stop == LastStop::Clean {
+            checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
+            checkpoint::sync_folder(&self.shared.disk, &self.path)?;
+        }
+        self.remove_leftovers()
+    }
+
+    /// What is wrong with `meta.properties`, if it is damaged.
+    pub fn meta_damage(&self) -> Option<&str> {
+        self.meta_damage.as_deref()
+    }
+
+    /// The cluster that the directory belongs to; `None` if the directory is new or its `meta.properties` is damaged.
+    pub fn cluster_id(&self) -> Option<&ClusterId> {
+        self.meta.as_ref().map(|meta| &meta.cluster_id)
+    }
+
+    /// The id of the directory (KIP-858); `None` if Apache Kafka 3.6 or older has formatted it.
+    pub fn directory_id(&self) -> Option<TopicId> {
+        self.meta.as_ref().map_or(Some(self.new_id), |meta| meta.directory_id)
+    }
+
+    /// The disk through which the directory is changed.
+    pub fn disk(&self) -> &Disk {
+        &self.shared.disk
+    }
+
+    /// The free space of the disk.
+    pub(crate) fn disk_reserve(&self) -> Arc<DiskReserve> {
+        self.shared.disk_reserve.clone()
+    }
+
+    /// Changes when a log in the directory fails.
+    pub fn log_failures(&self) -> watch::Sender<()> {
+        self.shared.failures.clone()
+    }
+
+    /// Checks that a file can be written to `path`. A full disk is not an error.
+    ///
+    /// # Errors
+    /// The disk has failed or became read-only.
+    pub fn check(disk: &Disk, path: &Path) -> Result<(), Error> {
+        let file = path.join(CHECK);
+        match checkpoint::replace(disk, &file, b"klamm").and_then(|()| checkpoint::remove(disk, &file)) {
+            Err(error) if error.is_disk_full() => Ok(()),
+            other => other,
+        }
+    }
+
+    /// The path of the directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Assigns a directory to this cluster if it is new or has lost its `meta.properties`. The change is durable.
+    ///
+    /// # Errors
+    /// The directory belongs to another cluster, or cannot be written.
+    pub fn format(&mut self, cluster_id: &ClusterId) -> Result<(), Error> {
+        if let Some(found) = self.cluster_id() {
+            let (found, expected) = (found.to_string(), cluster_id.to_string());
+            let path = self.path.clone();
+            if found != expected {
+                return Err(Error::WrongCluster { path, found, expected });
+            }
+        } else {
+            self.format_as(cluster_id, self.new_id)?;
+        }
+        directory::record(&self.shared.disk, &self.path, self.metadata_directory.as_ref())
+    }
+
+    /// Gives the directory this identity, whichever it had before. It must have no data.
+    ///
+    /// # Errors
+    /// `meta.properties` cannot be written.
+    pub fn format_as(&mut self, cluster_id: &ClusterId, directory_id: TopicId) -> Result<(), Error> {
+        let meta = MetaProperties {
+            cluster_id: cluster_id.clone(),
+            node_id: self.node_id,
+            directory_id: Some(directory_id),
+            formatted_by: FormattedBy::Us,
+        };
+        meta.write(&self.shared.disk, &self.path.join(properties::FILE_NAME))?;
+        (self.meta, self.meta_damage) = (Some(meta), None);
+        Ok(())
+    }
+
+    /// Whether the previous process stopped cleanly, so that no log needs recovery.
+    pub fn was_cleanly_stopped(&self) -> bool {
+        self.last_stop == LastStop::Clean
+    }
+
+    /// Whether this is the first start from a backup or another copy, even of a stopped node. To be called before
+    /// [`save_boot_record`](DataDirectory::save_boot_record).
+    pub(crate) fn is_restored(&self) -> bool {
+        self.boot.lock().as_ref().is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(_)))
+    }
+
+    /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.
+    pub(crate) fn last_written(&self) -> Option<TimestampMs> {
+        self.last_written
+    }
+
+    /// Whether records that the previous process has written may be missing, because the machine has failed or the directory was copied.
+    pub fn may_lack_records(&self) -> bool {
+        self.last_stop == LastStop::Lost
+    }
+
+    /// Whether the previous process left logs that it had not closed.
+    pub fn needs_recovery(&self) -> bool {
+        let is_partition = |name: &String| partition_folder::parse_folder_name(name).is_some();
+        !self.was_cleanly_stopped()
+            && partition_folder::folders(&self.path).is_ok_and(|names| names.iter().any(is_partition))
+    }
+
+    /// The broker epoch of the previous process, if it stopped cleanly. This proves to the controllers that no records were lost (KIP-966).
+    /// To be called before [`begin`](DataDirectory::begin).
+    pub fn previous_broker_epoch(&self) -> Option<BrokerEpoch> {
+        clean_shutdown::broker_epoch(&self.path)
+    }
+
+    /// The previous process, if it was a broker of a cluster and has used this very directory.
+    pub fn previous_registration(&self) -> Option<Registration> {
+        let checkpoints = self.checkpoints.lock();
+        Registration::read(&self.path, |partition| checkpoints.high_watermarks.contains_key(partition))
+    }
+
+    /// Whether files may have been copied over those of the previous process. If so, this is logged. To be called before
+    /// [`begin`](DataDirectory::begin).
+    pub fn may_be_overwritten(&self) -> bool {
+        let is_changed = self.path.join(registration::FILE_NAME).exists() && self.previous_registration().is_none();
+        if is_changed && !self.is_copy {
+            warn!(
+                path = %self.path.display(),
+                "another program has changed files in the data directory, or their owner or mode; its replicas do not count as complete"
+            );
+        }
+        is_changed
+    }
+
+    /// Whether a partition of the last checkpoint has no folder, for example because somebody has deleted it. One that was empty then
+    /// counts too, because it may have got records since.
+    pub fn lacks_folders(&self) -> bool {
+        let checkpoints = self.checkpoints.lock();
+        checkpoints.high_watermarks.keys().any(|partition| !self.path.join(partition.to_string()).exists())
+    }
+
+    /// The position up to which a process that did not store the controllers' metadata log has applied it. If none was saved, it is derived
+    /// from the registration of that process, which is the last record that is certainly included; the leader epoch is then unknown. To be
+    /// called before [`begin`](DataDirectory::begin).
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn metadata_position(&self) -> Result<Option<OffsetAndEpoch>, Error> {
+        let registered = |epoch: BrokerEpoch| OffsetAndEpoch { offset: Offset(epoch.0 + 1), epoch: LeaderEpoch::NONE };
+        Ok(position::read(&self.path)?.or_else(|| self.previous_broker_epoch().map(registered)))
+    }
+
+    /// Sets the broker epoch that a clean stop saves for the next process.
+    pub fn set_broker_epoch(&mut self, epoch: BrokerEpoch) {
+        self.broker_epoch = epoch.0;
+    }
+
+    /// The partitions that have a folder here.
+    ///
+    /// # Errors
+    /// A folder cannot be read.
+    pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
+        partition_folder::partitions(&self.path)
+    }
+
+    /// The size of the records that recovery has checked so far.
+    pub fn checked_bytes(&self) -> u64 {
+        self.checked_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Records in `klamm.boot` that the page cache of this boot is complete from now on. To be called after logs were opened and before
+    /// anything is appended to them. `logs` returns all open logs; those that could not be opened are listed in the file.
+    ///
+    /// # Errors
+    /// The file cannot be replaced. After a kill, the next start then assumes that the machine restarted.
+    pub fn save_boot_record(&self, logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        let Some(boot_id) = self.boot_id.clone() else { return Ok(()) };
+        let failed = self.failed.lock().of_this_process().map(|(name, stop)| (name.clone(), stop)).collect();
+        let now = BootRecord { boot_id, origin: Origin::Here, failed };
+        let mut written = self.boot.lock();
+        if written.as_ref() == Some(&now) && self.checkpoints.lock().recovery_points.is_some() {
+            return Ok(());
+        }
+        // The old checkpoints may cover records that were lost with the machine, which a start on this boot would not accept.
+        self.checkpoint(&logs())?;
+        now.write(&self.shared.disk, &self.path.join(boot::FILE_NAME))?;
+        *written = Some(now);
+        Ok(())
+    }
+
+    /// Refills the startup reserve, as far as the disk has space. Blocks.
+    pub fn refill_startup_reserve(&self) {
+        self.startup_reserve.lock().restore(&self.shared.disk_reserve);
+    }
+
+    /// Lists the logs `with_gaps` as compacted in the [checkpoint](Self::checkpoint) of all `logs`, so that recovery accepts the gaps that
+    /// a follower copies.
+    ///
+    /// # Errors
+    /// A file cannot be replaced.
+    pub fn allow_gaps(&self, with_gaps: &[&Log], logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        let mut are_listed = true;
+        for log in with_gaps {
+            log.prepare_compaction();
+            are_listed &= self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
+        }
+        if are_listed { Ok(()) } else { self.checkpoint(&logs()) }
+    }
+
+    /// Writes the log starts of `logs` durably, in one file. The records below them must be synced.
+    ///
+    /// # Errors
+    /// The file cannot be replaced, and keeps its old contents.
+    pub fn save_log_starts(&self, logs: &[(&Log, Offset)]) -> Result<(), Error> {
+        let lines = || logs.iter().map(|(log, start)| (log.topic_partition().clone(), *start));
+        let save = || self.checkpoints.lock().change(self.disk(), &self.path, |now| now.log_starts.extend(lines()));
+        match save() {
+            // Deleting records is the way out of a full disk.
+            Err(error) if error.is_disk_full() => self.release_startup_reserve().and_then(|()| save())?,
+            other => other?,
+        }
+        logs.iter().for_each(|(log, start)| log.set_saved_log_start(*start));
+        Ok(())
+    }
+
+    /// Writes the recovery points, log starts and high watermarks of `logs`. These must be all logs except those that could not be opened.
+    ///
+    /// # Errors
+    /// A file cannot be replaced, and keeps its old contents.
+    pub fn checkpoint(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
+        let all = |offset: fn(&Log) -> Offset| logs.iter().map(|l| (l.topic_partition().clone(), offset(l))).collect();
+        let failed = self.failed.lock();
+        let mut checkpoints = self.checkpoints.lock();
+        let mut now = CheckpointFiles {
+            recovery_points: Some(all(Log::recovery_point)),
+            high_watermarks: all(|log| log.positions().high_watermark.offset),
+            cleaned: (logs.iter()).filter_map(|log| Some((log.topic_partition().clone(), log.cleaned()?))).collect(),
+            // Unlike in Kafka, a line stays when the segments below it are gone: a power failure may bring them back, and an election must
+            // tell a requested deletion from a replica's own retention.
+            log_starts: (logs.iter())
+                .filter(|log| log.requested_start() > Offset::ZERO)
+                .map(|log| (log.topic_partition().clone(), log.requested_start()))
+                .collect(),
+            unconfirmed: (logs.iter())
+                .filter_map(|log| Some((log.topic_partition().clone(), log.unconfirmed_end()?)))
+                .collect(),
+            ..CheckpointFiles::default()
+        };
+        failed.of_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
+        let written = now.recovery_points.clone().unwrap_or_default();
+        checkpoints.replace(&self.shared.disk, now, &self.path)?;
+        drop(checkpoints);
+        for log in logs {
+            if let Some(recovery_point) = written.get(log.topic_partition()) {
+                log.remove_passed_snapshots(*recovery_point);
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes all logs and the directory, so that the next start needs no recovery.
+    ///
+    /// # Errors
+    /// The first failure of a log that was offline or could not be closed. The other logs are closed and the checkpoints are written, but
+    /// the directory does not count as cleanly stopped.
+    pub fn close(self, logs: &[Arc<Log>]) -> Result<(), Error> {
+        let mut first_failure = None;
+        let mut unsynced = Vec::new();
+        for log in logs {
+            log.distrust_high_watermark();
+            match log.close() {
+                Ok(true) => unsynced.push(log),
+                Ok(false) => {}
+                Err(error) => drop(first_failure.get_or_insert(error)),
+            }
+        }
+        if unsynced.len() > SYNC_ONE_BY_ONE_MAX {
+            // After this, syncing each file is quick. Errors are ignored here, because those syncs report them.
+            let _ = File::open(&self.path).map(|folder| rustix::fs::syncfs(&folder));
+        }
+        let threads = if unsynced.len() > SYNC_ONE_BY_ONE_MAX { SYNCS_AT_ONCE } else { 1 };
+        let synced = in_parallel(
+            Parallel { threads, report_interval: PROGRESS_INTERVAL },
+            unsynced.len(),
+            |at| unsynced[at].sync_closed_log(),
+            |done| info!(done, total = unsynced.len(), "closing partitions"),
+        );
+        let first_failure = first_failure.or_else(|| synced.into_iter().find_map(Result::err));
+        self.checkpoint(logs)?;
+        let failed = self.failed.lock().of_this_process().count();
+        match first_failure {
+            Some(error) => Err(error),
+            // The next start must treat them as this one did.
+            None if failed > 0 => {
+                warn!(partitions = failed, "some partitions are offline; the next start recovers all logs");
+                Ok(())
+            }
+            None => self.mark_cleanly_stopped(),
+        }
+    }
+
+    fn mark_cleanly_stopped(&self) -> Result<(), Error> {
+        clean_shutdown::write(self.disk(), &self.path, self.broker_epoch)?;
+        if self.broker_epoch < 0 {
+            return Ok(());
+        }
+        // The broker epoch replaces this proof. Unlike the proof, it survives a move of the directory and a change of its owner.
+        checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))
+    }
+}
+
+/// Takes the first file that exists, not the newest: one that is rarely replaced may have its time from a clock that was ahead.
+fn last_written(directory: &Path) -> Option<TimestampMs> {
+    let names = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
+    let modified = names.iter().find_map(|name| directory.join(name).metadata().ok()?.modified().ok())?;
+    Some(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).ok()?)))
+}

@@ -1,0 +1,64 @@
+//! The part of a log that only the holder of the append lock uses.
+
+use crate::config::LogConfig;
+use crate::storage::segment::index::IndexProgress;
+use crate::storage::log::positions::Positions;
+use crate::storage::producer::producers::{PendingProducers, Producers};
+use crate::storage::segment::Segment;
+use crate::storage::log::segment_limits::{SegmentLimits, milliseconds, segment_bytes};
+use crate::storage::producer::unstable_transactions::UnstableTransactions;
+use crate::storage::segment::writer::Writer;
+use crate::types::TimestampMs;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(in crate::storage) struct AppendState {
+    /// The settings, which [`Log::config`](crate::storage::Log::config) also returns without the lock.
+    pub(in crate::storage) config: Arc<LogConfig>,
+    pub(in crate::storage) positions: Positions,
+    pub(in crate::storage) producers: Producers,
+    /// Changes to the producers that take effect when the current append is stored.
+    pub(in crate::storage) pending: PendingProducers,
+    pub(in crate::storage) unstable: UnstableTransactions,
+    /// The stored headers of the batches in the current append. Kept between appends to reuse the memory.
+    pub(in crate::storage) headers: Vec<u8>,
+    pub(in crate::storage) active: Arc<Segment>,
+    /// Opened by the first append.
+    pub(in crate::storage) writer: Option<Writer>,
+    pub(in crate::storage) progress: IndexProgress,
+    /// The largest timestamp of the active segment's first batch, from which the age of the segment counts.
+    pub(in crate::storage) first_timestamp: Option<TimestampMs>,
+    /// When the active segment was created, or the log was opened.
+    pub(in crate::storage) created: TimestampMs,
+    /// This segment's share of `segment.jitter.ms`, in units of 2⁻³².
+    pub(super) jitter: u32,
+}
+
+impl AppendState {
+    /// What the active segment can still take.
+    #[inline(always)]
+    pub(in crate::storage) fn limits(&self, now: TimestampMs) -> SegmentLimits {
+        let config = &*self.config;
+        let age_max = milliseconds(config.segment_age_max);
+        let jitter_max = i128::from(milliseconds(config.segment_jitter_max).min(age_max));
+        let age_max = age_max - ((jitter_max * i128::from(self.jitter)) >> 32) as i64;
+        let is_old = now.0.saturating_sub(self.created.0) > age_max;
+        SegmentLimits {
+            base_offset: self.active.base_offset,
+            stored_bytes: self.active.end(),
+            bytes_max: segment_bytes(config),
+            timestamp_max: match self.first_timestamp {
+                Some(first) if first.0 >= 0 => first.0.saturating_add(age_max),
+                _ if is_old => i64::MIN,
+                _ => i64::MAX,
+            },
+            has_index_space: (self.active.index().read().as_ref())
+                .is_none_or(|index| !index.is_full(config.segment_index_bytes)),
+        }
+    }
+}
+
+/// A random share of the jitter for a new segment.
+pub(super) fn random_jitter() -> u32 {
+    uuid::Uuid::new_v4().as_u128() as u32
+}

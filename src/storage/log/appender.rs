@@ -1,0 +1,446 @@
+//! Appends to a log: checks the batches, stores them, updates the indexes, publishes the new log end.
+//!
+//! Invariants:
+//! * everything is checked before anything changes. The order is: producer sequences, disk space, write, indexes and producers,
+//!   published positions;
+//! * bytes are stored as they came, except for the 61-byte header, which [`record::stamp`] rewrites;
+//! * the state of a batch stays in its [`LeaderBatch`] and is not copied: at a million small batches per second, copies of values
+//!   that were just written took half of the time of an append;
+//! * a disk failure takes the log offline. A full disk does not: bytes that were not published are cut off.
+
+use crate::config::LogConfig;
+use crate::types::TimestampType;
+use crate::record::{self, HEADER_BYTES, TransactionEnd};
+use crate::runtime::is_disk_full;
+use crate::storage::producer::aborted_transactions::AbortedTransaction;
+use crate::storage::log::append_state::{AppendState, random_jitter};
+use crate::storage::segment::index::{self, Index};
+use crate::storage::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
+use crate::storage::log::Log;
+use crate::storage::producer::producers::Verdict;
+use crate::storage::segment::{self, Segment};
+use crate::storage::log::segment_limits::segment_bytes;
+use crate::storage::segment::writer::{Origin, Writer};
+use crate::storage::{AppendError, Error, LogReadError, Position, Positions};
+use crate::storage::producer::snapshot;
+use crate::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use parking_lot::MutexGuard;
+use std::fs::File;
+use std::io;
+use std::sync::Arc;
+use std::thread;
+use tracing::debug;
+
+/// The right to change a log. Held briefly, and never across an `await`.
+#[derive(Debug)]
+pub struct Appender<'a> {
+    log: &'a Log,
+    state: MutexGuard<'a, AppendState>,
+}
+
+impl Log {
+    /// Waits until no other appender exists, and returns a new one. Never hold it across an `await`.
+    pub fn lock(&self) -> Appender<'_> {
+        Appender { log: self, state: self.state.lock() }
+    }
+
+    /// Returns an appender unless another one exists.
+    pub fn try_lock(&self) -> Option<Appender<'_>> {
+        self.state.try_lock().map(|state| Appender { log: self, state })
+    }
+}
+
+/// The batches that are to be stored.
+fn accepted<'s, 'b: 's>(batches: &'s mut [impl AsMut<LeaderBatch<'b>>]) -> impl Iterator<Item = &'s LeaderBatch<'b>> {
+    let batches = batches.iter_mut().map(|batch| &*batch.as_mut());
+    batches.filter(|batch| matches!(batch.outcome, Outcome::Appended { .. }))
+}
+
+impl<'a> Appender<'a> {
+    /// Appends batches in order and sets the outcome of each. Batches that do not fit into one segment are stored in several steps.
+    ///
+    /// # Errors
+    /// The batches whose outcome is still [`Outcome::Pending`] were not appended. After [`AppendError::Offline`] the log accepts no
+    /// more batches.
+    pub fn append<'b>(
+        &mut self,
+        batches: &mut [impl AsMut<LeaderBatch<'b>>],
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
+        if self.log.is_offline() {
+            return Err(AppendError::Offline);
+        }
+        let segment_bytes = segment_bytes(&self.state.config);
+        let mut sizes = batches.iter_mut().map(|batch| batch.as_mut().bytes.len() as u64);
+        if let Some(bytes) = sizes.find(|bytes| *bytes > segment_bytes) {
+            return Err(AppendError::LargerThanSegment { bytes, segment_bytes });
+        }
+        let mut rest = batches;
+        while !rest.is_empty() {
+            let done = self.append_group(rest, now);
+            if done.is_err() {
+                self.state.pending.clear();
+                rest.iter_mut().for_each(|batch| batch.as_mut().outcome = Outcome::Pending);
+            }
+            rest = &mut rest[done?..];
+        }
+        Ok(())
+    }
+
+    /// Appends as many of the batches as fit into one segment. Returns the number of batches that have an outcome.
+    fn append_group<'b>(
+        &mut self,
+        batches: &mut [impl AsMut<LeaderBatch<'b>>],
+        now: TimestampMs,
+    ) -> Result<usize, AppendError> {
+        let append_time = (self.state.config.timestamp_type == TimestampType::LogAppendTime).then_some(now);
+        let leader_epoch = self.state.positions.leader_epoch;
+        let mut next_offset = self.state.positions.log_end.offset;
+        let mut headers = std::mem::take(&mut self.state.headers);
+        headers.clear();
+        let (mut bytes, mut done) = (0, 0);
+        let mut limits = self.state.limits(now);
+        for batch in &mut *batches {
+            let batch = batch.as_mut();
+            assert!(batch.bytes.len() == batch.info.size_bytes as usize, "the header is that of another batch");
+            let decided = match self.check(batch) {
+                Verdict::Append => None,
+                Verdict::Refuse(refusal) => Some(Outcome::Refused(refusal)),
+                Verdict::Duplicate(stored) => Some(Outcome::Duplicate {
+                    base_offset: stored.base_offset,
+                    next_offset: stored.last_offset.plus(1),
+                    append_time: stored.timestamp,
+                }),
+            };
+            if let Some(outcome) = decided {
+                batch.outcome = outcome;
+                done += 1;
+                continue;
+            }
+            let info = &mut batch.info;
+            (info.base_offset, info.leader_epoch) = (next_offset, leader_epoch);
+            info.max_timestamp = append_time.unwrap_or(info.max_timestamp);
+            if !limits.allow(bytes, info) {
+                if bytes > 0 {
+                    break;
+                }
+                self.check_disk_space(info.size_bytes.into(), now)?;
+                self.roll_for_append(now)?;
+                limits = self.state.limits(now);
+            }
+            let state = &mut *self.state;
+            state.producers.prepare(&mut state.pending, info);
+            record::stamp(&mut headers, &batch.bytes, next_offset, leader_epoch, append_time);
+            batch.outcome =
+                Outcome::Appended { base_offset: next_offset, append_time: append_time.unwrap_or(TimestampMs::NONE) };
+            next_offset = info.next_offset();
+            bytes += u64::from(info.size_bytes);
+            done += 1;
+        }
+        if bytes > 0 {
+            self.store(accepted(&mut batches[..done]), &headers, bytes, now)?;
+            self.publish_batches(accepted(&mut batches[..done]), next_offset, bytes)?;
+        }
+        self.state.headers = headers;
+        Ok(done)
+    }
+
+    /// Checks a batch against its producer's earlier batches, including those of this append.
+    #[inline(always)]
+    fn check(&self, batch: &LeaderBatch<'_>) -> Verdict {
+        let state = &*self.state;
+        let verified = match &batch.role {
+            TransactionRole::Records => None,
+            TransactionRole::Verified(verification) => Some(*verification),
+            TransactionRole::Marker(marker) => match state.producers.check_marker(marker) {
+                Ok(()) => None,
+                Err(refusal) => return Verdict::Refuse(refusal),
+            },
+        };
+        state.producers.check(&state.pending, &batch.info, verified)
+    }
+
+    /// Writes the batches to the file, with `headers` in place of their own.
+    pub(in crate::storage) fn store<'s, 'b: 's>(
+        &mut self,
+        accepted: impl Iterator<Item = &'s LeaderBatch<'b>>,
+        headers: &'s [u8],
+        bytes: u64,
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
+        let segment_bytes = segment_bytes(&self.state.config);
+        let writer = self.writer()?;
+        if let Err(source) = writer.reserve(bytes, segment_bytes, now) {
+            return Err(self.append_error(bytes, self.io_error("allocate", source)));
+        }
+        let pieces = headers.chunks_exact(HEADER_BYTES).zip(accepted);
+        let pieces = pieces.flat_map(|(header, batch)| [header, &batch.bytes[HEADER_BYTES..]]);
+        match writer.store(pieces, bytes) {
+            Ok(()) => Ok(()),
+            // Only on file systems without preallocation. None of these bytes was published, and `trim` cuts them off.
+            Err(source) if is_disk_full(&source) && writer.trim().is_ok() => {
+                self.log.shared.disk_reserve.note_refused(bytes, now);
+                Err(AppendError::DiskFull { bytes, source })
+            }
+            Err(source) => Err(self.take_offline(&self.io_error("write", source))),
+        }
+    }
+
+    /// Checks for space before a new segment is created: its index and snapshot files would use the reserve.
+    fn check_disk_space(&self, bytes: u64, now: TimestampMs) -> Result<(), AppendError> {
+        if self.origin() == Origin::Internal {
+            return Ok(());
+        }
+        match self.log.shared.disk_reserve.request(bytes, bytes, now) {
+            Ok(_) => Ok(()),
+            Err(source) => Err(AppendError::DiskFull { bytes, source }),
+        }
+    }
+
+    fn origin(&self) -> Origin {
+        if self.log.topic_partition.topic.is_internal() { Origin::Internal } else { Origin::Users }
+    }
+
+    /// The writer of the active segment, opened by the first append.
+    fn writer(&mut self) -> Result<&mut Writer, AppendError> {
+        if self.state.writer.is_none() {
+            let path = self.state.active.path(&self.log.folder(), segment::LOG);
+            let file = match File::options().read(true).write(true).open(&path) {
+                Ok(file) => Arc::new(file),
+                Err(source) => return Err(self.take_offline(&self.io_error("open", source))),
+            };
+            self.state.active.set_file(file.clone());
+            self.state.writer = Some(Writer::new(file, self.state.active.end(), self.origin(), &self.log.shared));
+        }
+        Ok(self.state.writer.as_mut().expect("created above"))
+    }
+
+    /// Updates indexes, producers and transactions for batches that were stored, then publishes the new log end.
+    pub(super) fn publish_batches<'s, 'b: 's>(
+        &mut self,
+        accepted: impl Iterator<Item = &'s LeaderBatch<'b>>,
+        log_end: Offset,
+        bytes: u64,
+    ) -> Result<(), AppendError> {
+        let state = &mut *self.state;
+        let (base_offset, index_interval_bytes) = (state.active.base_offset, state.config.index_interval_bytes);
+        let mut position = state.active.end();
+        let mut markers = Vec::new();
+        for LeaderBatch { info, role, .. } in accepted {
+            if state.progress.observe(info, index_interval_bytes)
+                && let Some(index) = state.active.index().write().as_mut()
+            {
+                index.push(base_offset, info.last_offset(), position, state.progress.largest);
+            }
+            state.first_timestamp.get_or_insert(info.max_timestamp);
+            if let TransactionRole::Marker(marker) = role {
+                // At once: a follower may get the producer's next transaction in the same fetch.
+                let (last, next) = (info.base_offset, info.base_offset.plus(1));
+                let first =
+                    state.unstable.end(marker.producer_id, next).filter(|_| marker.end == TransactionEnd::Abort);
+                let aborted = first.map(|first| {
+                    let last_stable = state.unstable.first_open().unwrap_or(next);
+                    AbortedTransaction { producer_id: marker.producer_id, first, last, last_stable }
+                });
+                markers.push((*marker, aborted));
+            } else if info.can_begin_transaction() {
+                let bytes = state.active.base_bytes + position;
+                state.unstable.note_records(info.producer_id, Position { offset: info.base_offset, bytes });
+            }
+            position += u64::from(info.size_bytes);
+        }
+        state.active.set_largest(state.progress.largest);
+        state.producers.commit(&mut state.pending);
+        let writer = state.writer.as_mut().expect("it stored the bytes");
+        writer.publish(&state.active);
+        state.active.set_end(state.active.end() + bytes);
+        for (marker, aborted) in markers {
+            state.producers.note_coordinator(&marker);
+            if let Some(aborted) = aborted {
+                // Before the marker is published: otherwise consumers would take the aborted records for committed ones.
+                self.log.append_aborted(aborted, base_offset).map_err(|error| {
+                    self.log.take_offline(&error);
+                    AppendError::Offline
+                })?;
+            }
+        }
+        state.positions.log_end.offset = log_end;
+        state.positions.log_end.bytes += bytes;
+        self.log.published.store(&state.positions);
+        Ok(())
+    }
+
+    /// Rolls, and counts a refusal as a shortage of space: a disk without free inodes still reports free bytes.
+    pub(super) fn roll_for_append(&mut self, now: TimestampMs) -> Result<(), AppendError> {
+        let rolled = self.roll(now);
+        if matches!(rolled, Err(AppendError::DiskFull { .. })) {
+            self.log.shared.disk_reserve.note_refused(0, now);
+        }
+        rolled
+    }
+
+    /// Closes the active segment and begins a new one at the log end. Nothing is synced here: [`Log::flush`] does that. If a crash
+    /// damages the index or snapshot files, the next start repairs or skips them.
+    pub(in crate::storage) fn roll(&mut self, now: TimestampMs) -> Result<(), AppendError> {
+        let closed = self.state.active.clone();
+        let (base_offset, base_bytes) = (self.state.positions.log_end.offset, self.state.positions.log_end.bytes);
+        let file = Arc::new(self.close_and_create(base_offset).map_err(|error| self.append_error(0, error))?);
+        let progress = index::IndexProgress::new(base_offset);
+        let active = Arc::new(Segment::active(base_offset, base_bytes, 0, Index::default(), &progress));
+        active.set_file(file.clone());
+        self.log.durability.note_new_file();
+        self.log.segments.push(active.clone());
+        closed.set_map(None);
+        *closed.index().write() = None;
+        let origin = self.origin();
+        let state = &mut *self.state;
+        state.writer = Some(Writer::new(file, 0, origin, &self.log.shared));
+        state.active = active;
+        state.progress = progress;
+        state.first_timestamp = None;
+        state.created = now;
+        state.jitter = random_jitter();
+        let TopicPartition { topic, partition } = &self.log.topic_partition;
+        debug!(%topic, %partition, offset = %base_offset, "rolled a new segment");
+        Ok(())
+    }
+
+    /// The steps of a roll that can fail. They can be repeated.
+    fn close_and_create(&mut self, base_offset: Offset) -> Result<File, Error> {
+        self.close_active()?;
+        let (disk, folder) = (&self.log.shared.disk, self.log.folder());
+        snapshot::write(disk, &segment::file_path(&folder, base_offset, segment::SNAPSHOT), &self.state.producers)?;
+        let path = segment::file_path(&folder, base_offset, segment::LOG);
+        disk.create(&path).map_err(Error::io("create", &path))
+    }
+
+    /// Trims the active segment and writes its index files. Appends can continue afterwards.
+    pub(in crate::storage) fn close_active(&mut self) -> Result<(), Error> {
+        let (disk, folder) = (&self.log.shared.disk, self.log.folder());
+        let active = self.state.active.clone();
+        let path = active.path(&folder, segment::LOG);
+        let trimmed = match &mut self.state.writer {
+            Some(writer) => writer.trim(),
+            None => File::options().read(true).write(true).open(&path).and_then(|file| {
+                disk.set_length(&file, active.end())?;
+                // With its own file, the segment counts as unsynced.
+                active.set_file(Arc::new(file));
+                Ok(())
+            }),
+        };
+        trimmed.map_err(Error::io("trim", &path))?;
+        if let Some(index) = active.index().write().as_mut() {
+            index.push_time(active.base_offset, self.state.progress.largest);
+            index.write(disk, &active.path(&folder, segment::INDEX), &active.path(&folder, segment::TIME_INDEX))?;
+        }
+        Ok(())
+    }
+
+    /// Moves the high watermark up to `to`, but not above the log end. It never moves back.
+    ///
+    /// # Errors
+    /// The position of `to` cannot be read from the log.
+    pub fn set_high_watermark(&mut self, to: Offset) -> Result<(), LogReadError> {
+        let positions = &self.state.positions;
+        let to = to.min(positions.log_end.offset);
+        if to <= positions.high_watermark.offset {
+            return Ok(());
+        }
+        let bytes = self.log.bytes_below(to, positions)?;
+        self.set_high_watermark_at(Position { offset: to, bytes });
+        Ok(())
+    }
+
+    /// As [`set_high_watermark`](Appender::set_high_watermark), for a known position of this log. The last stable offset follows, up
+    /// to the first transaction that is not complete.
+    pub fn set_high_watermark_at(&mut self, to: Position) {
+        let AppendState { positions, unstable, .. } = &mut *self.state;
+        if positions.high_watermark.offset < to.offset && to.offset <= positions.log_end.offset {
+            positions.high_watermark = to;
+            let stable = unstable.advance(to.offset).filter(|first| first.offset < to.offset).unwrap_or(to);
+            if positions.last_stable.offset < stable.offset {
+                positions.last_stable = stable;
+            }
+            self.log.published.store(positions);
+        }
+    }
+
+    /// Restores the transactions that were open when the log was closed.
+    ///
+    /// # Errors
+    /// The position of a transaction cannot be read from the log.
+    pub(in crate::storage) fn restore_open_transactions(&mut self) -> Result<(), LogReadError> {
+        let positions = self.state.positions;
+        let open: Vec<_> = self.state.producers.open_transactions().collect();
+        for (producer, first) in open {
+            // Bytes below the log start cannot be counted. The offset stays as it is: it is unique to this transaction, and consumers
+            // compare it with the first batch, which may begin below the log start.
+            let bytes = self.log.bytes_below(first.max(positions.log_start), &positions)?;
+            self.state.unstable.note_records(producer, Position { offset: first, bytes });
+        }
+        Ok(())
+    }
+
+    /// Begins a leader epoch at the log end. New batches are stamped with it (`UnifiedLog.assignEpochStartOffset`).
+    ///
+    /// # Errors
+    /// The checkpoint cannot be written, which takes the log offline.
+    pub fn assign_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), Error> {
+        self.log.check_online()?;
+        let assigned = self.log.epochs.write().assign(epoch, self.state.positions.log_end.offset);
+        assigned.inspect_err(|error| self.log.take_offline(error))?;
+        self.state.positions.leader_epoch = epoch;
+        self.log.published.store(&self.state.positions);
+        Ok(())
+    }
+
+    /// The current settings.
+    pub fn config(&self) -> &LogConfig {
+        &self.state.config
+    }
+
+    /// Changes the settings. They apply from the next append on.
+    pub fn set_config(&mut self, config: impl Into<Arc<LogConfig>>) {
+        self.state.config = config.into();
+        self.log.config.store(self.state.config.clone());
+    }
+
+    /// The current positions of the log.
+    pub fn positions(&self) -> Positions {
+        self.state.positions
+    }
+
+    pub(in crate::storage) fn log(&self) -> &'a Log {
+        self.log
+    }
+
+    pub(in crate::storage) fn state(&mut self) -> &mut AppendState {
+        &mut self.state
+    }
+
+    fn io_error(&self, operation: &'static str, source: io::Error) -> Error {
+        Error::Io { operation, path: self.state.active.path(&self.log.folder(), segment::LOG), source }
+    }
+
+    /// Handles a failure before any byte was written: a full disk may have space again later, anything else takes the log offline.
+    fn append_error(&self, bytes: u64, cause: Error) -> AppendError {
+        match cause {
+            Error::Io { source, .. } if is_disk_full(&source) => AppendError::DiskFull { bytes, source },
+            other => self.take_offline(&other),
+        }
+    }
+
+    fn take_offline(&self, cause: &Error) -> AppendError {
+        self.log.take_offline(cause);
+        AppendError::Offline
+    }
+}
+
+impl Drop for Appender<'_> {
+    /// After a panic the state may be inconsistent, so the log accepts no more appends.
+    fn drop(&mut self) {
+        if thread::panicking() {
+            self.log.take_offline(&"the appender panicked");
+        }
+    }
+}

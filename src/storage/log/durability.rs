@@ -1,0 +1,147 @@
+//! Which part of a log is on disk, and where recovery starts to read.
+//!
+//! Invariants:
+//! * recovery point ≤ synced offset ≤ log end;
+//! * only the holder of the lock ([`Durability::lock`]) syncs and moves either of them.
+//!
+//! This file only keeps the state; [`sync`](super::sync) does the work.
+
+use crate::storage::segment::index_files::SavedIndex;
+use crate::storage::log::positions::Position;
+use crate::types::{Offset, TimestampMs};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+
+#[derive(Debug)]
+pub(in crate::storage) struct Durability {
+    synced: AtomicI64,
+    recovery_point: AtomicI64,
+    /// The bytes appended below the recovery point, counted as in [`Position`].
+    recovery_point_bytes: AtomicU64,
+    /// The disk was full when the recovery point was to move. Set so that the log says so only once.
+    is_recovery_point_stuck: AtomicBool,
+    /// The part of the active segment's index that is on disk. Locked while a sync runs.
+    saved_index: Mutex<SavedIndex>,
+    /// The producer snapshots that are not at the start of a segment.
+    snapshots: Mutex<Vec<Offset>>,
+    /// When the last sync began, or when the log was opened.
+    last_sync: AtomicI64,
+    syncs: AtomicU64,
+    /// A power cut may remove names of files from the log's folder.
+    has_unsynced_files: AtomicBool,
+    /// A power cut may remove the log's folder.
+    has_unsynced_folder: AtomicBool,
+}
+
+impl Durability {
+    pub(in crate::storage) fn new(
+        recovery_point: Position,
+        saved_index: SavedIndex,
+        snapshots: Vec<Offset>,
+        opened: TimestampMs,
+    ) -> Durability {
+        Durability {
+            synced: AtomicI64::new(recovery_point.offset.0),
+            recovery_point: AtomicI64::new(recovery_point.offset.0),
+            recovery_point_bytes: AtomicU64::new(recovery_point.bytes),
+            is_recovery_point_stuck: AtomicBool::new(false),
+            saved_index: Mutex::new(saved_index),
+            snapshots: Mutex::new(snapshots),
+            last_sync: AtomicI64::new(opened.0),
+            syncs: AtomicU64::new(0),
+            has_unsynced_files: AtomicBool::new(false),
+            has_unsynced_folder: AtomicBool::new(false),
+        }
+    }
+
+    /// While the guard lives, no other sync begins or ends.
+    pub(in crate::storage) fn lock(&self) -> MutexGuard<'_, SavedIndex> {
+        self.saved_index.lock()
+    }
+
+    /// Records below this offset are on disk.
+    #[inline]
+    pub(in crate::storage) fn synced(&self) -> Offset {
+        Offset(self.synced.load(Ordering::Acquire))
+    }
+
+    /// Recovery reads nothing below this offset.
+    pub(in crate::storage) fn recovery_point(&self) -> Offset {
+        Offset(self.recovery_point.load(Ordering::Acquire))
+    }
+
+    pub(super) fn recovery_point_bytes(&self) -> u64 {
+        self.recovery_point_bytes.load(Ordering::Acquire)
+    }
+
+    pub(in crate::storage) fn last_sync(&self) -> TimestampMs {
+        TimestampMs(self.last_sync.load(Ordering::Relaxed))
+    }
+
+    pub(in crate::storage) fn syncs(&self) -> u64 {
+        self.syncs.load(Ordering::Relaxed)
+    }
+
+    /// Records below `to` are on disk, thanks to a sync that began at `began`.
+    pub(super) fn set_synced(&self, to: Offset, began: TimestampMs) {
+        self.last_sync.store(began.0, Ordering::Relaxed);
+        self.syncs.fetch_add(1, Ordering::Relaxed);
+        self.synced.store(to.0, Ordering::Release);
+    }
+
+    /// Everything that recovery needs to start at `position` is on disk.
+    pub(super) fn set_recovery_point(&self, position: Position) {
+        self.recovery_point_bytes.store(position.bytes, Ordering::Release);
+        self.recovery_point.store(position.offset.0, Ordering::Release);
+    }
+
+    /// Notes whether a full disk keeps the recovery point from moving. Returns what was noted before.
+    pub(super) fn set_recovery_point_stuck(&self, is_stuck: bool) -> bool {
+        self.is_recovery_point_stuck.swap(is_stuck, Ordering::Relaxed)
+    }
+
+    /// A snapshot was written at this offset.
+    pub(super) fn add_snapshot(&self, offset: Offset) {
+        let mut snapshots = self.snapshots.lock();
+        if snapshots.last() != Some(&offset) {
+            snapshots.push(offset);
+        }
+    }
+
+    /// Removes the snapshots below an offset from the list, and returns them.
+    pub(super) fn take_snapshots_below(&self, offset: Offset) -> Vec<Offset> {
+        self.snapshots.lock().extract_if(.., |at| *at < offset).collect()
+    }
+
+    /// A file was created in the log's folder. Its name is durable after the next sync.
+    pub(in crate::storage) fn note_new_file(&self) {
+        self.has_unsynced_files.store(true, Ordering::Release);
+    }
+
+    /// The log's folder was created, or this is unknown.
+    pub(in crate::storage) fn note_new_folder(&self) {
+        self.note_new_file();
+        self.has_unsynced_folder.store(true, Ordering::Release);
+    }
+
+    pub(super) fn has_unsynced_folder(&self) -> bool {
+        self.has_unsynced_folder.load(Ordering::Acquire)
+    }
+
+    /// Whether the folder must be synced for the names in it. To be called before that sync: files that are created from now
+    /// on belong to the next one.
+    pub(super) fn take_unsynced_files(&self) -> bool {
+        self.has_unsynced_files.swap(false, Ordering::AcqRel)
+    }
+
+    /// Whether the parent of the folder must be synced for the folder's name.
+    pub(super) fn take_unsynced_folder(&self) -> bool {
+        self.has_unsynced_folder.swap(false, Ordering::AcqRel)
+    }
+
+    /// Whether the names of all files would survive a power cut.
+    #[cfg(test)]
+    pub(in crate::storage) fn has_synced_names(&self) -> bool {
+        !self.has_unsynced_files.load(Ordering::Acquire) && !self.has_unsynced_folder()
+    }
+}

@@ -1,0 +1,290 @@
+//! The leader epochs of one log: the offset at which each epoch began, and the checkpoint file with them.
+//!
+//! Invariants:
+//! * epochs and start offsets rise;
+//! * a change is written to the file before it is used, and synced together with the log ([`LeaderEpochs::sync`]);
+//! * if the disk is full, the file is written later. Until then the recovery point must not move ([`LeaderEpochs::is_saved`]): recovery
+//!   finds newer epochs in the batches above it, and the log start in another checkpoint.
+//!
+//! Source: Kafka's `LeaderEpochFileCache` (KIP-101, KIP-279, KIP-320).
+
+use crate::runtime::Disk;
+use crate::storage::Error;
+use crate::storage::checkpoint;
+use crate::types::{LeaderEpoch, Offset};
+use std::io;
+use std::path::{Path, PathBuf};
+use tracing::warn;
+
+/// The name of the file.
+pub(in crate::storage) const FILE_NAME: &str = "leader-epoch-checkpoint";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::storage) struct EpochStart {
+    pub(in crate::storage) epoch: LeaderEpoch,
+    pub(in crate::storage) start: Offset,
+}
+
+/// The epochs, oldest first.
+#[derive(Debug)]
+pub(in crate::storage) struct LeaderEpochs {
+    disk: Disk,
+    path: PathBuf,
+    entries: Vec<EpochStart>,
+    /// The entries in the file.
+    saved: Vec<EpochStart>,
+    is_saved: bool,
+    is_synced: bool,
+}
+
+/// The entries in the file, without any check of their order; none if there is no file.
+pub(in crate::storage) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, Error> {
+    let parse = |line: &str| {
+        let (epoch, start) = line.split_once(' ')?;
+        Some(EpochStart { epoch: LeaderEpoch(epoch.parse().ok()?), start: Offset(start.parse().ok()?) })
+    };
+    let parsed = checkpoint::read_lines(path)?.into_iter().map(|line| {
+        parse(&line).ok_or_else(|| Error::Corrupt { path: path.to_owned(), what: format!("unexpected line '{line}'") })
+    });
+    parsed.collect()
+}
+
+impl LeaderEpochs {
+    /// Reads the file; a missing file has no entries. As in Kafka, entries that do not rise are dropped.
+    pub(in crate::storage) fn open(disk: &Disk, path: PathBuf) -> Result<LeaderEpochs, Error> {
+        let saved = read_entries(&path)?;
+        let (disk, entries) = (disk.clone(), Vec::with_capacity(saved.len()));
+        let mut epochs = LeaderEpochs { disk, path, entries, saved, is_saved: true, is_synced: true };
+        for at in 0..epochs.saved.len() {
+            epochs.insert(epochs.saved[at]);
+        }
+        Ok(epochs)
+    }
+
+    /// The latest epoch.
+    pub(in crate::storage) fn latest(&self) -> Option<EpochStart> {
+        self.entries.last().copied()
+    }
+
+    /// Begins `epoch` at `start`, unless it is already the latest (`LeaderEpochFileCache.assign`).
+    pub(in crate::storage) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), Error> {
+        // After the start, the first leader of an empty log has the epoch that is already in the file.
+        match self.note(epoch, start) && self.entries != self.saved {
+            true => self.save(),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether a follower can append a batch of `epoch` at `log_end` without a change here or in the file.
+    pub(in crate::storage) fn covers(&self, epoch: LeaderEpoch, log_end: Offset) -> bool {
+        let latest = self.entries.last();
+        latest == self.saved.last() && latest.is_some_and(|last| last.start < log_end && last.epoch >= epoch)
+    }
+
+    /// Prepares for a follower's batch that begins at `first`. Drops the epochs without records, which this replica began as the leader.
+    pub(in crate::storage) fn follow(&mut self, first: EpochStart, log_end: Offset) -> Result<(), Error> {
+        self.truncate_from_end(log_end);
+        if self.latest().is_none_or(|last| last.epoch < first.epoch) {
+            self.note(first.epoch, first.start);
+        }
+        if self.entries == self.saved {
+            return Ok(());
+        }
+        let drops_later_epoch = self.saved.last().is_some_and(|last| last.epoch > first.epoch);
+        self.save()?;
+        // Recovery adds missing epochs from the batches, but would not notice one that is too high.
+        if drops_later_epoch { self.sync() } else { Ok(()) }
+    }
+
+    /// As [`assign`](Self::assign), but without saving the file. Returns whether anything changed.
+    pub(in crate::storage) fn note(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
+        let differs = self.latest().is_none_or(|last| epoch != last.epoch || start < last.start);
+        let news = differs && epoch >= LeaderEpoch(0);
+        if news {
+            self.insert(EpochStart { epoch, start });
+        }
+        news
+    }
+
+    fn insert(&mut self, entry: EpochStart) {
+        while self.latest().is_some_and(|last| last.epoch >= entry.epoch || last.start >= entry.start) {
+            self.entries.pop();
+        }
+        self.entries.push(entry);
+    }
+
+    /// The end offset of `epoch`: the largest known epoch that is not above it, and the first offset of the next epoch. `None` if the epoch
+    /// is unknown (`endOffsetFor`).
+    pub(super) fn end_offset(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
+        // As in Kafka, other negative numbers count as epochs below the first one.
+        if epoch == LeaderEpoch::NONE {
+            return None;
+        }
+        if self.latest()?.epoch == epoch {
+            return Some((epoch, log_end));
+        }
+        let next = self.entries.partition_point(|e| e.epoch <= epoch);
+        let end = self.entries.get(next)?.start;
+        let floor = next.checked_sub(1).map_or(epoch, |i| self.entries[i].epoch);
+        Some((floor, end))
+    }
+
+    /// The epoch of the record at `offset`.
+    pub(in crate::storage) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        let after = self.entries.partition_point(|e| e.start <= offset);
+        after.checked_sub(1).map(|i| self.entries[i].epoch)
+    }
+
+    /// The epoch at `offset` in the file, which keeps the last one of a log without records until the next append.
+    pub(super) fn saved_epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.saved.iter().rfind(|entry| entry.start <= offset).map(|entry| entry.epoch)
+    }
+
+    /// Removes the epochs that ended at or below the new log start.
+    pub(in crate::storage) fn truncate_from_start(&mut self, log_start: Offset) -> Result<(), Error> {
+        let after = self.entries.partition_point(|e| e.start <= log_start);
+        let Some(holds) = after.checked_sub(1) else { return Ok(()) };
+        if self.entries[holds].start == log_start && holds == 0 {
+            return Ok(());
+        }
+        self.entries.drain(..holds);
+        self.entries[0].start = log_start;
+        self.save()
+    }
+
+    /// Removes the epochs that begin at or above `log_end`. The file is only updated before the next append. Until then, each opening of
+    /// the log removes them again.
+    pub(in crate::storage) fn truncate_from_end(&mut self, log_end: Offset) {
+        let kept = self.entries.partition_point(|e| e.start < log_end);
+        self.entries.truncate(kept);
+    }
+
+    /// Replaces the file. If the disk is full, this is done later.
+    pub(in crate::storage) fn save(&mut self) -> Result<(), Error> {
+        let was_saved = std::mem::replace(&mut self.is_saved, false);
+        self.is_synced = false;
+        let lines = self.entries.iter().map(|e| format!("{} {}", e.epoch, e.start));
+        match checkpoint::replace_unsynced(&self.disk, &self.path, checkpoint::format_lines(lines).as_bytes()) {
+            Ok(()) => {
+                self.is_saved = true;
+                self.saved.clone_from(&self.entries);
+            }
+            Err(error) if error.is_disk_full() => {
+                if was_saved {
+                    warn!(%error, "disk full; saving the leader epochs later");
+                }
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Whether the file is up to date.
+    pub(in crate::storage) fn is_saved(&self) -> bool {
+        self.is_saved
+    }
+
+    /// The error to report if the file is not up to date.
+    pub(super) fn no_room(&self) -> Error {
+        Error::io("write", &self.path)(io::ErrorKind::StorageFull.into())
+    }
+
+    /// Makes the contents and the name of the file durable, unless the disk is full. Recovery does not look for epochs in batches below the
+    /// recovery point.
+    pub(in crate::storage) fn sync(&mut self) -> Result<(), Error> {
+        if !self.is_saved {
+            self.save()?;
+        }
+        if self.is_saved && !self.is_synced {
+            checkpoint::sync_file(&self.disk, &self.path)?;
+            self.path.parent().map_or(Ok(()), |folder| checkpoint::sync_folder(&self.disk, folder))?;
+            self.is_synced = true;
+        }
+        Ok(())
+    }
+
+    /// Changes the path after the folder was renamed.
+    pub(super) fn set_path(&mut self, path: PathBuf) {
+        self.path = path;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn epochs(directory: &tempfile::TempDir, entries: &[(i32, i64)]) -> LeaderEpochs {
+        let mut epochs = LeaderEpochs::open(&Disk::system(), directory.path().join(FILE_NAME)).unwrap();
+        entries.iter().for_each(|&(e, s)| epochs.assign(LeaderEpoch(e), Offset(s)).unwrap());
+        epochs
+    }
+
+    fn list(epochs: &LeaderEpochs) -> Vec<(i32, i64)> {
+        epochs.entries.iter().map(|e| (e.epoch.0, e.start.0)).collect()
+    }
+
+    #[test]
+    fn the_end_of_an_epoch_is_the_start_of_the_next_known_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let epochs = epochs(&directory, &[(2, 10), (4, 20), (5, 30)]);
+        let end = |epoch| epochs.end_offset(LeaderEpoch(epoch), Offset(35)).map(|(e, o)| (e.0, o.0));
+        assert_eq!(end(5), Some((5, 35)));
+        assert_eq!(end(4), Some((4, 30)));
+        assert_eq!(end(3), Some((2, 20)));
+        assert_eq!(end(1), Some((1, 10)), "older than all known epochs");
+        assert_eq!(end(6), None);
+        assert_eq!(end(-1), None);
+        assert_eq!(epochs.epoch_at(Offset(9)), None);
+        assert_eq!(epochs.epoch_at(Offset(20)), Some(LeaderEpoch(4)));
+    }
+
+    #[test]
+    fn a_new_epoch_replaces_those_that_began_at_or_after_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut epochs = epochs(&directory, &[(1, 0), (2, 10), (3, 20)]);
+        epochs.assign(LeaderEpoch(3), Offset(25)).unwrap();
+        assert_eq!(list(&epochs), [(1, 0), (2, 10), (3, 20)]);
+        epochs.assign(LeaderEpoch(4), Offset(10)).unwrap();
+        assert_eq!(list(&epochs), [(1, 0), (4, 10)]);
+    }
+
+    #[test]
+    fn the_file_is_written_only_if_it_changes() {
+        let directory = tempfile::tempdir().unwrap();
+        drop(epochs(&directory, &[(1, 0), (2, 10)]));
+        let path = directory.path().join(FILE_NAME);
+        let mut epochs = LeaderEpochs::open(&Disk::system(), path.clone()).unwrap();
+        let inode = || std::os::unix::fs::MetadataExt::ino(&std::fs::metadata(&path).unwrap());
+        let before = inode();
+        epochs.truncate_from_end(Offset(10));
+        epochs.assign(LeaderEpoch(2), Offset(10)).unwrap();
+        assert_eq!((list(&epochs), inode()), (vec![(1, 0), (2, 10)], before));
+        epochs.truncate_from_end(Offset(10));
+        epochs.assign(LeaderEpoch(3), Offset(10)).unwrap();
+        assert_ne!(inode(), before);
+        assert_eq!(list(&LeaderEpochs::open(&Disk::system(), path.clone()).unwrap()), [(1, 0), (3, 10)]);
+    }
+
+    #[test]
+    fn the_file_keeps_the_epoch_of_a_log_whose_records_were_all_deleted() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut epochs = epochs(&directory, &[(1, 0), (2, 10)]);
+        epochs.truncate_from_start(Offset(20)).unwrap();
+        epochs.truncate_from_end(Offset(20));
+        assert_eq!((epochs.epoch_at(Offset(20)), epochs.saved_epoch_at(Offset(20))), (None, Some(LeaderEpoch(2))));
+    }
+
+    #[test]
+    fn epochs_are_truncated_at_both_ends_and_saved() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut epochs = epochs(&directory, &[(1, 0), (2, 10), (3, 20)]);
+        epochs.truncate_from_start(Offset(15)).unwrap();
+        assert_eq!(list(&epochs), [(2, 15), (3, 20)]);
+        epochs.truncate_from_end(Offset(20));
+        assert_eq!(list(&epochs), [(2, 15)]);
+        epochs.assign(LeaderEpoch(4), Offset(20)).unwrap();
+        let path = directory.path().join(FILE_NAME);
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "0\n2\n2 15\n4 20\n");
+        assert_eq!(list(&LeaderEpochs::open(&Disk::system(), path).unwrap()), [(2, 15), (4, 20)]);
+    }
+}

@@ -1,0 +1,243 @@
+//! Reads from a log: whole batches from an offset, and offsets by timestamp.
+//!
+//! Invariants:
+//! * a read returns whole batches below the bound, all from one segment, and at least one if the caller asks for that;
+//! * a read at the bound only loads the published positions;
+//! * a lookup reads an index and walks the batch headers of about `index.interval.bytes`. It is not needed when a consumer continues
+//!   where the last read of a segment ended;
+//! * records that are not synced are in the page cache, because the kernel still has to write them; others may have been evicted. A
+//!   read that must not wait for the disk notices this when it reads, or checks once before it uses a memory map.
+//!
+//! Reads take only two locks, both of a segment and both briefly: one for the index of the active segment, one for the cached batch.
+
+use crate::runtime::{FileReader, Reach};
+use crate::storage::LogReadError;
+use crate::storage::log::Log;
+use crate::storage::log::read::{FoundRecord, LogRead, Minimum};
+use crate::storage::log::positions::{Bound, Positions};
+use crate::storage::segment::Segment;
+use crate::storage::log::segment_list::index_of;
+use crate::storage::segment::reader::SegmentReader;
+use crate::types::{LeaderEpoch, Offset, TimestampMs};
+
+impl Log {
+    /// Returns whole batches from `from` on, of at most `bytes_max` bytes unless `minimum` asks for the first batch. Waits for the
+    /// disk to find them. Small results are in memory; a [`Slice::File`](crate::storage::Slice::File) may still need the disk.
+    ///
+    /// # Errors
+    /// The offset is below the log start or above the log end, the log is offline, or it cannot be read.
+    pub fn read(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        bound: Bound,
+        minimum: Minimum,
+    ) -> Result<LogRead, LogReadError> {
+        self.read_by(&FileReader::new(&self.shared.disk, Reach::Disk), from, bytes_max, bound, minimum)
+    }
+
+    /// As [`read`](Log::read), but never waits for the disk. Returns `None` if that would be necessary.
+    ///
+    /// # Errors
+    /// As [`read`](Log::read).
+    pub fn read_from_memory(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        bound: Bound,
+        minimum: Minimum,
+    ) -> Result<Option<LogRead>, LogReadError> {
+        let reader = FileReader::new(&self.shared.disk, Reach::Memory);
+        match self.read_by(&reader, from, bytes_max, bound, minimum) {
+            Err(LogReadError::Failed(error)) if error.is_not_in_memory() => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
+    fn read_by(
+        &self,
+        reader: &FileReader,
+        from: Offset,
+        bytes_max: usize,
+        bound: Bound,
+        minimum: Minimum,
+    ) -> Result<LogRead, LogReadError> {
+        if self.is_offline() {
+            return Err(LogReadError::Offline);
+        }
+        let positions = self.positions();
+        check_range(from, &positions)?;
+        if from >= positions.bound(bound).offset {
+            return Ok(LogRead { slice: None, available_bytes: 0, positions, aborted: Vec::new() });
+        }
+        let found = self.retry_unless_deleted(from, || {
+            let segments = self.segments.load();
+            for (i, segment) in segments.iter().enumerate().skip(index_of(&segments, from)) {
+                let Some(mut reader) = self.segment_reader(segment, positions.bound(bound).bytes, reader)? else {
+                    continue;
+                };
+                reader.present_end = reader.find_present_end(from, bytes_max)?;
+                if let Some((start, batch)) = reader.find(from)? {
+                    let available = positions.bound(bound).bytes.saturating_sub(segment.base_bytes + start);
+                    let Some(found) = reader.read(start, &batch, bytes_max, minimum)? else {
+                        return Ok((None, available, from));
+                    };
+                    let segment_end = segments.get(i + 1).map_or(positions.log_end.offset, |next| next.base_offset);
+                    return Ok((Some(found.slice), available, found.next_offset.unwrap_or(segment_end)));
+                }
+            }
+            Ok((None, 0, from))
+        });
+        let (slice, available_bytes, end) = found?;
+        let aborted = match bound {
+            Bound::LastStable => self.aborted.between(from, end.min(positions.last_stable.offset)),
+            Bound::HighWatermark | Bound::LogEnd => Vec::new(),
+        };
+        Ok(LogRead { slice, available_bytes, positions, aborted })
+    }
+
+    /// The first record between the log start and `bound` with a timestamp of at least `at`.
+    ///
+    /// # Errors
+    /// The log is offline or cannot be read.
+    pub fn offset_for_timestamp(&self, at: TimestampMs, bound: Bound) -> Result<Option<FoundRecord>, LogReadError> {
+        if self.is_offline() {
+            return Err(LogReadError::Offline);
+        }
+        let positions = self.positions();
+        let reader = FileReader::new(&self.shared.disk, Reach::Disk);
+        self.retry_unless_deleted(positions.log_start, || {
+            let folder = self.folder();
+            let segments = self.segments.load();
+            for (i, segment) in segments.iter().enumerate() {
+                let is_active = i + 1 == segments.len();
+                if !is_active && segment.largest(&folder)?.0 < at {
+                    continue;
+                }
+                let Some(reader) = self.segment_reader(segment, positions.bound(bound).bytes, &reader)? else {
+                    continue;
+                };
+                let found = reader.first_record_since(at, positions.log_start, &folder)?;
+                if let Some(found) = found {
+                    return Ok((found.offset < positions.bound(bound).offset).then_some(found));
+                }
+            }
+            Ok(None)
+        })
+    }
+
+    /// The first record with the largest timestamp in the log, if it lies below `bound` (KIP-734).
+    ///
+    /// # Errors
+    /// The log is offline or cannot be read.
+    pub fn offset_of_max_timestamp(&self, bound: Bound) -> Result<Option<FoundRecord>, LogReadError> {
+        if self.is_offline() {
+            return Err(LogReadError::Offline);
+        }
+        let folder = self.folder();
+        // Load the timestamps of all segments now, to read no file under the lock.
+        for segment in self.segments.load().iter() {
+            segment.largest(&folder)?;
+        }
+        let (largest, segments, positions) = {
+            // The appender changes the largest timestamp and its offset separately.
+            let state = self.state.lock();
+            let segments = self.segments.load_full();
+            let mut largest = (state.progress.largest, segments.len() - 1);
+            for (i, segment) in segments.iter().enumerate().rev().skip(1) {
+                let candidate = segment.largest(&folder)?;
+                if candidate.0 >= largest.0.0 {
+                    largest = (candidate, i);
+                }
+            }
+            (largest, segments, state.positions)
+        };
+        let ((timestamp, last_offset), place) = largest;
+        if timestamp == TimestampMs::NONE {
+            return Ok(None);
+        }
+        let (reader, bound_bytes) = (FileReader::new(&self.shared.disk, Reach::Disk), positions.bound(bound).bytes);
+        let Some(reader) = self.segment_reader(&segments[place], bound_bytes, &reader)? else { return Ok(None) };
+        let Some((position, batch)) = reader.find(last_offset)? else { return Ok(None) };
+        let found = reader.record_in(position, &batch, timestamp, positions.log_start)?;
+        Ok(found.filter(|f| f.offset < positions.bound(bound).offset))
+    }
+
+    /// The leader epoch in the header of the last batch; `None` if the log has no records. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn last_batch_epoch(&self) -> Result<Option<LeaderEpoch>, LogReadError> {
+        let positions = self.positions();
+        let last = Offset(positions.log_end.offset.0 - 1);
+        if last < positions.log_start {
+            return Ok(None);
+        }
+        let segments = self.segments.load();
+        let reader = FileReader::new(&self.shared.disk, Reach::Disk);
+        let reader = self.segment_reader(&segments[index_of(&segments, last)], positions.log_end.bytes, &reader)?;
+        let Some(reader) = reader else { return Ok(None) };
+        Ok(reader.find(last)?.map(|(_, batch)| batch.leader_epoch))
+    }
+
+    /// The number of bytes appended below `offset`, which must be between log start and log end.
+    pub(super) fn bytes_below(&self, offset: Offset, positions: &Positions) -> Result<u64, LogReadError> {
+        if offset == positions.log_end.offset {
+            return Ok(positions.log_end.bytes);
+        }
+        if offset == positions.high_watermark.offset {
+            return Ok(positions.high_watermark.bytes);
+        }
+        let segments = self.segments.load();
+        let reader = FileReader::new(&self.shared.disk, Reach::Disk);
+        for segment in &segments[index_of(&segments, offset)..] {
+            let Some(reader) = self.segment_reader(segment, positions.log_end.bytes, &reader)? else { continue };
+            if let Some((position, _)) = reader.find(offset)? {
+                return Ok(segment.base_bytes + position);
+            }
+        }
+        Ok(positions.log_end.bytes)
+    }
+
+    /// A reader for the part of a segment below a bound; `None` if that part is empty, as after a compaction.
+    fn segment_reader<'a>(
+        &'a self,
+        segment: &'a Segment,
+        bound_bytes: u64,
+        reader: &'a FileReader,
+    ) -> Result<Option<SegmentReader<'a>>, LogReadError> {
+        let end = segment.end_below(bound_bytes);
+        if end == 0 {
+            return Ok(None);
+        }
+        let interval_bytes = self.config.load().index_interval_bytes;
+        let source = segment.source(&self.shared, &self.folder.load(), interval_bytes, reader.reach())?;
+        Ok(Some(SegmentReader { log: self, segment, source, reader, end, present_end: 0 }))
+    }
+
+    /// Retention may rename the files of a segment before they are opened. The log start has then moved, possibly beyond `from`.
+    fn retry_unless_deleted<T>(
+        &self,
+        from: Offset,
+        read: impl Fn() -> Result<T, LogReadError>,
+    ) -> Result<T, LogReadError> {
+        match read() {
+            Err(LogReadError::Failed(error)) if error.is_not_found() => {
+                if self.is_offline() {
+                    return Err(LogReadError::Offline);
+                }
+                check_range(from, &self.positions())?;
+                read()
+            }
+            other => other,
+        }
+    }
+}
+
+fn check_range(offset: Offset, positions: &Positions) -> Result<(), LogReadError> {
+    let (log_start, log_end) = (positions.log_start, positions.log_end.offset);
+    match offset < log_start || offset > log_end {
+        true => Err(LogReadError::OutOfRange { offset, log_start, log_end }),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,250 @@
+//! Deletes old segments by age, by size and below the log start.
+//!
+//! Invariants:
+//! * nothing at or above the high watermark is deleted;
+//! * the new log start is published before a segment leaves the list, and the segment leaves before its files are renamed;
+//! * slices that readers already have stay readable through their file descriptors.
+//!
+//! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
+
+use crate::runtime::{Disk, is_disk_full};
+use crate::storage::log::appender::Appender;
+use crate::storage::log::Log;
+use crate::storage::page_cache;
+use crate::storage::segment::{self, Segment};
+use crate::storage::log::segment_limits::milliseconds;
+use crate::storage::{Error, LogReadError, Position, checkpoint};
+use crate::types::{Offset, TimestampMs, TopicPartition};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, UNIX_EPOCH};
+use tracing::{info, warn};
+
+/// The clocks of producers may be ahead by this much without a warning.
+const CLOCK_SKEW_MS_MAX: i64 = 60_000;
+
+impl Log {
+    /// Removes segments that are too old, exceed the size limit or lie below the log start. Their files are renamed now, and deleted
+    /// later by [`delete_due`](Log::delete_due). Returns the number of removed segments.
+    ///
+    /// # Errors
+    /// The log is offline, or its files cannot be renamed.
+    pub fn delete_old_segments(&self, now: TimestampMs) -> Result<usize, Error> {
+        self.delete_segments(now, Offset(i64::MAX))
+    }
+
+    /// The same for a follower, whose clock must not move the log start. Only a segment below the log start expires by its age.
+    ///
+    /// # Errors
+    /// As [`delete_old_segments`](Log::delete_old_segments).
+    pub fn delete_old_segments_as_follower(&self, now: TimestampMs) -> Result<usize, Error> {
+        self.delete_segments(now, self.log_start())
+    }
+
+    fn delete_segments(&self, now: TimestampMs, expired_end_max: Offset) -> Result<usize, Error> {
+        // Not while the cleaner replaces segments.
+        let _removals = self.segments.lock_removals();
+        let mut appender = self.lock();
+        self.check_online()?;
+        let log_end = appender.positions().log_end.offset;
+        let mut count = appender.delete_while(now, "retention time", |log, segment, next_base| {
+            Ok(log.is_expired(segment, now)? && next_base.unwrap_or(log_end) <= expired_end_max)
+        })?;
+        if let Some(bytes_max) = self.config().retention_bytes {
+            let mut surplus = self.size_bytes().saturating_sub(bytes_max);
+            count += appender.delete_while(now, "retention size", |_, segment, next_base| {
+                let fits = segment.end() <= surplus && (segment.end() > 0 || next_base.is_some());
+                surplus -= if fits { segment.end() } else { 0 };
+                Ok(fits)
+            })?;
+        }
+        let positions = self.positions();
+        // On a full disk, no append would ever close the active segment.
+        let active_end = self.shared.disk_reserve.has_shortage().then_some(positions.log_end.offset);
+        count += appender.delete_while(now, "log start offset", |_, _, next_base| {
+            Ok(next_base.or(active_end).is_some_and(|end| end <= positions.log_start))
+        })?;
+        Ok(count)
+    }
+
+    /// Moves the log start up to `to` (DeleteRecords). Records below it can no longer be read; whole segments below it are removed by
+    /// the next [`delete_old_segments`](Log::delete_old_segments). Returns the log start, which never moves back.
+    ///
+    /// # Errors
+    /// `to` is above the high watermark, or the log is offline.
+    pub fn advance_log_start(&self, to: Offset) -> Result<Offset, LogReadError> {
+        if self.is_offline() {
+            return Err(LogReadError::Offline);
+        }
+        let positions = self.positions();
+        if to > positions.high_watermark.offset {
+            let (log_start, log_end) = (positions.log_start, positions.log_end.offset);
+            return Err(LogReadError::OutOfRange { offset: to, log_start, log_end });
+        }
+        // If `to` lies inside an open transaction, the last stable offset moves, too. Its position is looked up here, so that no file
+        // is read under the lock.
+        let last_stable = if to <= positions.last_stable.offset {
+            positions.last_stable
+        } else {
+            match self.bytes_below(to, &positions) {
+                Ok(bytes) => Position { offset: to, bytes },
+                // Retention has deleted the segment.
+                Err(_) if to <= self.positions().log_start => positions.last_stable,
+                Err(error) => return Err(error),
+            }
+        };
+        let mut appender = self.lock();
+        if self.is_offline() {
+            return Err(LogReadError::Offline);
+        }
+        appender.raise_log_start(to, last_stable)?;
+        self.requested_start.fetch_max(to.0, Ordering::Release);
+        Ok(appender.positions().log_start)
+    }
+
+    /// Deletes the renamed files that are due by the [steady clock](crate::runtime::Clock::steady). Returns when the next one will be.
+    ///
+    /// # Errors
+    /// A file cannot be deleted. The others are.
+    pub fn delete_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, Error> {
+        let (due, next) = self.deletions.take_due(now);
+        let mut result = Ok(next);
+        for path in due {
+            page_cache::evict_path(&path);
+            if let Err(error) = checkpoint::remove(&self.shared.disk, &path) {
+                result = Err(error);
+            }
+        }
+        result
+    }
+
+    fn is_expired(&self, segment: &Segment, now: TimestampMs) -> Result<bool, Error> {
+        let Some(retention) = self.config().retention else { return Ok(false) };
+        let folder = self.folder();
+        let mut newest = segment.largest(&folder)?.0;
+        if newest < TimestampMs(0) {
+            let path = segment.path(&folder, segment::LOG);
+            let modified = path.metadata().and_then(|m| m.modified()).map_err(Error::io("inspect", &path))?;
+            newest = TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).unwrap_or_default()));
+        }
+        self.warn_if_in_future(segment, newest);
+        Ok(i128::from(now.0) - i128::from(newest.0) > retention.as_millis() as i128)
+    }
+
+    /// Whether retention by time is blocked, because a record of the oldest segment has a timestamp in the future.
+    pub fn is_retention_blocked(&self) -> bool {
+        let future_segment = self.future_segment.load(Ordering::Relaxed);
+        self.segments.load().first().is_some_and(|oldest| oldest.base_offset.0 == future_segment)
+    }
+
+    /// A record with a timestamp in the future keeps its segment, and all later ones, for that much longer.
+    fn warn_if_in_future(&self, segment: &Segment, newest: TimestampMs) {
+        let ahead_ms = newest.0.saturating_sub(self.clock.now().0);
+        if ahead_ms <= CLOCK_SKEW_MS_MAX
+            || self.future_segment.swap(segment.base_offset.0, Ordering::Relaxed) == segment.base_offset.0
+        {
+            return;
+        }
+        let TopicPartition { topic, partition } = &self.topic_partition;
+        let ahead = humantime::format_duration(Duration::from_secs(ahead_ms.unsigned_abs() / 1000));
+        warn!(
+            %topic, %partition, offset = %segment.base_offset, timestamp = newest.0, %ahead,
+            "record timestamp in the future blocks retention by time until retention.ms after that timestamp. Delete the records with \
+             kafka-delete-records, or set retention.bytes; message.timestamp.after.max.ms rejects such records"
+        );
+    }
+
+    /// Renames the files of a segment, to be deleted later.
+    pub(in crate::storage) fn delete_files_later(&self, segment: &Segment) -> Result<(), Error> {
+        self.shared.files.remove(segment.key);
+        let (folder, due) = (self.folder(), self.deletion_time());
+        for ending in segment::ENDINGS {
+            let path = segment.path(&folder, ending);
+            if let Some(renamed) = rename_deleted(&self.shared.disk, &path)? {
+                self.deletions.push(due, renamed);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn rename_deleted(disk: &Disk, path: &Path) -> Result<Option<PathBuf>, Error> {
+    let mut renamed = path.as_os_str().to_owned();
+    renamed.push(segment::DELETED);
+    let renamed = PathBuf::from(renamed);
+    match disk.rename(path, &renamed) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        // The longer name may need another block for the folder. Deleting the file at once is safe: readers have it open.
+        Err(error) if is_disk_full(&error) => checkpoint::remove(disk, path).map(|()| None),
+        other => other.map(|()| Some(renamed)).map_err(Error::io("rename", path)),
+    }
+}
+
+impl Appender<'_> {
+    /// Deletes segments, oldest first, while `is_due` returns true for the segment and the base offset of the next one.
+    fn delete_while(
+        &mut self,
+        now: TimestampMs,
+        reason: &'static str,
+        mut is_due: impl FnMut(&Log, &Segment, Option<Offset>) -> Result<bool, Error>,
+    ) -> Result<usize, Error> {
+        let log = self.log();
+        let segments = log.segments.load_full();
+        let positions = self.positions();
+        let mut count = 0;
+        while let Some(segment) = segments.get(count) {
+            let next_base = segments.get(count + 1).map(|next| next.base_offset);
+            let is_committed = next_base.unwrap_or(positions.log_end.offset) <= positions.high_watermark.offset;
+            let is_empty_active = next_base.is_none() && segment.end() == 0;
+            if is_empty_active || !is_committed || !is_due(log, segment, next_base)? {
+                break;
+            }
+            count += 1;
+        }
+        if count == 0 {
+            return Ok(0);
+        }
+        if count == segments.len() && self.roll(now).is_err() {
+            log.check_online()?;
+            let TopicPartition { topic, partition } = &log.topic_partition;
+            warn!(%topic, %partition, "no disk space for a new segment; keeping the active one");
+            count -= 1;
+        }
+        self.delete_first(count, reason)
+    }
+
+    fn delete_first(&mut self, count: usize, reason: &'static str) -> Result<usize, Error> {
+        let log = self.log();
+        let segments = log.segments.load_full();
+        let (deleted, kept) = segments.split_at(count);
+        let Some(first_kept) = kept.first() else { return Ok(0) };
+        let start = Position { offset: first_kept.base_offset, bytes: first_kept.base_bytes };
+        self.raise_log_start(start.offset, start)?;
+        log.segments.remove_first(count);
+        log.aborted.remove_below(first_kept.base_offset);
+        for segment in deleted {
+            let TopicPartition { topic, partition } = &log.topic_partition;
+            let (offset, bytes) = (segment.base_offset, segment.end());
+            info!(%topic, %partition, %offset, bytes, reason, "deleted a segment");
+            log.delete_files_later(segment).inspect_err(|error| log.take_offline(error))?;
+        }
+        Ok(count)
+    }
+
+    /// Publishes a higher log start, with a last stable offset of at least `last_stable`. The leader epochs follow.
+    fn raise_log_start(&mut self, to: Offset, last_stable: Position) -> Result<(), Error> {
+        let log = self.log();
+        let mut positions = self.positions();
+        if to <= positions.log_start {
+            return Ok(());
+        }
+        positions.log_start = to;
+        if positions.last_stable.offset < last_stable.offset {
+            positions.last_stable = last_stable;
+        }
+        self.state().positions = positions;
+        log.published.store(&positions);
+        log.epochs.write().truncate_from_start(to).inspect_err(|error| log.take_offline(error))
+    }
+}

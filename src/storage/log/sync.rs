@@ -1,0 +1,281 @@
+//! Syncs a log to disk and moves its recovery point.
+//!
+//! Invariants:
+//! * recovery point ≤ synced offset ≤ log end;
+//! * the *synced offset* moves with each sync of the segments. This is as cheap as possible, because `flush.messages` waits for it;
+//! * the *recovery point* moves rarely, because that writes more: the index entries up to it, and a producer snapshot. Both are on disk
+//!   before it moves, so that recovery reads nothing below it;
+//! * a snapshot is deleted only when a checkpoint on disk contains a later recovery point.
+//!
+//! The state to write with the recovery point is copied under the append lock, and written without it. Everything here blocks.
+//! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
+
+use crate::storage::segment::index_files::{SavedIndex, Unsaved};
+use crate::storage::log::Log;
+use crate::storage::segment::{self, Segment};
+use crate::storage::log::segment_list::index_of;
+use crate::storage::{Error, Position, checkpoint};
+use crate::storage::directory::partition_folder;
+use crate::storage::producer::snapshot;
+use crate::types::{Offset, TimestampMs, TopicPartition};
+use std::fs::File;
+use std::io;
+use std::sync::Arc;
+use tracing::warn;
+
+/// Everything that recovery needs to start at a position, copied while nothing was appended.
+struct RecoveryState {
+    position: Position,
+    active: Arc<Segment>,
+    unsaved: Unsaved,
+    producers: Vec<u8>,
+}
+
+impl Log {
+    /// Syncs all records below the current log end, and moves the recovery point there if it is far behind. Blocks, while appends
+    /// continue. Returns the synced position.
+    ///
+    /// # Errors
+    /// The log is offline, or the disk failed, which takes it offline.
+    pub fn flush(&self) -> Result<Position, Error> {
+        let mut saved = self.durability.lock();
+        self.check_online()?;
+        let began = self.clock.steady();
+        let log_end = self.positions().log_end;
+        let is_far = log_end.bytes - self.durability.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max;
+        if is_far && self.synced() < log_end.offset {
+            return self.move_recovery_point(&mut saved);
+        }
+        self.sync_to(log_end, began).inspect_err(|error| self.take_offline(error))?;
+        Ok(log_end)
+    }
+
+    /// As [`flush`](Log::flush), but always moves the recovery point. If the disk is too full for that, the recovery point stays where
+    /// it is.
+    ///
+    /// # Errors
+    /// As `flush`.
+    pub fn flush_and_move_recovery_point(&self) -> Result<Position, Error> {
+        let mut saved = self.durability.lock();
+        self.check_online()?;
+        self.move_recovery_point(&mut saved)
+    }
+
+    fn move_recovery_point(&self, saved: &mut SavedIndex) -> Result<Position, Error> {
+        // Before the copy: records that are appended from now on are not older than this.
+        let began = self.clock.steady();
+        let state = self.copy_recovery_state(saved);
+        let position = state.position;
+        match self.write_recovery_state(&state) {
+            Ok(()) => _ = self.durability.set_recovery_point_stuck(false),
+            Err(error) if error.is_disk_full() => {
+                let TopicPartition { topic, partition } = &self.topic_partition;
+                if !self.durability.set_recovery_point_stuck(true) {
+                    warn!(%topic, %partition, %error, "disk full; the recovery point cannot advance");
+                }
+                self.sync_to(position, began).inspect_err(|error| self.take_offline(error))?;
+                return Ok(position);
+            }
+            Err(error) => {
+                self.take_offline(&error);
+                return Err(error);
+            }
+        }
+        let synced =
+            self.sync_to(position, began).and_then(|()| self.sync_closed_segments()).and_then(|()| self.sync_names());
+        synced.inspect_err(|error| self.take_offline(error))?;
+        *saved = state.unsaved.saved_with();
+        if self.epochs.read().is_saved() {
+            self.durability.set_recovery_point(position);
+        }
+        Ok(position)
+    }
+
+    fn copy_recovery_state(&self, saved: &SavedIndex) -> RecoveryState {
+        let mut appender = self.lock();
+        let position = appender.positions().log_end;
+        let state = appender.state();
+        let active = state.active.clone();
+        let index = active.index().read();
+        let index = index.as_ref().expect("the active segment has its index in memory");
+        RecoveryState {
+            position,
+            unsaved: saved.unsaved(active.base_offset, index),
+            active: active.clone(),
+            producers: snapshot::encode(&state.producers),
+        }
+    }
+
+    /// Writes and syncs the files, but not the name of the new snapshot.
+    fn write_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
+        let (disk, folder) = (&self.shared.disk, self.folder());
+        self.aborted.save(disk, &folder, &self.segments)?;
+        let path = |ending| state.active.path(&folder, ending);
+        let snapshot_path = segment::file_path(&folder, state.position.offset, segment::SNAPSHOT);
+        state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
+        disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
+        self.durability.note_new_file();
+        self.durability.add_snapshot(state.position.offset);
+        for path in [path(segment::INDEX), path(segment::TIME_INDEX), snapshot_path] {
+            checkpoint::sync_file(disk, &path)?;
+        }
+        self.sync_transaction_index(state.active.base_offset)
+    }
+
+    fn sync_to(&self, position: Position, began: TimestampMs) -> Result<(), Error> {
+        if self.synced() >= position.offset {
+            return Ok(());
+        }
+        self.sync_segments()?;
+        self.sync_names()?;
+        self.epochs.write().sync()?;
+        self.durability.set_synced(position.offset, began);
+        Ok(())
+    }
+
+    /// Syncs all segments that may have unsynced bytes.
+    fn sync_segments(&self) -> Result<(), Error> {
+        let folder = self.folder();
+        let segments = self.segments.load_full();
+        let first = index_of(&segments, self.synced());
+        // The previous segment may have been closed after its last sync: its bytes are on disk, but not its length.
+        let first = first - usize::from(first > 0 && segments[first - 1].own_file().is_some());
+        for (i, segment) in segments.iter().enumerate().skip(first) {
+            let path = segment.path(&folder, segment::LOG);
+            let file = match segment.own_file().map_or_else(|| File::open(&path).map(Arc::new), Ok) {
+                // Retention has deleted the segment.
+                Err(e) if e.kind() == io::ErrorKind::NotFound && segment.base_offset < self.first_base_offset() => {
+                    continue;
+                }
+                other => other.map_err(Error::io("open", &path))?,
+            };
+            self.shared.disk.sync_data(&file).map_err(Error::io("sync", &path))?;
+            if i + 1 < segments.len() {
+                segment.release_file();
+            }
+        }
+        Ok(())
+    }
+
+    /// Syncs the length and the indexes of the segments that were closed above the recovery point, because recovery neither trims
+    /// nor indexes segments below it. This is necessary even if all records are synced.
+    fn sync_closed_segments(&self) -> Result<(), Error> {
+        let (folder, segments) = (self.folder(), self.segments.load_full());
+        // Include the previous segment: it may have been closed exactly at the recovery point.
+        let first = index_of(&segments, self.recovery_point()).saturating_sub(1);
+        for segment in &segments[first..segments.len() - 1] {
+            if let Some(file) = segment.own_file() {
+                let synced = self.shared.disk.sync_data(&file);
+                synced.map_err(Error::io("sync", &segment.path(&folder, segment::LOG)))?;
+                segment.release_file();
+            }
+            self.sync_transaction_index(segment.base_offset)?;
+            for ending in [segment::INDEX, segment::TIME_INDEX] {
+                match checkpoint::sync_file(&self.shared.disk, &segment.path(&folder, ending)) {
+                    // Retention has deleted the segment.
+                    Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
+                    other => other?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn sync_active_index(&self) -> Result<(), Error> {
+        let (folder, segments) = (self.folder(), self.segments.load());
+        let active = segments.last().expect("a log has an active segment");
+        self.sync_transaction_index(active.base_offset)?;
+        checkpoint::sync_file(&self.shared.disk, &active.path(&folder, segment::INDEX))?;
+        checkpoint::sync_file(&self.shared.disk, &active.path(&folder, segment::TIME_INDEX))
+    }
+
+    /// Syncs the index of aborted transactions, which most segments do not have. It is needed below the log start, too: a power cut
+    /// may bring those records back.
+    fn sync_transaction_index(&self, segment: Offset) -> Result<(), Error> {
+        let path = segment::file_path(&self.folder(), segment, segment::TRANSACTION_INDEX);
+        match checkpoint::sync_file(&self.shared.disk, &path) {
+            Err(error) if error.is_not_found() => Ok(()),
+            other => other,
+        }
+    }
+
+    /// Makes the names of new files, and of a new folder, durable.
+    fn sync_names(&self) -> Result<(), Error> {
+        let folder = self.folder();
+        if self.durability.has_unsynced_folder() {
+            // Without its topic id, the folder could be taken for that of a later topic with the same name.
+            checkpoint::sync_file(&self.shared.disk, &folder.join(partition_folder::METADATA))?;
+        }
+        if self.durability.take_unsynced_files() {
+            checkpoint::sync_folder(&self.shared.disk, &folder)?;
+        }
+        if self.durability.take_unsynced_folder()
+            && let Some(directory) = folder.parent()
+        {
+            checkpoint::sync_folder(&self.shared.disk, directory)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the snapshots that a checkpoint on disk has made obsolete: recovery starts at `recovery_point` or later. Snapshots at the
+    /// start of a segment stay as long as the segment.
+    pub(in crate::storage) fn remove_passed_snapshots(&self, recovery_point: Offset) {
+        let passed = self.durability.take_snapshots_below(recovery_point);
+        if passed.is_empty() {
+            return;
+        }
+        let (folder, segments) = (self.folder(), self.segments.load());
+        for offset in passed {
+            if segments.binary_search_by_key(&offset, |s| s.base_offset).is_err()
+                && let Err(error) =
+                    checkpoint::remove(&self.shared.disk, &segment::file_path(&folder, offset, segment::SNAPSHOT))
+            {
+                warn!(%error, "could not delete an obsolete snapshot");
+            }
+        }
+    }
+
+    /// Closes the log and writes its files as a clean start expects them: trimmed segments, complete indexes, and a producer snapshot at
+    /// the log end. Does not sync them. Returns whether there was anything to write.
+    pub(in crate::storage) fn close(&self) -> Result<bool, Error> {
+        // Wait for the cleaner, which renames files.
+        let _removals = self.segments.lock_removals();
+        let mut appender = self.lock();
+        self.check_online()?;
+        let (disk, folder) = (&self.shared.disk, self.folder());
+        let log_end = appender.positions().log_end.offset;
+        let snapshot_path = segment::file_path(&folder, log_end, segment::SNAPSHOT);
+        let log_path = appender.state().active.path(&folder, segment::LOG);
+        let length = log_path.metadata().map_err(Error::io("inspect", &log_path))?.len();
+        let is_written = length == appender.state().active.end() && snapshot_path.exists();
+        let changed = appender.state().writer.is_some() || self.recovery_point() < log_end || !is_written;
+        if changed {
+            let closed = appender.close_active();
+            closed
+                .and_then(|()| self.aborted.save(disk, &folder, &self.segments))
+                .and_then(|()| snapshot::write(disk, &snapshot_path, &appender.state().producers))
+                .inspect_err(|error| self.take_offline(error))?;
+        }
+        self.retire();
+        Ok(changed)
+    }
+
+    /// Syncs a log after [`close`](Self::close).
+    pub(in crate::storage) fn sync_closed_log(&self) -> Result<(), Error> {
+        let _lock = self.durability.lock();
+        let log_end = self.positions().log_end;
+        let synced = self
+            .sync_segments()
+            .and_then(|()| self.sync_closed_segments())
+            .and_then(|()| self.sync_active_index())
+            .and_then(|()| self.sync_names())
+            .and_then(|()| self.epochs.write().sync());
+        synced.inspect_err(|error| self.take_offline(error))?;
+        if !self.epochs.read().is_saved() {
+            return Err(self.epochs.read().no_room());
+        }
+        self.durability.set_synced(log_end.offset, self.clock.steady());
+        self.durability.set_recovery_point(log_end);
+        Ok(())
+    }
+}

@@ -1,0 +1,206 @@
+//! A data directory that Apache Kafka has formatted, before Klamm takes it over.
+//!
+//! Invariants:
+//! * reading changes nothing;
+//! * [`take_over`](KafkaDirectory::take_over) survives a crash: replacing `meta.properties` is its last step. Until then, the directory
+//!   belongs to Kafka and everything can be repeated;
+//! * Kafka's metadata log is kept under another name.
+//!
+//! Source: Kafka's `MetaProperties`, `ProducerStateManager`, `Snapshots`.
+
+use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::runtime::Disk;
+use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA, FoundPartition};
+use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::storage::{Error, QuorumStateFile, StoredMetadata, checkpoint, segment};
+use crate::storage::directory::{clean_shutdown, lock};
+use crate::types::{BrokerId, ClusterId, LeaderEpoch, TopicId};
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// Kafka's metadata log after the directory was taken over.
+pub(super) const KEPT_METADATA_FOLDER: &str = "__cluster_metadata-0.kafka";
+
+/// A data directory of Kafka. [`open_to_change`](KafkaDirectory::open_to_change) locks it for this process.
+#[derive(Debug)]
+pub struct KafkaDirectory {
+    disk: Disk,
+    path: PathBuf,
+    meta: MetaProperties,
+    _lock: Option<lock::DirectoryLock>,
+}
+
+impl KafkaDirectory {
+    /// Opens a directory without changing anything in it. Another process may be using it.
+    ///
+    /// # Errors
+    /// The directory was not formatted by Kafka, has no metadata log, or was not stopped cleanly.
+    pub fn open(path: &Path) -> Result<KafkaDirectory, Error> {
+        let not_kafkas = |why: &str| Error::NotKafkas { path: path.into(), why: why.into() };
+        let meta = MetaProperties::read(&path.join(FILE_NAME))?;
+        let meta = meta.ok_or_else(|| not_kafkas("it has no meta.properties"))?;
+        if meta.formatted_by == FormattedBy::Us {
+            return Err(not_kafkas("it already belongs to Klamm"));
+        }
+        // A node that is only a controller writes no marker, and has nothing to recover.
+        let is_of_controller =
+            !path.join("recovery-point-offset-checkpoint").exists() && partition_folder::partitions(path)?.is_empty();
+        if !clean_shutdown::exists(path) && !is_of_controller {
+            // A broker that uses the directory has removed the marker. It is reported as in use.
+            lock::shared(path)?;
+            return Err(not_kafkas(match path.join(KEPT_METADATA_FOLDER).exists() {
+                true => {
+                    "an earlier attempt was interrupted, and something else was started there since. Remove __cluster_metadata-0, \
+                     rename __cluster_metadata-0.kafka to that name, then start and stop Apache Kafka there once more"
+                }
+                false => "its broker was not stopped cleanly. Start and stop Apache Kafka there once more",
+            }));
+        }
+        let directory = KafkaDirectory { disk: Disk::system(), path: path.to_owned(), meta, _lock: None };
+        if !directory.metadata_folder().is_dir() {
+            return Err(not_kafkas("it has no metadata log. Move __cluster_metadata-0 from metadata.log.dir into it"));
+        }
+        Ok(directory)
+    }
+
+    /// As [`open`](KafkaDirectory::open), but also locks the directory.
+    ///
+    /// # Errors
+    /// As `open`, or another process uses the directory.
+    pub fn open_to_change(path: &Path) -> Result<KafkaDirectory, Error> {
+        let directory = KafkaDirectory::open(path)?;
+        let lock = lock::exclusive(path)?;
+        Ok(KafkaDirectory { _lock: Some(lock), ..directory })
+    }
+
+    /// The cluster that the directory belongs to.
+    pub fn cluster_id(&self) -> &ClusterId {
+        &self.meta.cluster_id
+    }
+
+    /// The node that the directory belongs to.
+    pub fn node_id(&self) -> BrokerId {
+        self.meta.node_id
+    }
+
+    /// The id of the directory (KIP-858); `None` for directories that are older than that.
+    pub fn directory_id(&self) -> Option<TopicId> {
+        self.meta.directory_id
+    }
+
+    /// The path for a new metadata log, to be created before [`take_over`](KafkaDirectory::take_over). Nothing exists there.
+    ///
+    /// # Errors
+    /// The remains of an earlier attempt cannot be removed.
+    pub fn room_for_metadata(&self) -> Result<PathBuf, Error> {
+        let folder = self.path.join(format!("{CLUSTER_METADATA}.tmp"));
+        if folder.exists() {
+            self.disk.remove_folder(&folder).map_err(Error::io("remove", &folder))?;
+        }
+        Ok(folder)
+    }
+
+    /// The partitions that have a folder.
+    ///
+    /// # Errors
+    /// A folder cannot be read.
+    pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
+        partition_folder::partitions(&self.path)
+    }
+
+    /// Checks the first batch of each segment of a partition. Returns why it cannot be read: it is damaged, or has a format before v2,
+    /// which only Kafka supports.
+    ///
+    /// # Errors
+    /// The files cannot be read.
+    pub fn unreadable(&self, partition: &FoundPartition) -> Result<Option<String>, Error> {
+        let names = file_names(&partition.path)?;
+        let mut bases: Vec<_> = names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).collect();
+        bases.sort_unstable();
+        for base in bases {
+            let path = segment::file_path(&partition.path, base, segment::LOG);
+            let mut header = Vec::with_capacity(HEADER_BYTES);
+            let file = File::open(&path).map_err(Error::io("open", &path))?;
+            file.take(HEADER_BYTES as u64).read_to_end(&mut header).map_err(Error::io("read", &path))?;
+            if let Err(malformed) = BatchInfo::parse_header(&header)
+                && !header.is_empty()
+            {
+                return Ok(Some(format!("in the segment at offset {base}: {malformed}")));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Kafka's metadata log.
+    ///
+    /// # Errors
+    /// The log is damaged or cannot be read.
+    pub fn metadata(&self) -> Result<StoredMetadata, Error> {
+        let stored = StoredMetadata::read(&self.metadata_folder())?;
+        // Kafka was stopped cleanly, so that no crash explains this.
+        stored.expect_complete().map(|()| stored)
+    }
+
+    /// The controllers in the quorum state: all voters if they are static, otherwise the last leader.
+    ///
+    /// # Errors
+    /// The quorum state cannot be read.
+    pub fn last_controllers(&self) -> Result<Vec<BrokerId>, Error> {
+        let Some(state) = QuorumStateFile::read(&self.metadata_folder())? else { return Ok(Vec::new()) };
+        let leader = Some(state.leader_id).filter(|leader| *leader >= 0);
+        let voters = state.current_voters.iter().map(|voter| voter.voter_id);
+        Ok(voters.chain(leader).map(BrokerId).collect())
+    }
+
+    /// The epoch of the last election that the node has seen. It may be above that of its log.
+    ///
+    /// # Errors
+    /// `quorum-state` cannot be read.
+    pub fn last_epoch(&self) -> Result<LeaderEpoch, Error> {
+        Ok(LeaderEpoch(QuorumStateFile::read(&self.metadata_folder())?.map_or(0, |state| state.leader_epoch)))
+    }
+
+    /// Assigns the directory to Klamm, with the metadata log at [`room_for_metadata`](KafkaDirectory::room_for_metadata).
+    ///
+    /// # Errors
+    /// A file cannot be renamed or written.
+    pub fn take_over(self) -> Result<(), Error> {
+        let (metadata, kept) = (self.path.join(CLUSTER_METADATA), self.path.join(KEPT_METADATA_FOLDER));
+        if kept.exists() {
+            // An earlier attempt was interrupted: the folder with the original name is Klamm's.
+            if metadata.exists() {
+                self.disk.remove_folder(&metadata).map_err(Error::io("remove", &metadata))?;
+            }
+        } else {
+            self.disk.rename(&metadata, &kept).map_err(Error::io("rename", &metadata))?;
+            checkpoint::sync_folder(&self.disk, &self.path)?;
+        }
+        let made = self.path.join(format!("{CLUSTER_METADATA}.tmp"));
+        self.disk.rename(&made, &metadata).map_err(Error::io("rename", &made))?;
+        checkpoint::sync_folder(&self.disk, &self.path)?;
+        self.take_over_as_it_is()
+    }
+
+    /// Assigns the directory to Klamm and changes nothing else, for a broker whose metadata is on the controllers.
+    ///
+    /// # Errors
+    /// `meta.properties` cannot be written.
+    pub fn take_over_as_it_is(self) -> Result<(), Error> {
+        let meta = MetaProperties { formatted_by: FormattedBy::Us, ..self.meta };
+        meta.write(&self.disk, &self.path.join(FILE_NAME))
+    }
+
+    fn metadata_folder(&self) -> PathBuf {
+        let kept = self.path.join(KEPT_METADATA_FOLDER);
+        if kept.exists() { kept } else { self.path.join(CLUSTER_METADATA) }
+    }
+}
+
+fn file_names(folder: &Path) -> Result<Vec<String>, Error> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder).map_err(Error::io("list", folder))? {
+        names.extend(entry.map_err(Error::io("list", folder))?.file_name().into_string());
+    }
+    Ok(names)
+}

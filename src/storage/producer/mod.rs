@@ -1,0 +1,6 @@
+//! What a log knows about its producers: sequence numbers, open and aborted transactions, and their files.
+
+pub(super) mod aborted_transactions;
+pub(super) mod producers;
+pub(super) mod snapshot;
+pub(super) mod unstable_transactions;

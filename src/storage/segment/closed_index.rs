@@ -1,0 +1,96 @@
+//! The offset index of a closed segment, which is searched in its file.
+
+use crate::runtime::FileReader;
+use crate::storage::Error;
+use crate::storage::segment::index::{Index, OFFSET_ENTRY_BYTES, OffsetEntry, offset_entry};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+/// The offset index of a closed segment.
+#[derive(Debug)]
+pub(in crate::storage) enum ClosedIndex {
+    OnDisk(IndexFile),
+    /// The disk was too full for an index file.
+    InMemory(Index),
+}
+
+impl ClosedIndex {
+    /// As [`Index::position_for`].
+    pub(super) fn position_for(&self, relative: u32, reader: &FileReader) -> io::Result<u64> {
+        match self {
+            ClosedIndex::OnDisk(file) => file.position_for(relative, reader),
+            ClosedIndex::InMemory(index) => Ok(index.position_for(relative)),
+        }
+    }
+
+    /// As [`Index::position_before`].
+    pub(in crate::storage) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
+        match self {
+            ClosedIndex::OnDisk(file) => file.position_before(position, reader),
+            ClosedIndex::InMemory(index) => Ok(index.position_before(position)),
+        }
+    }
+}
+
+/// An offset index on disk. It is searched there, so that a thousand open segments need little memory.
+#[derive(Debug)]
+pub(in crate::storage) struct IndexFile {
+    file: File,
+    entries: u64,
+    last: OffsetEntry,
+}
+
+/// The number of entries in one read. The call costs more than the bytes.
+const SEARCH_BLOCK: u64 = 64;
+
+impl IndexFile {
+    pub(in crate::storage) fn open(path: &Path) -> Result<IndexFile, Error> {
+        let file = File::open(path).map_err(Error::io("open", path))?;
+        let entries = file.metadata().map_err(Error::io("inspect", path))?.len() / OFFSET_ENTRY_BYTES;
+        let mut last = [0; OFFSET_ENTRY_BYTES as usize];
+        if entries > 0 {
+            file.read_exact_at(&mut last, (entries - 1) * OFFSET_ENTRY_BYTES).map_err(Error::io("read", path))?;
+        }
+        Ok(IndexFile { file, entries, last: offset_entry(&last) })
+    }
+
+    /// As [`Index::position_for`].
+    pub(super) fn position_for(&self, relative: u32, reader: &FileReader) -> io::Result<u64> {
+        self.last_position_up_to(relative.into(), |e| e.relative.into(), reader)
+    }
+
+    /// As [`Index::position_before`].
+    pub(in crate::storage) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
+        self.last_position_up_to(position, |e| e.position.into(), reader)
+    }
+
+    /// The position of the last entry whose `key` is at most `wanted`; 0 if there is none. Starts where the entry would be if all batches
+    /// had the same size, which is usually close.
+    fn last_position_up_to(
+        &self,
+        wanted: u64,
+        key: impl Fn(&OffsetEntry) -> u64,
+        reader: &FileReader,
+    ) -> io::Result<u64> {
+        let likely = u128::from(wanted) * u128::from(self.entries) / u128::from(key(&self.last).max(1));
+        let likely = u64::try_from(likely).unwrap_or(u64::MAX).saturating_sub(SEARCH_BLOCK / 2);
+        let mut start = likely.min(self.entries.saturating_sub(SEARCH_BLOCK));
+        // All entries up to `low` match (if `low` is not 0), and the entry at `high` does not.
+        let (mut low, mut high) = (0, self.entries);
+        let mut block = [0; (SEARCH_BLOCK * OFFSET_ENTRY_BYTES) as usize];
+        loop {
+            let end = high.min(start + SEARCH_BLOCK);
+            let block = &mut block[..((end - start) * OFFSET_ENTRY_BYTES) as usize];
+            reader.read_exact_at(&self.file, block, start * OFFSET_ENTRY_BYTES)?;
+            let entries = block.chunks_exact(OFFSET_ENTRY_BYTES as usize).map(offset_entry);
+            match entries.take_while(|entry| key(entry) <= wanted).enumerate().last() {
+                None if start > low => high = start,
+                Some((place, _)) if start + place as u64 + 1 == end && end < high => low = end - 1,
+                found => return Ok(found.map_or(0, |(_, entry)| entry.position.into())),
+            }
+            start = low + (high - low).saturating_sub(SEARCH_BLOCK) / 2;
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Finds batches and records in one segment.
+//!
+//! Invariant: only whole batches below the end given by the caller are read or returned.
+
+use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX};
+use crate::runtime::{FileReader, FileSlice, Presence, Reach};
+use crate::storage::segment::headers::Headers;
+use crate::storage::log::Log;
+use crate::storage::log::read::{FoundRecord, Minimum, Slice};
+use crate::storage::segment::{self, Segment, SegmentSource};
+use crate::storage::{Error, LogReadError};
+use crate::types::{Offset, TimestampMs};
+use bytes::Bytes;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The part of a segment that may be read, and how to read it.
+pub(in crate::storage) struct SegmentReader<'a> {
+    pub(in crate::storage) log: &'a Log,
+    pub(in crate::storage) segment: &'a Segment,
+    pub(in crate::storage) source: SegmentSource,
+    pub(in crate::storage) reader: &'a FileReader,
+    pub(in crate::storage) end: u64,
+    /// Everything below that this read needs is in memory.
+    pub(in crate::storage) present_end: u64,
+}
+
+/// Batches to return.
+pub(in crate::storage) struct FoundBatches {
+    pub(in crate::storage) slice: Slice,
+    /// The offset of the next batch; `None` if these are the last ones in the readable part of the segment.
+    pub(in crate::storage) next_offset: Option<Offset>,
+}
+
+/// Usually, a search reads fewer bytes before it reaches the batch.
+const SEARCHED_BYTES: u64 = 16 << 10;
+
+impl SegmentReader<'_> {
+    /// The segment's path, for error messages.
+    fn path(&self) -> PathBuf {
+        self.segment.path(&self.log.folder(), segment::LOG)
+    }
+
+    fn read_error(&self, source: io::Error) -> LogReadError {
+        LogReadError::Failed(Error::io("read", &self.path())(source))
+    }
+
+    /// The end of the range from `from` on that is certainly in memory. Reads through a memory map need this, because they cannot
+    /// detect a missing page. If a page is missing the result is 0: each access then uses a read call, which can.
+    #[inline]
+    pub(in crate::storage) fn find_present_end(&self, from: Offset, bytes_max: usize) -> Result<u64, LogReadError> {
+        if from >= self.log.synced() {
+            return Ok(self.end);
+        }
+        if self.reader.reach() == Reach::Disk || self.source.map().is_none() {
+            return Ok(0);
+        }
+        let start = self.position_for(from)?;
+        let end = self.end.min(start.saturating_add(bytes_max as u64).saturating_add(SEARCHED_BYTES));
+        let is_present = self.reader.disk().is_in_memory(self.source.file(), start, end.saturating_sub(start));
+        Ok(if is_present { end } else { 0 })
+    }
+
+    fn headers(&self, position: u64) -> Headers<'_> {
+        let map = self.source.map().map(Arc::as_ref);
+        let map_end = match self.reader.reach() {
+            Reach::Memory => self.present_end,
+            Reach::Disk => self.end,
+        };
+        Headers::new(self.source.file(), map, position, self.end).by(self.reader, map_end)
+    }
+
+    /// The first batch that ends at or after `offset`, and its position.
+    #[inline]
+    pub(in crate::storage) fn find(&self, offset: Offset) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
+        let cached = self.segment.cached_batch(offset);
+        if let Some((position, batch)) = cached.filter(|(p, b)| p + u64::from(b.size_bytes) <= self.end) {
+            return Ok(Some((position, batch)));
+        }
+        let position = self.position_for(offset)?;
+        let mut headers = self.headers(position);
+        while let Some((position, batch)) = self.next(&mut headers)? {
+            if batch.last_offset() >= offset {
+                return Ok(Some((position, batch)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn position_for(&self, offset: Offset) -> Result<u64, LogReadError> {
+        self.segment.position_for(offset, &self.source, self.reader).map_err(|e| self.read_error(e))
+    }
+
+    fn next(&self, headers: &mut Headers<'_>) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
+        Ok(headers.next().map_err(|fault| fault.at(&self.path()))?)
+    }
+
+    /// Returns batches from position `start` on, where the batch `first` begins.
+    #[inline]
+    pub(in crate::storage) fn read(
+        &self,
+        start: u64,
+        first: &BatchInfo,
+        bytes_max: usize,
+        minimum: Minimum,
+    ) -> Result<Option<FoundBatches>, LogReadError> {
+        let first_end = start + u64::from(first.size_bytes);
+        let limit = start.saturating_add(bytes_max as u64);
+        let (end, next_offset) = if limit >= self.end {
+            (self.end, None)
+        } else if limit < first_end {
+            match minimum {
+                Minimum::OneBatch => (first_end, Some(first.next_offset())),
+                Minimum::Nothing => return Ok(None),
+            }
+        } else {
+            self.last_end_before(limit, first_end)?
+        };
+        Ok(Some(FoundBatches { slice: self.slice(start, end)?, next_offset }))
+    }
+
+    /// The end of the last batch that ends at or before `limit`, and the offset of the batch after it. `known_end` is the end of a
+    /// batch that fits.
+    fn last_end_before(&self, limit: u64, known_end: u64) -> Result<(u64, Option<Offset>), LogReadError> {
+        let indexed = self.segment.position_before(limit, &self.source, self.reader);
+        let indexed = indexed.map_err(|e| self.read_error(e))?;
+        let mut headers = self.headers(indexed.max(known_end));
+        let mut end = indexed.max(known_end);
+        while let Some((position, batch)) = self.next(&mut headers)? {
+            let next_end = position + u64::from(batch.size_bytes);
+            if next_end > limit {
+                self.segment.cache_batch(position, batch);
+                return Ok((end, Some(batch.base_offset)));
+            }
+            end = next_end;
+        }
+        Ok((end, None))
+    }
+
+    fn slice(&self, start: u64, end: u64) -> Result<Slice, LogReadError> {
+        let shared = &self.log.shared;
+        if end - start >= shared.tuning.copy_below_bytes {
+            let presence = if end <= self.present_end { Presence::Certain } else { Presence::Unknown };
+            let (file, disk) = (self.source.file().clone(), shared.disk.clone());
+            return Ok(Slice::File(FileSlice { file, position: start, length: end - start, disk, presence }));
+        }
+        let map = self.source.map().filter(|_| end <= self.present_end);
+        let mapped = map.and_then(|map| map.slice(start..end));
+        Ok(Slice::Memory(match mapped {
+            Some(bytes) => bytes,
+            None => self.bytes(start, end)?,
+        }))
+    }
+
+    fn bytes(&self, start: u64, end: u64) -> Result<Bytes, LogReadError> {
+        let mut bytes = vec![0; (end - start) as usize];
+        let read = self.reader.read_exact_at(self.source.file(), &mut bytes, start);
+        read.map_err(|e| self.read_error(e))?;
+        Ok(bytes.into())
+    }
+
+    /// The first record at or above `log_start` with a timestamp of at least `at`.
+    pub(in crate::storage) fn first_record_since(
+        &self,
+        at: TimestampMs,
+        log_start: Offset,
+        folder: &Path,
+    ) -> Result<Option<FoundRecord>, LogReadError> {
+        let indexed = match self.segment.index().read().as_ref() {
+            Some(index) => index.relative_before(at),
+            None => self.segment.read_index_files(folder)?.relative_before(at),
+        };
+        let from = self.segment.base_offset.plus(indexed.into()).max(log_start);
+        let mut headers = self.headers(self.position_for(from)?);
+        while let Some((position, batch)) = self.next(&mut headers)? {
+            if batch.max_timestamp >= at
+                && batch.last_offset() >= log_start
+                && let Some(found) = self.record_in(position, &batch, at, log_start)?
+            {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The first record of a batch that has a timestamp of at least `at` and an offset of at least `log_start`.
+    pub(in crate::storage) fn record_in(
+        &self,
+        position: u64,
+        batch: &BatchInfo,
+        at: TimestampMs,
+        log_start: Offset,
+    ) -> Result<Option<FoundRecord>, LogReadError> {
+        let bytes = self.bytes(position, position + u64::from(batch.size_bytes))?;
+        let corrupt = |error: &dyn std::fmt::Display| {
+            let what = format!("at position {position}: {error}");
+            Error::Corrupt { path: self.path(), what }
+        };
+        let view = BatchView::parse(&bytes).map_err(|e| corrupt(&e))?;
+        let mut records = view.records(DECOMPRESSED_BYTES_MAX).map_err(|e| corrupt(&e))?;
+        while let Some(record) = records.next_record() {
+            let record = record.map_err(|e| corrupt(&e))?;
+            let offset = batch.base_offset.plus(record.offset_delta.into());
+            let timestamp = record.timestamp(batch);
+            if timestamp >= at && offset >= log_start {
+                return Ok(Some(FoundRecord { offset, timestamp, leader_epoch: batch.leader_epoch }));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,106 @@
+//! The index of a segment: read from its files, and completed or rebuilt from the log.
+
+use crate::runtime::Disk;
+use crate::storage::Error;
+use crate::storage::segment::closed_index::{ClosedIndex, IndexFile};
+use crate::storage::segment::headers::Headers;
+use crate::storage::segment::index::{self, Index, IndexProgress};
+use crate::storage::segment::{INDEX, LOG, Segment, TIME_INDEX};
+use std::fs::File;
+use std::path::Path;
+use tracing::warn;
+
+impl Segment {
+    /// Reads the index files of the segment.
+    pub(in crate::storage) fn read_index_files(&self, folder: &Path) -> Result<Index, Error> {
+        Index::read(&self.path(folder, INDEX), &self.path(folder, TIME_INDEX), self.end())
+    }
+
+    /// Adds the missing entries after the last one, from the batch headers in the log.
+    fn complete(
+        &self,
+        index: &mut Index,
+        file: &File,
+        folder: &Path,
+        interval_bytes: u32,
+    ) -> Result<IndexProgress, Error> {
+        let mut progress = IndexProgress::new(self.base_offset);
+        if let Some(time) = index.times.last() {
+            progress.largest = (time.timestamp, self.base_offset.plus(time.relative.into()));
+        }
+        let start = index.offsets.last().map_or(0, |e| e.position.into());
+        let mut headers = Headers::new(file, None, start, self.end());
+        while let Some((position, batch)) = headers.next().map_err(|e| e.at(&self.path(folder, LOG)))? {
+            if progress.observe(&batch, interval_bytes) {
+                index.push(self.base_offset, batch.last_offset(), position, progress.largest);
+            }
+        }
+        Ok(progress)
+    }
+
+    /// The index of a closed segment. If its files are missing or damaged, they are written again.
+    pub(super) fn repair_index_files(
+        &self,
+        disk: &Disk,
+        file: &File,
+        folder: &Path,
+        interval_bytes: u32,
+    ) -> Result<ClosedIndex, Error> {
+        let (offsets, times) = (self.path(folder, INDEX), self.path(folder, TIME_INDEX));
+        let (mut index, progress) = self.load_index(file, folder, interval_bytes)?;
+        index.push_time(self.base_offset, progress.largest);
+        self.set_largest(progress.largest);
+        let lengths_agree = [
+            (&offsets, index.offsets.len() as u64 * index::OFFSET_ENTRY_BYTES),
+            (&times, index.times.len() as u64 * index::TIME_ENTRY_BYTES),
+        ]
+        .iter()
+        .all(|(path, bytes)| path.metadata().is_ok_and(|m| m.len() == *bytes));
+        if !lengths_agree || index != self.read_index_files(folder)? {
+            warn!(path = %offsets.display(), "rebuilding missing or damaged index files");
+            match index.write_synced(disk, &offsets, &times) {
+                Err(error) if error.is_disk_full() => return Ok(ClosedIndex::InMemory(index)),
+                other => other?,
+            }
+        }
+        Ok(ClosedIndex::OnDisk(IndexFile::open(&offsets)?))
+    }
+
+    /// The index of the segment: from its files if they match the log, completed from the log.
+    pub(in crate::storage) fn load_index(
+        &self,
+        file: &File,
+        folder: &Path,
+        interval_bytes: u32,
+    ) -> Result<(Index, IndexProgress), Error> {
+        self.complete_index(self.read_index_files(folder)?, file, folder, interval_bytes)
+    }
+
+    /// Completes an index that was read from the files, or rebuilds it if it does not match the log.
+    pub(in crate::storage) fn complete_index(
+        &self,
+        mut index: Index,
+        file: &File,
+        folder: &Path,
+        interval_bytes: u32,
+    ) -> Result<(Index, IndexProgress), Error> {
+        if self.points_at_batches(&index, file) {
+            let progress = self.complete(&mut index, file, folder, interval_bytes)?;
+            if index.times.is_empty() || progress.largest.1 < progress.next_offset {
+                return Ok((index, progress));
+            }
+        }
+        let mut index = Index::default();
+        let progress = self.complete(&mut index, file, folder, interval_bytes)?;
+        Ok((index, progress))
+    }
+
+    /// Whether the last offset entry refers to an existing batch with that last offset.
+    fn points_at_batches(&self, index: &Index, file: &File) -> bool {
+        index.offsets.last().is_none_or(|entry| {
+            let mut headers = Headers::new(file, None, entry.position.into(), self.end());
+            let batch = headers.next().ok().flatten();
+            batch.is_some_and(|(_, b)| index::relative(self.base_offset, b.last_offset()) == Some(entry.relative))
+        })
+    }
+}

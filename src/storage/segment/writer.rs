@@ -1,0 +1,230 @@
+//! Writes to the end of the active segment: few bytes through its memory map, more with `pwritev`.
+//!
+//! Invariants:
+//! * space in the file is allocated before it is used, so that a full disk is an error here and not a signal during a store;
+//! * users' records only take disk space that the [`DiskReserve`](crate::storage::directory::disk_reserve::DiskReserve) has granted;
+//! * `end` moves only after all bytes of a write are in the file. After a failed write, the file is cut there if the disk was full;
+//!   otherwise the caller takes the log offline;
+//! * bytes are readable after [`Writer::publish`].
+//!
+//! On file systems without preallocation there is no memory map, and positioned writes extend the file.
+
+use crate::runtime::{Disk, cannot_allocate, is_disk_full};
+use crate::storage::Allocation;
+use crate::storage::directory::disk_reserve::Grant;
+use crate::storage::segment::map::MapWriter;
+use crate::storage::segment::Segment;
+use crate::storage::shared::Shared;
+use crate::types::TimestampMs;
+use std::fs::File;
+use std::io::{self, IoSlice};
+use std::sync::Arc;
+use tracing::info;
+
+/// The first preallocation; later ones double the file.
+const CHUNK_BYTES_MIN: u64 = 64 << 10;
+const CHUNK_BYTES_MAX: u64 = 64 << 20;
+
+/// If the pieces of a write are smaller than this on average, they are copied into one buffer first: the kernel spends 30 ns on each.
+const PIECE_BYTES_MIN: usize = 512;
+
+/// Writes are padded with zeros once the segment is this many times as long as the padding, so that small topics stay small.
+const LENGTH_PER_FILL: u64 = 16;
+
+/// The largest padding, see [`Tuning::fill_bytes`](crate::storage::Tuning::fill_bytes).
+static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+
+/// The kind of log that is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::storage) enum Origin {
+    /// Records of users, which must not use the disk reserve.
+    Users,
+    /// Records of the broker itself.
+    Internal,
+}
+
+#[derive(Debug)]
+pub(in crate::storage) struct Writer {
+    disk: Disk,
+    file: Arc<File>,
+    /// The position after the last stored byte.
+    end: u64,
+    /// The length of the file; `None` if the file system cannot preallocate.
+    allocated: Option<u64>,
+    /// The position after the last written byte, including padding.
+    filled: u64,
+    map: MapState,
+    /// Readers have the map.
+    is_map_published: bool,
+    origin: Origin,
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+enum MapState {
+    /// The segment is small. Mapping it could cost up to 2 MiB of memory.
+    NotYet,
+    Mapped(MapWriter),
+    Refused,
+}
+
+impl Writer {
+    /// Continues at `end`, which is also the length of the file.
+    pub(in crate::storage) fn new(file: Arc<File>, end: u64, origin: Origin, shared: &Arc<Shared>) -> Writer {
+        let (allocated, map) = match shared.tuning.allocation {
+            Allocation::Ahead => (Some(end), MapState::NotYet),
+            Allocation::Never => (None, MapState::Refused),
+        };
+        let (disk, shared) = (shared.disk.clone(), shared.clone());
+        Writer { disk, file, end, allocated, filled: end, map, is_map_published: false, origin, shared }
+    }
+
+    /// Allocates space for `bytes` more, in a segment that will have at most `segment_bytes`.
+    ///
+    /// # Errors
+    /// The disk is full or failed. Nothing was written.
+    #[inline(always)]
+    pub(in crate::storage) fn reserve(&mut self, bytes: u64, segment_bytes: u64, now: TimestampMs) -> io::Result<()> {
+        let needed = self.end + bytes;
+        let Some(allocated) = self.allocated else {
+            // Without preallocation, the previous write succeeded in taking its space.
+            let grant = self.request(bytes, bytes, now)?;
+            grant.inspect(|grant| self.shared.disk_reserve.note_taken(*grant));
+            return Ok(());
+        };
+        if needed > allocated {
+            let ahead = allocated + allocated.clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+            let target = ahead.min(segment_bytes).max(needed);
+            let grant = self.request(needed - allocated, target - allocated, now)?;
+            let target = grant.map_or(target, |grant| allocated + grant.bytes);
+            let result = match self.allocate(allocated, target) {
+                Err(e) if is_disk_full(&e) && target > needed => self.allocate(allocated, needed),
+                other => other,
+            };
+            match result {
+                Ok(()) => drop(grant.inspect(|grant| self.shared.disk_reserve.note_taken(*grant))),
+                Err(e) if cannot_allocate(&e) => self.give_up_allocating(),
+                Err(error) => {
+                    if is_disk_full(&error) {
+                        self.shared.disk_reserve.note_refused(needed - allocated, now);
+                    }
+                    return Err(error);
+                }
+            }
+        }
+        self.map_when_large(segment_bytes);
+        Ok(())
+    }
+
+    fn request(&self, needed: u64, wanted: u64, now: TimestampMs) -> io::Result<Option<Grant>> {
+        match self.origin {
+            Origin::Users => self.shared.disk_reserve.request(needed, wanted, now).map(Some),
+            Origin::Internal => Ok(None),
+        }
+    }
+
+    fn allocate(&mut self, from: u64, to: u64) -> io::Result<()> {
+        self.disk.allocate(&self.file, from, to)?;
+        self.allocated = Some(to);
+        if let MapState::Mapped(map) = &mut self.map
+            && map.set_allocated(to).is_err()
+        {
+            self.map = MapState::Refused;
+        }
+        Ok(())
+    }
+
+    fn give_up_allocating(&mut self) {
+        info!("file system cannot preallocate; appends use positioned writes, without a memory map");
+        self.allocated = None;
+        self.map = MapState::Refused;
+    }
+
+    /// Maps the file once, with the full length that it can reach. Readers hold slices of the map, so it is never replaced.
+    fn map_when_large(&mut self, segment_bytes: u64) {
+        let Some(allocated) = self.allocated else { return };
+        if matches!(self.map, MapState::NotYet) && self.end >= self.shared.tuning.map_from_bytes {
+            let length = segment_bytes.max(allocated);
+            self.map = match MapWriter::new(&self.file, length, self.end, allocated) {
+                Ok(Some(map)) => MapState::Mapped(map),
+                Ok(None) | Err(_) => MapState::Refused,
+            };
+        }
+    }
+
+    /// Writes the pieces, `bytes` in total, at the end.
+    ///
+    /// # Errors
+    /// The write failed, perhaps partly. [`trim`](Writer::trim) removes what was written.
+    #[inline(always)]
+    pub(in crate::storage) fn store<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>, bytes: u64) -> io::Result<()> {
+        let end = self.end + bytes;
+        match &mut self.map {
+            MapState::Mapped(map) if bytes < self.shared.tuning.map_below_bytes && map.reaches(end) => {
+                self.disk.store_by_map(&self.file, pieces, self.end, |position, piece| map.store(position, piece))?;
+            }
+            _ => self.write(pieces, bytes)?,
+        }
+        self.end = end;
+        Ok(())
+    }
+
+    fn write<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>, bytes: u64) -> io::Result<()> {
+        let zeros = IoSlice::new(self.padding_after(self.end + bytes));
+        let mut slices = Vec::with_capacity(pieces.size_hint().1.unwrap_or(0) + 1);
+        slices.extend(pieces.filter(|piece| !piece.is_empty()).map(IoSlice::new));
+        let are_many = slices.len() > 2;
+        if are_many && bytes < (slices.len() * PIECE_BYTES_MIN) as u64 {
+            let mut together = Vec::with_capacity(bytes as usize);
+            slices.iter().for_each(|piece| together.extend_from_slice(piece));
+            return self.disk.write_slices_at(&self.file, &mut [IoSlice::new(&together), zeros], self.end);
+        }
+        slices.push(zeros);
+        self.disk.write_slices_at(&self.file, &mut slices, self.end)
+    }
+
+    /// The padding to write after records that end at `end`. With zeros where the next records will go, the kernel keeps the file in few
+    /// large pages, and needs no journal to sync the next records.
+    fn padding_after(&mut self, end: u64) -> &'static [u8] {
+        let unit = self.shared.tuning.fill_bytes;
+        match self.allocated {
+            Some(allocated) if end > self.filled && end >= unit * LENGTH_PER_FILL => {
+                self.filled = end.next_multiple_of(unit).min(allocated);
+                &ZEROS[..(self.filled - end) as usize]
+            }
+            _ => &[],
+        }
+    }
+
+    /// Makes the stored bytes visible to readers of the map.
+    pub(in crate::storage) fn publish(&mut self, segment: &Segment) {
+        match &mut self.map {
+            MapState::Mapped(map) if map.reaches(self.end) => {
+                map.publish(self.end);
+                if !self.is_map_published {
+                    segment.set_map(Some(map.map().clone()));
+                    self.is_map_published = true;
+                }
+            }
+            // The segment outgrew its map after `segment.bytes` was raised.
+            MapState::Mapped(_) => {
+                segment.set_map(None);
+                self.map = MapState::Refused;
+            }
+            MapState::NotYet | MapState::Refused => {}
+        }
+    }
+
+    /// Releases the space allocated beyond the end.
+    pub(in crate::storage) fn trim(&mut self) -> io::Result<()> {
+        self.disk.set_length(&self.file, self.end)?;
+        self.filled = self.end;
+        if self.allocated.is_some() {
+            self.allocated = Some(self.end);
+        }
+        match &mut self.map {
+            MapState::Mapped(map) => map.set_allocated(self.end),
+            MapState::NotYet | MapState::Refused => Ok(()),
+        }
+    }
+}
