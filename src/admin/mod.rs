@@ -30,7 +30,7 @@ use crate::client;
 use crate::config::AdminConfig;
 use crate::controller::{Controller, QuorumState};
 use crate::handlers::Services;
-use crate::kraft::BrokerState;
+use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
 #[cfg(feature = "console")]
 use crate::schema::{self, Registry, RegistryConfig};

@@ -8,7 +8,7 @@
 
 use super::release::inspect;
 use super::{Error, Released, encode};
-use crate::kraft::refusal_of_features;
+use crate::kraft::membership::refusal_of_features;
 use crate::metadata::Replay;
 use crate::runtime::Clock;
 use crate::storage::{NewController, StoppedDirectory};

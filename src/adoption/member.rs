@@ -4,7 +4,7 @@
 //! brokers would lose the newer topics.
 
 use super::{Error, Plan};
-use crate::kraft::refusal_of_features;
+use crate::kraft::membership::refusal_of_features;
 use crate::metadata::{ClusterImage, Replay};
 use crate::storage::KafkaDirectory;
 use crate::types::{PartitionIndex, TopicId};

@@ -3,7 +3,7 @@
 
 use crate::client::{text, topic_name};
 use crate::controller::{Created, Decided, Error, NewTopic, TopicError};
-use crate::kraft::{ClusterMembership, Requester};
+use crate::kraft::membership::{ClusterMembership, Requester};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::create_topics_request::{

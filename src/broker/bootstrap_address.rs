@@ -8,7 +8,7 @@ use super::controller_identity::stored_state;
 use super::listeners::host_name;
 use super::membership::{connection_settings, fetch_cluster_id};
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
-use crate::kraft::RepeatedErrors;
+use crate::kraft::membership::RepeatedErrors;
 use crate::quorum::{Found, Quorum};
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};

@@ -5,7 +5,7 @@
 use crate::client::Transport;
 use crate::controller::{Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState};
 use crate::handlers::describe_active_quorum;
-use crate::kraft::{BrokerState, NewerLeaders, Requester};
+use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
 use crate::metadata::{Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;

@@ -5,7 +5,7 @@
 
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::handlers::Services;
-use crate::kraft::{BrokerState, ClusterMembership};
+use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use std::time::Duration;

@@ -9,10 +9,7 @@ use super::controller_identity::formatted;
 use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::controller::BrokerRegistration;
-use crate::kraft::{
-    CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog,
-    describe_controllers, refusal_of_brokers,
-};
+use crate::kraft::membership::{CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog, describe_controllers, refusal_of_brokers};
 use crate::metadata::Replay;
 use crate::quorum::{self, Quorum, QuorumConfig};
 use crate::runtime::Disk;

@@ -49,7 +49,7 @@ use crate::admin::{Admin, Parts};
 use crate::config::{self, ClusterConfig};
 use crate::controller::{ConfigRules, Controller, Defaults, NewTopic};
 use crate::handlers::Services;
-use crate::kraft::{BrokerState, ClusterMembership};
+use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
 use crate::quorum::{self, Quorum};

@@ -5,7 +5,7 @@ use super::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::controller::Controller;
 use crate::handlers::{ClusterAccess, Services};
-use crate::kraft::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
+use crate::kraft::membership::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
 use crate::metadata::CLUSTER_FEATURES;
 use crate::partition::PartitionManager;
 use crate::quorum::Quorum;
@@ -53,7 +53,7 @@ impl OwnController {
         self.quorum.wait_until_joined().await;
         let (server, active) = (self.server.clone(), watch::Sender::new(None));
         let connect = Arc::new(move || server.connect());
-        let own = kraft::OwnController { published: self.quorum.published(), active: active.clone(), connect };
+        let own = membership::OwnController { published: self.quorum.published(), active: active.clone(), connect };
         let (mut leaders, node_id) = (self.quorum.subscribe_leader(), identity.node_id);
         leaders.mark_changed();
         supervisor.run(async move {
@@ -63,7 +63,7 @@ impl OwnController {
                     id: leader.id,
                     epoch: leader.epoch.0,
                     address: if leader.id == node_id {
-                        kraft::OwnController::ADDRESS.into()
+                        membership::OwnController::ADDRESS.into()
                     } else {
                         leader.voter.address()
                     },

@@ -18,7 +18,7 @@ use super::{
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, Controller};
 use crate::handlers::ClusterAccess;
-use crate::kraft::ClusterMembership;
+use crate::kraft::membership::ClusterMembership;
 use crate::metadata::SUPPORTED_FEATURES;
 use crate::partition::PartitionManager;
 use crate::quorum::{Found, Quorum, QuorumConfig};

@@ -5,7 +5,7 @@
 
 use super::{Created, Decided, Error, NewTopic, QuorumState};
 use crate::client::Transport;
-use crate::kraft::{BrokerState, NewerLeaders, Requester};
+use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
 use crate::metadata::{ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use crate::wire::ErrorCode;

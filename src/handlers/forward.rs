@@ -7,7 +7,7 @@
 use super::alter_configs::{BROKER_LOGGER, has_invalid_group};
 use super::finish::{Used, finish};
 use super::{Call, RequestError, Services, respond};
-use crate::kraft::Requester;
+use crate::kraft::membership::Requester;
 use crate::runtime::Outgoing;
 use crate::wire::api::HandledBy;
 use crate::wire::{self, ApiKey, ErrorCode, parse_header};

@@ -12,7 +12,7 @@ use crate::controller::{self, Controller, Membership, NewTopic, Quorum};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share_state::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
-use crate::kraft::NewerLeaders;
+use crate::kraft::membership::NewerLeaders;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};

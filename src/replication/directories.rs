@@ -10,7 +10,7 @@
 
 use super::Replication;
 use crate::client::Error;
-use crate::kraft::RepeatedErrors;
+use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::directory_id::{LOST, MIGRATING, UNASSIGNED};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::partition::{HostedTopic, LogHealth};

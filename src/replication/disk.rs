@@ -5,7 +5,7 @@
 
 use super::session::Key;
 use super::{Replication, key};
-use crate::kraft::{DiskReport, IsrExit};
+use crate::kraft::membership::{DiskReport, IsrExit};
 use crate::partition::LogHealth;
 use crate::types::{LeaderEpoch, PartitionIndex};
 use std::collections::HashMap;

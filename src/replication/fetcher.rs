@@ -15,7 +15,7 @@ use super::session::{FetchSession, Key};
 use super::stalls::Stalls;
 use super::{FetcherId, Replication};
 use crate::client::{Connection, Error, check};
-use crate::kraft::RepeatedErrors;
+use crate::kraft::membership::RepeatedErrors;
 use crate::partition::{FetchState, Partition};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex};
 use crate::wire::ErrorCode;

@@ -1,7 +1,7 @@
 //! Proposes changes of the ISR to the controllers: caught-up followers join it, and slow ones leave.
 
 use super::Replication;
-use crate::kraft::{ControllerUnavailable, RepeatedErrors};
+use crate::kraft::membership::{ControllerUnavailable, RepeatedErrors};
 use crate::metadata::ClusterImage;
 use crate::partition::{IsrChange, IsrChangeResult, IsrCriteria, Partition};
 use crate::types::{PartitionIndex, TopicId, TopicPartition};

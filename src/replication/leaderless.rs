@@ -9,7 +9,7 @@
 
 use super::Replication;
 use crate::client::{Error, LeaderlessPartition};
-use crate::kraft::RepeatedErrors;
+use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::PartitionManager;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicPartition};

@@ -24,7 +24,7 @@ mod stalls;
 pub use outdated::await_confirmation;
 
 use crate::config::ClusterConfig;
-use crate::kraft::{ClusterMembership, RepeatedErrors};
+use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
 use crate::partition::{Partition, PartitionManager};
 use crate::quota::ReplicationTraffic;
 use crate::runtime::Task;

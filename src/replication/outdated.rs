@@ -6,7 +6,7 @@
 //! * a broker stops leading only after another one has shown a newer leader epoch. The loss of all controllers stops nothing.
 
 use super::Replication;
-use crate::kraft::{BrokerState, ClusterMembership, NewerLeaders};
+use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders};
 use crate::partition::PartitionManager;
 use crate::runtime::DiskCondition;
 use crate::types::{BrokerId, Offset, TopicPartition};

@@ -4,7 +4,7 @@
 
 use super::{Replication, leader_offsets};
 use crate::client::{Error, check};
-use crate::kraft::RepeatedErrors;
+use crate::kraft::membership::RepeatedErrors;
 use crate::partition::Partition;
 use crate::types::{BrokerId, LeaderEpoch};
 use crate::wire::ErrorCode;

@@ -3,7 +3,7 @@
 use super::super::snapshot::Snapshot;
 use super::super::{RunningBroker, process};
 use super::Page;
-use crate::kraft::BrokerState;
+use crate::kraft::membership::BrokerState;
 use crate::security::ListenerSecurity;
 use prometheus_client::metrics::MetricType;
 use std::fmt;

@@ -26,7 +26,7 @@ mod sessions;
 mod tests;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
-use crate::kraft::IsrExit;
+use crate::kraft::membership::IsrExit;
 use crate::metadata::ClusterImage;
 use crate::metadata::records::MetadataRecord;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};

@@ -13,7 +13,7 @@ mod copy;
 mod follower;
 
 use crate::client::Settings;
-use crate::kraft::{LogReader, RepeatedErrors};
+use crate::kraft::membership::{LogReader, RepeatedErrors};
 use crate::metadata::records::MetadataRecord;
 use crate::quorum::{Change, Quorum, Voter};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};

@@ -7,7 +7,7 @@
 
 use super::{Fetcher, RETRY_PAUSE};
 use crate::client::{Connection, Error};
-use crate::kraft::BrokerState;
+use crate::kraft::membership::BrokerState;
 use crate::partition::{FollowerTruncation, Partition, Truncation};
 use crate::replication::leader_offsets;
 use crate::replication::stalls::Cause;

@@ -1,7 +1,7 @@
 //! Changes of partitions when brokers register, stop, crash or lose a disk.
 
 use super::*;
-use crate::kraft::IsrExit;
+use crate::kraft::membership::IsrExit;
 use crate::metadata::directory_id;
 
 #[test]
