@@ -28,7 +28,6 @@ mod kraft;
 pub mod metadata;
 mod net;
 mod partition;
-mod quorum;
 #[doc(hidden)]
 pub mod quota;
 #[doc(hidden)]

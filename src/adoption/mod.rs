@@ -17,7 +17,7 @@ pub use grow::{grow, plan_growth};
 pub use release::{Released, plan_release, release};
 
 use crate::metadata::{ClusterImage, Replay, ReplayError};
-use crate::quorum::{self, Quorum, QuorumConfig};
+use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::storage::{self, KafkaDirectory};
 use crate::types::{BrokerId, ClusterId, TopicId};

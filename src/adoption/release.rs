@@ -7,7 +7,7 @@
 
 use super::{Error, encode};
 use crate::metadata::ClusterImage;
-use crate::quorum::{Found, Quorum, QuorumConfig};
+use crate::kraft::quorum::{Found, Quorum, QuorumConfig};
 use crate::runtime::{Clock, Disk};
 use crate::storage::StoppedDirectory;
 use crate::types::{BrokerId, ClusterId, PartitionIndex, TopicPartition};

@@ -9,7 +9,7 @@ use super::listeners::host_name;
 use super::membership::{connection_settings, fetch_cluster_id};
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
 use crate::kraft::membership::RepeatedErrors;
-use crate::quorum::{Found, Quorum};
+use crate::kraft::quorum::{Found, Quorum};
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;

@@ -15,7 +15,7 @@ use crate::client::text;
 use crate::config::{BrokerConfig, Password};
 use crate::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
-use crate::quorum::{Leader, Quorum};
+use crate::kraft::quorum::{Leader, Quorum};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{DataDirectory, RestoreMark};
 use crate::types::{ClusterId, Offset};

@@ -10,7 +10,7 @@ use super::other_controllers::OtherControllers;
 use super::unopened_controller::{Delay, respond_during};
 use crate::config::{BrokerConfig, ControllerConfig};
 use crate::metadata::Endpoint;
-use crate::quorum::{self, PeerSettings, VoterEndpoint};
+use crate::kraft::quorum::{self, PeerSettings, VoterEndpoint};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tracing::warn;

@@ -11,7 +11,7 @@ use super::unopened_controller::{Delay, respond_during};
 use super::{Error, METADATA_FOLDER, new_cluster_id, open_directory};
 use crate::config::BrokerConfig;
 use crate::metadata::ClusterImage;
-use crate::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
+use crate::kraft::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata, Tuning};
 use crate::types::{ClusterId, Offset, TopicId};

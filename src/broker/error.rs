@@ -4,7 +4,8 @@ use super::METADATA_FOLDER;
 use crate::runtime::Disk;
 use crate::security::TlsError;
 use crate::types::{BrokerId, ClusterId};
-use crate::{controller, partition, quorum, storage};
+use crate::{controller, partition, storage};
+use crate::kraft::quorum;
 use std::io;
 use std::path::PathBuf;
 

@@ -11,7 +11,7 @@ use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::controller::BrokerRegistration;
 use crate::kraft::membership::{CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog, describe_controllers, refusal_of_brokers};
 use crate::metadata::Replay;
-use crate::quorum::{self, Quorum, QuorumConfig};
+use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::storage::{self, DataDirectory, MetadataOwner, StoredMetadata};
 use crate::types::{ClusterId, Offset, TopicId};

@@ -52,7 +52,7 @@ use crate::handlers::Services;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
-use crate::quorum::{self, Quorum};
+use crate::kraft::quorum::{self, Quorum};
 use crate::quota::ClientQuotas;
 use crate::replication::{Replication, await_confirmation};
 use crate::security::{ListenerSecurity, Sasl};

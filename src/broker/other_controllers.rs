@@ -2,7 +2,7 @@
 
 use crate::client::{Connections, Settings, check};
 use crate::config::ControllerConfig;
-use crate::quorum::{Transport, without_cluster};
+use crate::kraft::quorum::{Transport, without_cluster};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use bytes::Bytes;

@@ -8,7 +8,7 @@ use crate::handlers::{ClusterAccess, Services};
 use crate::kraft::membership::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
 use crate::metadata::CLUSTER_FEATURES;
 use crate::partition::PartitionManager;
-use crate::quorum::Quorum;
+use crate::kraft::quorum::Quorum;
 use crate::runtime::Clock;
 use crate::server::Server;
 use crate::wire::api::NodeRole;

@@ -21,7 +21,7 @@ use crate::handlers::ClusterAccess;
 use crate::kraft::membership::ClusterMembership;
 use crate::metadata::SUPPORTED_FEATURES;
 use crate::partition::PartitionManager;
-use crate::quorum::{Found, Quorum, QuorumConfig};
+use crate::kraft::quorum::{Found, Quorum, QuorumConfig};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{DataDirectory, MetadataOwner};
 use crate::types::{ClusterId, TopicId};

@@ -4,7 +4,7 @@ use super::Error;
 use super::other_controllers::{OtherControllers, connection_settings};
 use crate::config::BrokerConfig;
 use crate::controller::{Controller, Takeover};
-use crate::quorum::{PeerSettings, Quorum, QuorumConfig};
+use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::wire::api::TAKEOVER_MESSAGE;
 use std::path::PathBuf;

@@ -14,7 +14,7 @@ mod transactions;
 use super::*;
 use crate::controller::{self, BrokerRegistration};
 use crate::metadata::records::{FeatureLevelRecord, MetadataRecord};
-use crate::quorum::Change;
+use crate::kraft::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::record::BatchBuilder;
 use crate::types::{BrokerId, TimestampMs};

@@ -8,7 +8,7 @@
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-/// openraft logs each failed attempt to reach another controller as an error. `quorum` reports its problems once instead.
+/// openraft logs each failed attempt to reach another controller as an error. `kraft::quorum` reports its problems once instead.
 const DEFAULT: &str = "info,openraft=off";
 
 /// Crates whose modules can be named without a level.

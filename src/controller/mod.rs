@@ -31,9 +31,7 @@ mod topic;
 #[cfg(test)]
 mod tests;
 
-pub use crate::quorum::{
-    Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError,
-};
+pub use crate::kraft::quorum::{Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError};
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use broker::BrokerRegistration;
 pub use cluster::ClusterSettings;
@@ -51,7 +49,7 @@ pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings};
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};
 use crate::metadata::{Acl, CLUSTER_FEATURES, ClusterImage, SUPPORTED_FEATURES};
-use crate::quorum::Change;
+use crate::kraft::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
@@ -159,7 +157,7 @@ impl Controller {
         &self.quorum
     }
 
-    /// Creates a controller that commits its decisions with `quorum`.
+    /// Creates a controller that commits its decisions with `kraft::quorum`.
     pub fn new(quorum: Quorum, clock: Clock, defaults: Defaults, config_rules: ConfigRules) -> Controller {
         let deciding = tokio::sync::Mutex::new(());
         let cluster = ClusterState::new(ClusterSettings::default(), config_rules.local);

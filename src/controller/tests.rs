@@ -7,7 +7,7 @@ use crate::metadata::records::{FeatureLevelRecord, TopicRecord};
 use crate::metadata::{
     ELR_VERSION, Endpoint, Feature, PartitionRegistration, SecurityProtocol, SupportedFeature, Topic,
 };
-use crate::quorum::{Quorum, QuorumConfig};
+use crate::kraft::quorum::{Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, PartitionEpoch, ProducerId, TimestampMs, TopicName};
 use std::collections::BTreeSet;

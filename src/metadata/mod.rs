@@ -8,7 +8,7 @@
 //! The log has Kafka's format. [`records`] has its records, [`Replay`] builds an image from its batches, and [`SnapshotWriter`] writes
 //! snapshots of an image.
 //!
-//! On a single broker, `controller` decides the records, and `quorum` commits them and publishes the images. In a cluster, `kraft` follows
+//! On a single broker, `controller` decides the records, and `kraft::quorum` commits them and publishes the images. In a cluster, `kraft` follows
 //! the controllers' log. All other modules only read.
 
 mod acl;

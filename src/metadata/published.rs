@@ -1,6 +1,6 @@
 //! Publishes the newest image of the cluster, for readers without a lock and for subscribers.
 //!
-//! `quorum` publishes the images of a single broker, `kraft` those of a cluster.
+//! `kraft::quorum` publishes the images of a single broker, `kraft` those of a cluster.
 
 use super::ClusterImage;
 use arc_swap::ArcSwap;

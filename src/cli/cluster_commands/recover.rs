@@ -7,7 +7,7 @@
 use super::{Confirmation, Failure, usage};
 use crate::cli::with_path;
 use crate::config::{BrokerConfig, Environment, Flags};
-use crate::quorum::{Found, Losses, Quorum, QuorumConfig, Recovery};
+use crate::kraft::quorum::{Found, Losses, Quorum, QuorumConfig, Recovery};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{self, DataDirectory, Tuning};
 use crate::types::BrokerId;

@@ -15,7 +15,7 @@ mod follower;
 use crate::client::Settings;
 use crate::kraft::membership::{LogReader, RepeatedErrors};
 use crate::metadata::records::MetadataRecord;
-use crate::quorum::{Change, Quorum, Voter};
+use crate::kraft::quorum::{Change, Quorum, Voter};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;
 use copy::LogCopy;
@@ -64,7 +64,7 @@ impl Takeover {
         self.group.receive(message).await
     }
 
-    /// Runs until `quorum` has the metadata, from this node or from another one. Then stops the temporary quorum.
+    /// Runs until `kraft::quorum` has the metadata, from this node or from another one. Then stops the temporary quorum.
     ///
     /// # Errors
     /// The node must stop.

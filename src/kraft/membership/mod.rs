@@ -2,7 +2,7 @@
 //! them the requests that only controllers can handle.
 //!
 //! Invariants:
-//! * the published image has the same form as the one that `quorum` publishes for a single broker, so that its readers need not
+//! * the published image has the same form as the one that `kraft::quorum` publishes for a single broker, so that its readers need not
 //!   distinguish them;
 //! * only this module follows Kafka's metadata log;
 //! * without controllers, the broker continues to serve with the metadata that it has, also after a restart. It then takes records

@@ -7,7 +7,7 @@
 //! * after a failed write or sync, nothing more is written. A full disk is detected before an append ([`MetadataLog::reserve`]);
 //! * a segment is deleted only if the newest snapshot contains its records. Segments below the snapshot may be missing.
 //!
-//! `quorum` writes the log of a controller, `kraft` the part of a cluster's log that the controllers have committed. Kafka rebuilds the
+//! `kraft::quorum` writes the log of a controller, `kraft` the part of a cluster's log that the controllers have committed. Kafka rebuilds the
 //! index files that this log lacks. Source: `KafkaRaftLog`, `Snapshots`.
 
 pub(super) mod directory;

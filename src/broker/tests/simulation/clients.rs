@@ -4,7 +4,7 @@ use super::world::{Process, TIMEOUT, World};
 use crate::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::Replay;
 use crate::partition::{Acks, LeaderBatch};
-use crate::quorum::{Fetched, Quorum};
+use crate::kraft::quorum::{Fetched, Quorum};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::types::{Offset, TimestampMs};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use crate::broker::{METADATA_FOLDER, controller};
 use crate::config::BrokerConfig;
 use crate::controller::{ClusterSettings, Mode, NewTopic};
 use crate::partition::PartitionManager;
-use crate::quorum::{PeerSettings, Quorum, QuorumConfig, VoterEndpoint};
+use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig, VoterEndpoint};
 use crate::quota::MutationQuota;
 use crate::runtime::{Clock, Disk};
 use crate::storage::{Allocation, DataDirectory, Tuning};

@@ -3,7 +3,7 @@
 use super::ledger::Ledger;
 use crate::controller::Controller;
 use crate::partition::{Partition, PartitionManager};
-use crate::quorum::{Quorum, Transport};
+use crate::kraft::quorum::{Quorum, Transport};
 use crate::runtime::Clock;
 use crate::types::{BrokerId, PartitionIndex};
 use bytes::Bytes;

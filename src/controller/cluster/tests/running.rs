@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::controller::{ConfigRules, Defaults, Mode, NewTopic};
-use crate::quorum::{Quorum, QuorumConfig};
+use crate::kraft::quorum::{Quorum, QuorumConfig};
 use crate::quota::MutationQuota;
 use crate::runtime::{Clock, Disk};
 use std::path::Path;

@@ -1,0 +1,189 @@
+//! The timers of the quorum: when the leader sends heartbeats or resigns, and when a follower starts an election. openraft decides who
+//! wins, so a mistake here can delay an election but cannot lose data.
+//!
+//! Invariants:
+//! * a voter starts an election only if a majority has no leader and would vote for it (pre-vote, as in KIP-996). A node that returns
+//!   therefore does not disturb a healthy leader;
+//! * a leader without a majority resigns;
+//! * a quorum of one node has no timers.
+
+use super::engine::{Membership, Vote, vote_for};
+use super::peers::messages::{Request, Status};
+use super::node::{Node, is_majority, is_voter};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::raft::VoteRequest;
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+/// Longer than the time for which openraft refuses votes after a message of the leader (`engine::settings`).
+const LEASE_END: Duration = Duration::from_millis(2);
+
+impl Node {
+    /// Leads or follows, and changes between both. Ends with openraft.
+    pub(super) async fn run_elections(&self) {
+        let mut changes = self.raft.server_metrics();
+        let (mut previous, mut failed_elections) = (self.vote(), 0);
+        loop {
+            let vote = changes.borrow_and_update().vote;
+            if std::mem::replace(&mut previous, vote) != vote {
+                failed_elections = if vote.committed { 0 } else { failed_elections + 1 };
+                *self.role.elected_at.lock() = self.has_won(vote).then(Instant::now);
+            }
+            self.publish_leader();
+            self.role.changed.notify_waiters();
+            let members = self.members();
+            tokio::select! {
+                biased;
+                changed = changes.changed() => if changed.is_err() { return },
+                () = self.lead(vote, members.membership()), if self.has_won(vote) => {}
+                () = self.follow(vote, members.membership(), failed_elections), if !self.has_won(vote) => {}
+            }
+        }
+    }
+
+    async fn lead(&self, vote: Vote, members: &Membership) {
+        let activation = async {
+            let is_of_term = |epoch: i32| u64::try_from(epoch) == Ok(vote.leader_id.term);
+            let _ = self.published.subscribe().wait_for(|image| is_of_term(image.position.epoch.0)).await;
+            self.publish_leader();
+            std::future::pending::<()>().await;
+        };
+        let heartbeats = async {
+            while members.nodes().count() > 1 {
+                sleep(self.peers.settings.heartbeat_interval()).await;
+                let elected_at = *self.role.elected_at.lock();
+                if self.has_majority(members) || self.is_recent(elected_at) {
+                    self.publish_leader();
+                    let _ = self.raft.trigger().heartbeat().await;
+                } else {
+                    self.resign(vote).await;
+                }
+            }
+        };
+        futures_util::future::join(activation, heartbeats).await;
+    }
+
+    async fn follow(&self, vote: Vote, members: &Membership, failed_elections: u32) {
+        let settings = &self.peers.settings;
+        if self.is_only_voter() {
+            if failed_elections == 0 || vote.leader_id.voted_for != Some(self.id) {
+                let _ = self.raft.trigger().elect().await;
+            }
+            return std::future::pending().await;
+        }
+        if failed_elections > 0 {
+            // An election is in progress. Slow disks and links need more time for it.
+            sleep(settings.retry_pause() * (1 << failed_elections.min(5))).await;
+        }
+        for attempt in 0.. {
+            while let Some(time) = self.followed_at(vote).filter(|time| self.is_recent(Some(*time))) {
+                sleep_until(time + settings.timeout).await;
+            }
+            self.publish_leader();
+            sleep(self.jitter(vote, attempt)).await;
+            let has_leader = || self.is_recent(self.followed_at(vote));
+            if !has_leader() && self.may_lead(members) && self.wins_pre_vote(members).await && !has_leader() {
+                let _ = self.raft.trigger().elect().await;
+            }
+            sleep(settings.retry_pause()).await;
+        }
+    }
+
+    fn may_lead(&self, members: &Membership) -> bool {
+        self.has_vote(members)
+            && !self.failure.has_failed()
+            && !self.role.is_stopping.load(Ordering::Relaxed)
+            && !self.role.has_stuck_disk.load(Ordering::Relaxed)
+            && !self.peers.log.state().is_full
+    }
+
+    /// A pause that differs between the voters, so that they do not split the vote. A simulation can repeat it.
+    fn jitter(&self, vote: Vote, attempt: u64) -> Duration {
+        let seed = (self.voter.directory_id, vote.leader_id.term, attempt);
+        let thousandths = BuildHasherDefault::<DefaultHasher>::default().hash_one(seed) % 1000;
+        self.peers.settings.retry_pause() * thousandths as u32 / 1000
+    }
+
+    async fn wins_pre_vote(&self, members: &Membership) -> bool {
+        let last = self.status().last;
+        let others = members.nodes().filter(|(id, _)| **id != self.id && is_voter(members, **id));
+        let mut responses = FuturesUnordered::new();
+        for (id, voter) in others {
+            responses.push(async move { (*id, self.peers.send::<Status>((*id, voter), Request::Status, &[]).await) });
+        }
+        let (mut granted, mut patience) = (BTreeSet::from([self.id]), self.peers.settings.timeout);
+        while let Ok(Some((id, status))) = timeout(patience, responses.next()).await {
+            match status {
+                Ok(status) if !status.has_leader && status.last <= last => drop(granted.insert(id)),
+                // This voter may agree in a moment, so do not wait long for one that is down.
+                Ok(_) => patience = self.peers.settings.heartbeat_interval(),
+                Err(_) => {}
+            }
+            if is_majority(members, |id| granted.contains(&id)) {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn deactivate(&self, vote: Vote) {
+        self.role.resigned_term.fetch_max(vote.leader_id.term, Ordering::Relaxed);
+        self.publish_leader();
+    }
+
+    /// Ends the leadership. openraft has no call for that, so this node enters the next term without voting in it.
+    async fn resign(&self, vote: Vote) {
+        self.deactivate(vote);
+        let beyond_the_log = super::store::batches::log_id(u64::MAX, vote.leader_id.term);
+        let request = VoteRequest::new(vote_for(vote.leader_id.term + 1, None), Some(beyond_the_log));
+        sleep(LEASE_END).await;
+        let _ = self.raft.vote(request).await;
+    }
+
+    /// If this node leads, lets the most complete follower lead instead. Returns when that is done, or has taken too long.
+    pub(super) async fn transfer_leadership(&self) {
+        let (vote, members) = (self.vote(), self.members());
+        let (term, members) = (vote.leader_id.term, members.membership());
+        let successor = || {
+            let is_fit = |id: u64| id != self.id && is_voter(members, id) && self.is_responding(members, id);
+            let fit = members.nodes().filter(|(id, _)| is_fit(**id));
+            let progress = fit.map(|(id, voter)| ((*id, voter), self.peers.contact(voter, term)));
+            progress.max_by_key(|(_, contact)| (contact.matched, contact.responded_at))
+        };
+        if !self.has_won(vote) || successor().is_none() {
+            return;
+        }
+        self.deactivate(vote);
+        let caught_up = async {
+            let last = || self.peers.log.state().last.map(|last| last.index);
+            while successor().is_some_and(|(_, contact)| contact.matched < last()) {
+                sleep(LEASE_END).await;
+            }
+        };
+        let _ = timeout(self.peers.settings.heartbeat_interval(), caught_up).await;
+        let successor = successor();
+        let succession = async {
+            self.resign(vote).await;
+            if let Some((member, _)) = successor
+                && self.peers.send::<()>(member, Request::Succeed { term }, &[]).await.is_ok()
+            {
+                // The successor may need the vote of this node.
+                self.wait_until(|| self.leader().is_some()).await;
+            }
+        };
+        let _ = timeout(self.peers.settings.timeout, succession).await;
+    }
+
+    /// Starts an election at the request of the leader of this term.
+    pub(super) async fn succeed(&self, term: u64) -> Result<(), String> {
+        sleep(LEASE_END).await;
+        if self.vote().leader_id.term != term || !self.may_lead(self.members().membership()) {
+            return Err("this node cannot lead now".into());
+        }
+        self.raft.trigger().elect().await.map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,275 @@
+//! Sends openraft's messages to other controllers, and records their responses.
+//!
+//! Invariants:
+//! * each message names the log directory of its recipient, so only that copy of the log can vote or acknowledge;
+//! * a node sends entries only while it has the vote that they are sent with.
+
+use super::addresses::Addresses;
+use super::consistency::{self, Contradiction};
+use crate::kraft::quorum::engine::{Engine, Snapshot, Vote, Voter, node_id};
+use crate::kraft::quorum::store::leaders::TermLeaders;
+use crate::kraft::quorum::store::log_store::LogHandle;
+use super::messages::{self, Appended, Ballot, Header, Request, Sender, Voted};
+use super::namesakes::Namesakes;
+use crate::kraft::quorum::settings::{FailureKind, PeerSettings};
+use crate::kraft::quorum::supervision::Failure;
+use crate::types::{ClusterId, Offset, TopicId};
+use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::{AnyError, OptionalSend};
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::time::Instant;
+use tracing::{info, warn};
+use uuid::Uuid;
+
+/// Snapshots are sent in parts, because requests have a size limit.
+const SNAPSHOT_PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
+
+/// The other controllers.
+pub(in crate::kraft::quorum) struct Peers {
+    pub(in crate::kraft::quorum) settings: PeerSettings,
+    pub(in crate::kraft::quorum) cluster_id: ClusterId,
+    /// This node.
+    pub(in crate::kraft::quorum) sender: Sender,
+    pub(in crate::kraft::quorum) addresses: Addresses,
+    pub(in crate::kraft::quorum) failure: Failure,
+    pub(in crate::kraft::quorum) leaders: TermLeaders,
+    pub(in crate::kraft::quorum) log: LogHandle,
+    /// By log directory.
+    pub(in crate::kraft::quorum) contacts: Mutex<BTreeMap<Uuid, Contact>>,
+    pub(in crate::kraft::quorum) namesakes: Namesakes,
+}
+
+/// The responses of a follower to this node as its leader.
+#[derive(Clone, Debug, Default)]
+pub(in crate::kraft::quorum) struct Contact {
+    term: u64,
+    pub(in crate::kraft::quorum) responded_at: Option<Instant>,
+    /// When it last had all committed entries.
+    pub(in crate::kraft::quorum) caught_up_at: Option<Instant>,
+    /// The index of the last entry that it has acknowledged.
+    pub(in crate::kraft::quorum) matched: Option<u64>,
+    pub(in crate::kraft::quorum) log_end: Option<Offset>,
+    /// Why the last request has failed.
+    pub(in crate::kraft::quorum) error: Option<String>,
+}
+
+/// Another controller.
+pub(in crate::kraft::quorum) struct Peer {
+    id: u64,
+    voter: Voter,
+    peers: Arc<Peers>,
+}
+
+impl Peers {
+    /// The responses of a follower in this term.
+    pub(in crate::kraft::quorum) fn contact(&self, voter: &Voter, term: u64) -> Contact {
+        let contacts = self.contacts.lock();
+        contacts.get(&voter.directory_id).filter(|contact| contact.term == term).cloned().unwrap_or_default()
+    }
+
+    /// Sends a request to a member of the quorum.
+    pub(in crate::kraft::quorum) async fn send<T: DeserializeOwned>(
+        &self,
+        (id, member): (u64, &Voter),
+        request: Request,
+        body: &[u8],
+    ) -> Result<T, String> {
+        let unknown = || format!("the address of controller {id} is unknown until it starts and joins");
+        let address = self.addresses.current(id).ok_or_else(unknown)?;
+        let header = Header { directory: Some(TopicId(member.directory_id)), ..self.header(request) };
+        self.send_to(&address, &header, body).await.inspect_err(|_| self.addresses.record_failure(id, &address))
+    }
+
+    /// The header of a request for any controller of this cluster.
+    pub(in crate::kraft::quorum) fn header(&self, request: Request) -> Header {
+        let (cluster, sender) = (Some(self.cluster_id.clone()), Some(self.sender.clone()));
+        Header {
+            cluster,
+            directory: None,
+            request,
+            sender,
+            recovered_at: self.log.state().recovered_at,
+            origin: self.log.origin(),
+        }
+    }
+
+    /// Sends a request to an address. Stops this node if the response shows that it does not belong to the quorum.
+    pub(in crate::kraft::quorum) async fn send_to<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        header: &Header,
+        body: &[u8],
+    ) -> Result<T, String> {
+        self.settings.send(address, header, body).await.map_err(|failure| {
+            match failure.kind {
+                FailureKind::Dismissed => self.failure.report(failure.reason.as_str()),
+                FailureKind::OtherFounding => self.namesakes.record(address),
+                FailureKind::WithoutCluster | FailureKind::Other => {}
+            }
+            failure.reason
+        })
+    }
+}
+
+impl Peer {
+    fn member(&self) -> (u64, &Voter) {
+        (self.id, &self.voter)
+    }
+
+    fn check_response(&self, sent: Vote, received: Ballot) -> Result<Vote, String> {
+        let own = self.peers.sender.id.0.unsigned_abs().into();
+        consistency::check_response(own, sent, received.into()).map_err(|error| error.to_string())?;
+        Ok(received.into())
+    }
+
+    fn update_contact(&self, vote: &Vote, update: impl FnOnce(&mut Contact)) {
+        let (term, mut contacts) = (vote.leader_id.term, self.peers.contacts.lock());
+        let contact = contacts.entry(self.voter.directory_id).or_default();
+        if contact.term < term {
+            *contact = Contact { term, ..Contact::default() };
+        }
+        if contact.term == term {
+            update(contact);
+        }
+    }
+
+    /// Records the result of a request, and logs each new problem once.
+    fn record<T>(&self, vote: &Vote, result: Result<T, String>) -> Result<T, Unreachable> {
+        let controller = node_id(self.id);
+        self.update_contact(vote, |contact| {
+            match (&result, contact.error.take()) {
+                (Ok(_), Some(_)) => info!(%controller, "a controller follows the metadata log again"),
+                (Err(error), before) if before.as_ref() != Some(error) => {
+                    warn!(%controller, error, "could not replicate metadata to a controller; retrying");
+                }
+                _ => {}
+            }
+            match &result {
+                Ok(_) => contact.responded_at = Some(Instant::now()),
+                Err(error) => contact.error = Some(error.clone()),
+            }
+        });
+        result.map_err(unreachable)
+    }
+
+    async fn append(&self, request: &AppendEntriesRequest<Engine>) -> Result<AppendEntriesResponse<u64>, String> {
+        let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
+        let acknowledged = self.peers.contact(&self.voter, vote.leader_id.term).matched;
+        let (previous, committed) = (prev_log_id.map(Into::into), leader_commit.map(Into::into));
+        let append = Request::Append { vote: (*vote).into(), previous, committed, acknowledged };
+        match self.peers.send(self.member(), append, &messages::encode_entries(entries, &self.peers.leaders)).await? {
+            Appended::Success(log_end) => {
+                let last = entries.last().map(|entry| entry.log_id).or(*prev_log_id);
+                self.update_contact(vote, |contact| {
+                    contact.matched = contact.matched.max(last.map(|last| last.index));
+                    contact.log_end = Some(log_end);
+                    if last >= *leader_commit {
+                        contact.caught_up_at = Some(Instant::now());
+                    }
+                });
+                Ok(AppendEntriesResponse::Success)
+            }
+            // openraft cannot continue with a follower whose log has become shorter.
+            Appended::Conflict if prev_log_id.map(|previous| previous.index) <= acknowledged => Err(
+                "it has lost metadata that it had acknowledged: remove __cluster_metadata-0 from its data directory"
+                    .into(),
+            ),
+            Appended::Conflict => Ok(AppendEntriesResponse::Conflict),
+            Appended::HigherVote(higher) => {
+                let higher = self.check_response(*vote, higher)?;
+                let is_higher = higher > *vote;
+                is_higher
+                    .then_some(AppendEntriesResponse::HigherVote(higher))
+                    .ok_or_else(|| Contradiction::Vote.to_string())
+            }
+        }
+    }
+
+    async fn send_snapshot(&self, vote: Vote, snapshot: &Snapshot) -> Result<SnapshotResponse<u64>, Unreachable> {
+        let size = snapshot.snapshot.len();
+        for (number, part) in snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES).enumerate() {
+            let (id, position) = (snapshot.meta.snapshot_id.clone(), number * SNAPSHOT_PART_BYTES);
+            let request = Request::Snapshot { vote: vote.into(), id, position, size };
+            let received = self.peers.send(self.member(), request, part).await;
+            let received = self.record(&vote, received.and_then(|received| self.check_response(vote, received)))?;
+            if received > vote {
+                return Ok(SnapshotResponse { vote: received });
+            } else if received != vote {
+                return Err(unreachable(Contradiction::Vote));
+            }
+        }
+        let last = snapshot.meta.last_log_id.map(|last| last.index);
+        self.update_contact(&vote, |contact| contact.matched = contact.matched.max(last));
+        Ok(SnapshotResponse { vote })
+    }
+}
+
+fn unreachable(reason: impl ToString) -> Unreachable {
+    Unreachable::new(&AnyError::error(reason))
+}
+
+impl RaftNetworkFactory<Engine> for Arc<Peers> {
+    type Network = Peer;
+
+    async fn new_client(&mut self, id: u64, voter: &Voter) -> Peer {
+        Peer { id, voter: voter.clone(), peers: self.clone() }
+    }
+}
+
+impl RaftNetwork<Engine> for Peer {
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Engine>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, Voter, RaftError<u64>>> {
+        // The tasks of a former leader continue, and may have read entries of its successor.
+        if self.peers.log.state().vote != request.vote {
+            return Err(unreachable("this node no longer leads").into());
+        }
+        let appended = self.append(&request).await;
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let is_caught_up = last >= request.leader_commit && matches!(appended, Ok(AppendEntriesResponse::Success));
+        if appended.is_ok() && !is_caught_up {
+            // The follower does not follow yet, so its last error may come again.
+            self.update_contact(&request.vote, |contact| contact.responded_at = Some(Instant::now()));
+            return Ok(appended.map_err(unreachable)?);
+        }
+        Ok(self.record(&request.vote, appended)?)
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<u64>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<u64>, RPCError<u64, Voter, RaftError<u64>>> {
+        let sent = request.vote;
+        let request = Request::Vote { vote: sent.into(), last: request.last_log_id.map(Into::into) };
+        let Voted { vote, is_granted, last } =
+            self.peers.send(self.member(), request, &[]).await.map_err(unreachable)?;
+        let vote = self.check_response(sent, vote).map_err(unreachable)?;
+        Ok(VoteResponse { vote, vote_granted: is_granted, last_log_id: last.map(Into::into) })
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancelled: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<u64>, StreamingError<Engine, Fatal<u64>>> {
+        tokio::select! {
+            biased;
+            closed = cancelled => Err(closed.into()),
+            response = self.send_snapshot(vote, &snapshot) => Ok(response?),
+        }
+    }
+
+    fn backoff(&self) -> Backoff {
+        Backoff::new(std::iter::repeat(self.peers.settings.retry_pause()))
+    }
+}

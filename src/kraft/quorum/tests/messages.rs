@@ -1,0 +1,90 @@
+//! Messages that no correct member of the quorum sends.
+
+use super::network::{Network, TIMEOUT};
+use super::*;
+use crate::kraft::quorum::store::batches::log_id;
+use crate::kraft::quorum::engine::{Entry, Membership, Vote};
+use crate::kraft::quorum::store::leaders::TermLeaders;
+use crate::kraft::quorum::peers::messages::{Appended, Ballot, Header, Request, Voted, decode, encode, encode_entries};
+use openraft::EntryPayload;
+use std::collections::BTreeMap;
+
+const A: [&str; 3] = ["a1", "a2", "a3"];
+
+#[tokio::test(start_paused = true)]
+async fn contradictory_requests_are_refused_and_change_nothing() {
+    let network = Network::with_cluster(&A).await;
+    for name in A {
+        let quorum = network.node(name);
+        let (node, before) = (&quorum.0.node, quorum.image());
+        let (own, term, last) = (node.id, node.vote().leader_id.term, node.peers.log.state().last.unwrap());
+        let other = (1..=3).find(|id| *id != own && Some(*id) != node.vote().leader_id.voted_for).unwrap();
+        let vote = |vote: Vote| (Request::Vote { vote: vote.into(), last: Some(last.into()) }, Vec::new());
+        let append = |vote: Vote, previous, committed, entries: &[Entry]| {
+            let position = |(index, term)| Some(log_id(index, term).into());
+            let (previous, committed) = (position(previous), position(committed));
+            let request = Request::Append { vote: vote.into(), previous, committed, acknowledged: None };
+            (request, encode_entries(entries, &TermLeaders::default()))
+        };
+        let (end, next) = ((last.index, term), Vote::new_committed(term + 1, other));
+        let entry = |term, payload| [Entry { log_id: log_id(last.index + 1, term), payload }];
+        let no_voters = EntryPayload::Membership(Membership::new(Vec::new(), BTreeMap::<u64, Voter>::new()));
+        let requests = [
+            vote(Vote::new(term + 1, own)),
+            vote(Vote::new_committed(term + 1, other)),
+            vote(Vote::new(i32::MAX as u64, other)),
+            append(Vote::new_committed(term + 1, own), end, end, &[]),
+            append(Vote::new_committed(term, other), end, end, &[]),
+            append(next, (1, term + 1), end, &[]),
+            append(next, end, (last.index + 50, term - 1), &[]),
+            append(next, end, end, &entry(term - 1, EntryPayload::Blank)),
+            append(next, end, end, &entry(term + 2, EntryPayload::Blank)),
+            append(next, end, end, &entry(term + 1, no_voters)),
+        ];
+        for (request, body) in requests {
+            let (cluster, directory) = (Some(config().cluster_id), Some(TopicId(node.voter.directory_id)));
+            let header =
+                Header { cluster, directory, request, sender: None, recovered_at: 0, origin: Default::default() };
+            let response = quorum.receive(encode(&header, &body)).await;
+            let (response, _) = decode::<Result<serde_json::Value, String>>(&response).unwrap();
+            assert!(response.is_err() && !node.failure.has_failed(), "{header:?}: {response:?}");
+        }
+        assert_eq!((quorum.image(), node.vote().leader_id.term), (before, term));
+    }
+    network.expect_agreement(&A).await;
+    network.finish().await;
+}
+
+/// Passes messages on, but responds to those of elections and replication with a vote for this node.
+struct FalseVotes(Arc<dyn Transport>, u64);
+
+impl Transport for FalseVotes {
+    fn send<'a>(&'a self, address: &'a str, message: Bytes) -> BoxFuture<'a, Result<Bytes, String>> {
+        let later = |vote: Ballot| Vote::new_committed(Vote::from(vote).leader_id.term + 5, self.1).into();
+        let response = match decode::<Header>(&message).unwrap().0.request {
+            Request::Vote { vote, .. } if address == "a2:1" => {
+                encode(&Ok::<_, String>(Voted { vote: later(vote), is_granted: false, last: None }), &[])
+            }
+            Request::Append { vote, .. } if address == "a2:1" => {
+                encode(&Ok::<_, String>(Appended::HigherVote(later(vote))), &[])
+            }
+            _ => return self.0.send(address, message),
+        };
+        Box::pin(async { Ok(response) })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_response_with_an_unknown_vote_for_this_node_is_ignored() {
+    let network = Network::new();
+    let mut settings = network.settings("a1", &A);
+    settings.transport = Some(Arc::new(FalseVotes(settings.transport.take().unwrap(), 1)));
+    let founder = network.start("a1", settings).await;
+    for name in &A[1..] {
+        network.start(name, network.settings(name, &A)).await;
+    }
+    tokio::time::sleep(TIMEOUT * 5).await;
+    assert!(!founder.0.node.failure.has_failed());
+    network.expect_agreement(&["a1", "a3"]).await;
+    network.finish().await;
+}
