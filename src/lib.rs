@@ -19,7 +19,6 @@ pub mod cli;
 pub mod client;
 #[doc(hidden)]
 pub mod config;
-mod controller;
 mod coordinator;
 mod filter;
 mod handlers;

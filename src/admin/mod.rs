@@ -28,7 +28,7 @@ mod without_console;
 
 use crate::client;
 use crate::config::AdminConfig;
-use crate::controller::{Controller, QuorumState};
+use crate::kraft::controller::{Controller, QuorumState};
 use crate::handlers::Services;
 use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;

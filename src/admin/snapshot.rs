@@ -2,7 +2,7 @@
 
 use super::{Parts, RunningBroker};
 use crate::client::admin::GroupLag;
-use crate::controller::QuorumState;
+use crate::kraft::controller::QuorumState;
 use crate::metadata::{self, ClusterImage};
 use crate::partition::{Leadership, LookupError, Partition};
 use crate::runtime::Space;

@@ -2,7 +2,7 @@
 //! the controllers unchanged.
 
 use crate::client::{text, topic_name};
-use crate::controller::{Created, Decided, Error, NewTopic, TopicError};
+use crate::kraft::controller::{Created, Decided, Error, NewTopic, TopicError};
 use crate::kraft::membership::{ClusterMembership, Requester};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;

@@ -5,7 +5,7 @@ use super::temporary::{self, Temporary};
 use super::threads::Threads;
 use super::{Broker, Error, users};
 use crate::config::{self, BrokerConfig, Flags, Password};
-use crate::controller::NewTopic;
+use crate::kraft::controller::NewTopic;
 use std::io;
 
 /// Settings of an ephemeral broker. They avoid delays and large internal topics.

@@ -13,7 +13,7 @@ use super::supervisor::Supervisor;
 use super::{Error, controller, initial_metadata, takeover, users};
 use crate::client::text;
 use crate::config::{BrokerConfig, Password};
-use crate::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
+use crate::kraft::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
 use crate::kraft::quorum::{Leader, Quorum};
 use crate::runtime::{Clock, Disk};
@@ -122,7 +122,7 @@ impl ClusterController {
                 let leader = leader.expect("the quorum holds the sender");
                 match self.register(&leader, &mut users).await {
                     Ok(()) => registered_with = Some(leader),
-                    Err(Error::Controller(error @ crate::controller::Error::UnsupportedFeature { .. })) => {
+                    Err(Error::Controller(error @ crate::kraft::controller::Error::UnsupportedFeature { .. })) => {
                         return error.to_string();
                     }
                     Err(error) => {

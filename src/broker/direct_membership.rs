@@ -3,7 +3,7 @@
 //! Invariant: it has no task, timer or connection. The node sends no heartbeats, so it is never fenced or replaced.
 
 use crate::client::Transport;
-use crate::controller::{Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState};
+use crate::kraft::controller::{Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState};
 use crate::handlers::describe_active_quorum;
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
 use crate::metadata::{Endpoint, Feature, Published};

@@ -5,7 +5,7 @@
 //! Source: `StorageTool`, `ScramParser`, `MetadataVersion`.
 
 use crate::config::BrokerConfig;
-use crate::controller::{InitialMetadata, InitialUser};
+use crate::kraft::controller::{InitialMetadata, InitialUser};
 use crate::metadata::{
     CLUSTER_FEATURES, METADATA_VERSION, METADATA_VERSION_4_3, METADATA_VERSION_MIN, SHARE_VERSION, ScramMechanism,
 };

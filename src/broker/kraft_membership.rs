@@ -2,7 +2,7 @@
 
 use super::auto_topic_creation;
 use crate::client::Transport;
-use crate::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
+use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
 use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders, Requester};
 use crate::metadata::{CLUSTER_FEATURES, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;

@@ -3,7 +3,7 @@
 use super::Error;
 use crate::admin::Admin;
 use crate::config::{self, ADMIN, BrokerConfig, HostPort, Protocol};
-use crate::controller::BrokerRegistration;
+use crate::kraft::controller::BrokerRegistration;
 use crate::metadata::{Endpoint, SecurityProtocol};
 use crate::net::Listener;
 use crate::security::{ListenerSecurity, TlsError};

@@ -8,7 +8,7 @@ use super::Error;
 use super::controller_identity::formatted;
 use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
-use crate::controller::BrokerRegistration;
+use crate::kraft::controller::BrokerRegistration;
 use crate::kraft::membership::{CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog, describe_controllers, refusal_of_brokers};
 use crate::metadata::Replay;
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};

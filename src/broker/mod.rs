@@ -47,7 +47,7 @@ mod users;
 
 use crate::admin::{Admin, Parts};
 use crate::config::{self, ClusterConfig};
-use crate::controller::{ConfigRules, Controller, Defaults, NewTopic};
+use crate::kraft::controller::{ConfigRules, Controller, Defaults, NewTopic};
 use crate::handlers::Services;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;

@@ -16,7 +16,7 @@ use super::{
     open_directory, takeover, users,
 };
 use crate::config::{BrokerConfig, Password};
-use crate::controller::{BrokerRegistration, Controller};
+use crate::kraft::controller::{BrokerRegistration, Controller};
 use crate::handlers::ClusterAccess;
 use crate::kraft::membership::ClusterMembership;
 use crate::metadata::SUPPORTED_FEATURES;

@@ -3,7 +3,7 @@
 use super::Error;
 use super::other_controllers::{OtherControllers, connection_settings};
 use crate::config::BrokerConfig;
-use crate::controller::{Controller, Takeover};
+use crate::kraft::controller::{Controller, Takeover};
 use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::wire::api::TAKEOVER_MESSAGE;

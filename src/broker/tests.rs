@@ -12,7 +12,7 @@ mod simulation;
 mod transactions;
 
 use super::*;
-use crate::controller::{self, BrokerRegistration};
+use crate::kraft::controller::{self, BrokerRegistration};
 use crate::metadata::records::{FeatureLevelRecord, MetadataRecord};
 use crate::kraft::quorum::Change;
 use crate::quota::MutationQuota;

@@ -7,7 +7,7 @@
 
 use super::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
 use super::{Call, RequestError, Services};
-use crate::controller::{AclFilter, PatternFilter};
+use crate::kraft::controller::{AclFilter, PatternFilter};
 use crate::metadata::{Acl, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Operation, Resource};
 use crate::wire::ErrorCode;

@@ -13,7 +13,7 @@ use super::errors::{
 use super::services::{NotThisBroker, this_broker};
 use super::share::check_dead_letter_topic;
 use super::{Call, Services, loggers};
-use crate::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
+use crate::kraft::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::BrokerId;

@@ -6,7 +6,7 @@
 
 use super::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
 use super::{Call, Services};
-use crate::controller::{Mode, QuotaChanges};
+use crate::kraft::controller::{Mode, QuotaChanges};
 use crate::metadata::{EntityName, QuotaEntity, Quotas};
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;

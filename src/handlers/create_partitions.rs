@@ -9,7 +9,7 @@
 
 use super::errors::{controller_error, topic_error, topic_error_text};
 use super::{Call, Services, mutation_quota, throttle_ms};
-use crate::controller::{Mode, NewPartitions, TopicError};
+use crate::kraft::controller::{Mode, NewPartitions, TopicError};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;

@@ -12,7 +12,7 @@
 
 use super::errors::{controller_error, topic_error, topic_error_text};
 use super::{Call, Services, mutation_quota, throttle_ms};
-use crate::controller::{Mode, NewTopic, TopicError};
+use crate::kraft::controller::{Mode, NewTopic, TopicError};
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;

@@ -12,7 +12,7 @@
 use super::errors::{TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error, topic_error_text};
 use super::names::wire_name;
 use super::{Call, Services, mutation_quota, throttle_ms};
-use crate::controller::{DeletedTopic, TopicError, TopicToDelete};
+use crate::kraft::controller::{DeletedTopic, TopicError, TopicToDelete};
 use crate::metadata::{ClusterImage, Topic};
 use crate::security::{Operation, Resource};
 use crate::types::{TopicId, TopicName};

@@ -12,7 +12,7 @@
 
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
 use super::{Call, Services};
-use crate::controller::{Quorum, QuorumMember, QuorumState};
+use crate::kraft::controller::{Quorum, QuorumMember, QuorumState};
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use crate::wire::api::NodeRole;

@@ -6,7 +6,7 @@
 //! Source: `EnvelopeUtils.handleEnvelopeRequest`.
 
 use super::{Call, Client, RequestError, Services, respond};
-use crate::controller::Controller;
+use crate::kraft::controller::Controller;
 use crate::runtime::Outgoing;
 use crate::security::{Operation, Principal, Resource};
 use crate::wire::api::{FORCE_TAKEOVER, HandledBy, NodeRole, QUORUM_MESSAGE, TAKEOVER_MESSAGE};

@@ -1,6 +1,6 @@
 //! Converts errors of other modules to Kafka's error codes, with one exhaustive `match` for each type.
 
-use crate::controller::{self, ProposeError, TopicError};
+use crate::kraft::controller::{self, ProposeError, TopicError};
 use crate::coordinator::transaction::TransactionError;
 use crate::coordinator::{GroupError, Unavailable};
 use crate::partition::{AppendError, LookupError, ProducerRefusal, ReadError, Unacknowledged};

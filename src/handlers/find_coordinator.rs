@@ -13,7 +13,7 @@
 use super::forward::requester;
 use super::group::text;
 use super::{Call, Services};
-use crate::controller::{Created, Decided, NewTopic, TopicError};
+use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::coordinator::share_state::{SHARE_STATE_TOPIC, ShareKey};
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;

@@ -4,7 +4,7 @@
 //! controllers of Klamm whose commits do not wait for them.
 
 use super::Services;
-use crate::controller::{ProposeError, Quorum, QuorumMember, Voter, VoterEndpoint};
+use crate::kraft::controller::{ProposeError, Quorum, QuorumMember, Voter, VoterEndpoint};
 use crate::metadata::ClusterImage;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;

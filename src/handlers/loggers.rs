@@ -7,7 +7,7 @@
 use super::Services;
 use super::errors::ApiError;
 use super::services::{NotThisBroker, this_broker};
-use crate::controller::{ConfigOperation, Mode};
+use crate::kraft::controller::{ConfigOperation, Mode};
 use crate::runtime::{Loggers, ROOT_LOGGER};
 use crate::wire::ErrorCode;
 use tracing_subscriber::filter::LevelFilter;

@@ -20,7 +20,7 @@ use super::forward::requester;
 use super::names::wire_name;
 use super::partition_view::partitions_from;
 use super::{Call, Services, mutation_quota};
-use crate::controller::{NewTopic, TopicError};
+use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
 use crate::types::{TopicId, TopicName, is_internal};

@@ -16,7 +16,7 @@
 //! Source: `KafkaRaftClient.handleFetchRequest`, `KafkaRaftClient.handleFetchSnapshotRequest` (KIP-595, KIP-630).
 
 use super::{Call, Services};
-use crate::controller::{Fetched, Leader, Quorum, VoterEndpoint};
+use crate::kraft::controller::{Fetched, Leader, Quorum, VoterEndpoint};
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
 use crate::wire::{ErrorCode, founding};

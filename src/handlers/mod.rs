@@ -84,7 +84,7 @@ mod unregister_broker;
 mod update_features;
 mod write_txn_markers;
 
-use crate::controller::Controller;
+use crate::kraft::controller::Controller;
 use crate::quota::{MutationQuota, QuotaKind, QuotaStrictness};
 use crate::runtime::{Outgoing, polled};
 use crate::security::{Operation, Resource};

@@ -4,7 +4,7 @@
 //!
 //! Source: `RPCProducerIdManager`.
 
-use crate::controller::{Error, Membership};
+use crate::kraft::controller::{Error, Membership};
 use crate::types::ProducerId;
 use std::ops::Range;
 use tokio::sync::Mutex;

@@ -8,7 +8,7 @@
 use super::errors::CLUSTER_AUTHORIZATION_FAILED;
 use super::hand_over::hand_over;
 use super::{Call, Services};
-use crate::controller::{Quorum, VoterError};
+use crate::kraft::controller::{Quorum, VoterError};
 use crate::security::{Operation, Resource};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;

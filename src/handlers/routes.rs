@@ -9,7 +9,7 @@ use super::in_process::InProcess;
 use super::{Client, ClusterAccess, Services};
 use crate::client::{Destination, Error, Leaders, RawRequest, RawResponse, Refused, Router, Topology, Transport, text};
 use crate::config::BrokerConfig;
-use crate::controller::Membership;
+use crate::kraft::controller::Membership;
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::metadata::ClusterImage;

@@ -7,7 +7,7 @@
 
 use super::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
 use super::{Call, Services};
-use crate::controller::{InvalidScramChange, ScramChange};
+use crate::kraft::controller::{InvalidScramChange, ScramChange};
 use crate::metadata::{ScramCredential, ScramMechanism};
 use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, credential};
 use crate::security::{Operation, Resource};

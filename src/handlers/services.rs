@@ -8,7 +8,7 @@ use super::produce::{AppendSpeed, recompression_permits};
 use super::producer_ids::ProducerIds;
 use crate::client::Router;
 use crate::config::{BrokerConfig, QuotasConfig};
-use crate::controller::{self, Controller, Membership, NewTopic, Quorum};
+use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share_state::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};

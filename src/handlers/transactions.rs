@@ -2,7 +2,7 @@
 
 use super::errors::transaction_error;
 use super::{Call, Services};
-use crate::controller::{Error, ProposeError};
+use crate::kraft::controller::{Error, ProposeError};
 use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionError};
 use crate::security::{Operation, Resource};
 use crate::types::{ProducerEpoch, ProducerId, TransactionalId};

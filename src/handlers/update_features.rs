@@ -11,7 +11,7 @@
 
 use super::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
 use super::{Call, Services};
-use crate::controller::{Direction, FeatureUpdate, Mode};
+use crate::kraft::controller::{Direction, FeatureUpdate, Mode};
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;

@@ -3,7 +3,7 @@
 use super::batch_cache::BatchCache;
 use super::window::{Now, WaitingMemory};
 use crate::client::Router;
-use crate::controller::Membership;
+use crate::kraft::controller::Membership;
 use crate::coordinator::share_state::StateStore;
 use crate::partition::PartitionManager;
 use crate::runtime::{BlockingPermits, Clock};

@@ -11,7 +11,7 @@ use super::window::Failure;
 use super::{ShareError, batches};
 use crate::client::{Destination, ProduceError};
 use crate::config::{DeadLetterSettings, LogConfig};
-use crate::controller::NewTopic;
+use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::partition::{Acks, Bound, LeaderBatch, Partition, ReadError};
 use crate::record::{

@@ -31,10 +31,10 @@ const EXCEPTIONS: &[&str] = &[
     "admin/console/page.rs",
     "admin/metrics/broker.rs",
     // The feature levels of a single broker, and its larger limit on new topics.
-    "controller/broker.rs",
-    "controller/initial_metadata.rs",
-    "controller/limits.rs",
-    "controller/mod.rs",
+    "kraft/controller/broker.rs",
+    "kraft/controller/initial_metadata.rs",
+    "kraft/controller/limits.rs",
+    "kraft/controller/mod.rs",
     // Hot paths that skip the search for a remote destination.
     "coordinator/share_state/store.rs",
     "coordinator/transaction/admission.rs",

@@ -10,7 +10,7 @@ use crate::admin::problem::Problem;
 use crate::client::admin::LeaderIds;
 use crate::client::{text, topic_name};
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
-use crate::controller::NewTopic;
+use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::partition::LookupError;
 use crate::security::{Operation, Resource};

@@ -1,7 +1,7 @@
 //! Clients that use every node which takes itself for a leader, including one that has been replaced.
 
 use super::world::{Process, TIMEOUT, World};
-use crate::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
+use crate::kraft::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::Replay;
 use crate::partition::{Acks, LeaderBatch};
 use crate::kraft::quorum::{Fetched, Quorum};

@@ -8,7 +8,7 @@ use super::world::{Flush, Interface, Link, NODES, Process, TIMEOUT, TOPIC, World
 use crate::broker::membership::retained_records;
 use crate::broker::{METADATA_FOLDER, controller};
 use crate::config::BrokerConfig;
-use crate::controller::{ClusterSettings, Mode, NewTopic};
+use crate::kraft::controller::{ClusterSettings, Mode, NewTopic};
 use crate::partition::PartitionManager;
 use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig, VoterEndpoint};
 use crate::quota::MutationQuota;

@@ -1,7 +1,7 @@
 //! The running processes, the network between them, and the source of chance.
 
 use super::ledger::Ledger;
-use crate::controller::Controller;
+use crate::kraft::controller::Controller;
 use crate::partition::{Partition, PartitionManager};
 use crate::kraft::quorum::{Quorum, Transport};
 use crate::runtime::Clock;

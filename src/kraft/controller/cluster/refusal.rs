@@ -1,6 +1,6 @@
 //! The refusal of a request, with Kafka's error code and message.
 
-use crate::controller::{Error, ProposeError, TopicError};
+use crate::kraft::controller::{Error, ProposeError, TopicError};
 use crate::wire::ErrorCode;
 use kafka_protocol::protocol::StrBytes;
 

@@ -5,7 +5,7 @@
 //!
 //! Source: `BootstrapMetadata`, `ActivationRecordsGenerator`.
 
-use crate::controller::{Controller, Error, check_finalized};
+use crate::kraft::controller::{Controller, Error, check_finalized};
 use crate::metadata::CLUSTER_FEATURES;
 
 impl Controller {

@@ -17,7 +17,7 @@ use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::partition_change::PartitionChange;
 use super::refusal::Refusal;
-use crate::controller::Decision;
+use crate::kraft::controller::Decision;
 use crate::kraft::membership::IsrExit;
 use crate::metadata::records::BrokerRegistrationChangeRecord;
 use crate::metadata::{Broker, ClusterImage, METADATA_VERSION_4_3, PartitionRegistration};

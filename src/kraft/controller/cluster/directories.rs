@@ -7,7 +7,7 @@ use super::changes::{BrokerEvent, Changes};
 use super::heartbeat::check_epoch;
 use super::partition_change::PartitionChange;
 use super::refusal::Refusal;
-use crate::controller::Decision;
+use crate::kraft::controller::Decision;
 use crate::metadata::{Broker, ClusterImage, Topic};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use crate::wire::{ErrorCode, NONE};

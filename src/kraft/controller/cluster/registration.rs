@@ -10,9 +10,9 @@
 use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::refusal::Refusal;
-use crate::controller::Decision;
-use crate::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
-use crate::controller::share_settings;
+use crate::kraft::controller::Decision;
+use crate::kraft::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
+use crate::kraft::controller::share_settings;
 use crate::metadata::records::{
     MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord,
 };

@@ -8,7 +8,7 @@ use super::changes::Changes;
 use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
 use crate::client::topic_name;
-use crate::controller::Decision;
+use crate::kraft::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::replica_logs::{ReplicaLog, TAG};

@@ -10,7 +10,7 @@ mod running;
 
 use super::registration::decide_broker;
 use super::*;
-use crate::controller::placement::led;
+use crate::kraft::controller::placement::led;
 use crate::metadata::records::{ConfigRecord, FeatureLevelRecord, resource_type};
 use crate::metadata::{Broker, PartitionRegistration, Topic, topic_records};
 use crate::types::{ClusterId, PartitionIndex, TimestampMs, TopicId, TopicName};

@@ -9,7 +9,7 @@
 
 use super::changes::Changes;
 use super::{ClusterSettings, elections, heartbeat};
-use crate::controller::{Controller, Error, ProposeError};
+use crate::kraft::controller::{Controller, Error, ProposeError};
 use crate::metadata::ClusterImage;
 use crate::types::{BrokerId, TimestampMs};
 use std::sync::Arc;

@@ -21,7 +21,7 @@ use super::changes::Changes;
 use super::heartbeat::check_epoch;
 use super::partition_change::{Election, PartitionChange};
 use super::refusal::Refusal;
-use crate::controller::{Controller, Decision};
+use crate::kraft::controller::{Controller, Decision};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::ErrorCode;

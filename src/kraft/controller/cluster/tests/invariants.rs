@@ -2,7 +2,7 @@
 //! Kafka's invariants hold. `KLAMM_TEST_SEED` sets the first seed.
 
 use super::*;
-use crate::controller::placement::SplitMix64;
+use crate::kraft::controller::placement::SplitMix64;
 use crate::metadata::records::{MetadataRecord, NewLeader};
 use std::collections::BTreeSet;
 
