@@ -9,7 +9,6 @@
 #![cfg_attr(not(all(feature = "cli", feature = "console")), allow(dead_code, unused_imports))]
 
 mod admin;
-mod adoption;
 mod balance;
 pub mod broker;
 #[cfg(feature = "cli")]

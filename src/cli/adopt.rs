@@ -5,7 +5,7 @@
 //! * `--dry-run` changes nothing.
 
 use super::{FAILED, with_path};
-use crate::adoption::{self, Plan};
+use crate::kraft::migration::{self, Plan};
 use clap::Args;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -22,7 +22,7 @@ pub(super) struct Arguments {
 /// Converts the directory and prints a summary.
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let directory = &arguments.directory;
-    let outcome = if arguments.dry_run { adoption::plan(directory) } else { adoption::take_over(directory) };
+    let outcome = if arguments.dry_run { migration::plan(directory) } else { migration::take_over(directory) };
     match outcome {
         Err(error) => {
             eprintln!("klamm: {}", with_path(directory, error));

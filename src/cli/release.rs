@@ -5,7 +5,7 @@
 //! * `--dry-run` changes nothing.
 
 use super::{FAILED, with_path};
-use crate::adoption::{self, Released};
+use crate::kraft::migration::{self, Released};
 use crate::runtime::Clock;
 use clap::Args;
 use std::path::PathBuf;
@@ -28,12 +28,12 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let Arguments { directory, controller, dry_run } = arguments;
     let clock = Clock::system();
     let (outcome, result) = match (controller.is_empty(), dry_run) {
-        (true, true) => (adoption::plan_release(directory), "can be released"),
-        (true, false) => (adoption::release(directory, &clock), "was released to Apache Kafka"),
+        (true, true) => (migration::plan_release(directory), "can be released"),
+        (true, false) => (migration::release(directory, &clock), "was released to Apache Kafka"),
         (false, true) => {
-            (adoption::plan_growth(directory, controller, &clock), "can become the first broker of a cluster")
+            (migration::plan_growth(directory, controller, &clock), "can become the first broker of a cluster")
         }
-        (false, false) => (adoption::grow(directory, controller, &clock), "is now the first broker of a cluster"),
+        (false, false) => (migration::grow(directory, controller, &clock), "is now the first broker of a cluster"),
     };
     match outcome {
         Err(error) => {

@@ -5,4 +5,5 @@
 
 pub(crate) mod controller;
 pub(crate) mod membership;
+pub(crate) mod migration;
 pub(crate) mod quorum;
