@@ -9,7 +9,7 @@
 //!
 //! Source: `DelayedDeleteRecords`, `Partition.lowWatermarkIfLeader` (KIP-107). Kafka does not wait for the disk.
 
-use super::follower_state::Follower;
+use super::replicas::follower_state::Follower;
 use super::hosted::{Partition, Unacknowledged};
 use super::manager::PartitionManager;
 use crate::runtime::timeout_at;

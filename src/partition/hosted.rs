@@ -11,10 +11,10 @@ mod reading;
 
 use super::availability::{AtomicEpoch, Availability};
 use super::durability::{ALL_SYNCED, Durability, SyncNeed};
-use super::flushes::{FlushQueue, FlushState, Flushable};
-use super::follower_state::Followers;
-use super::full_copy::FullCopy;
-use super::isr_queue::IsrQueue;
+use super::maintenance::flushes::{FlushQueue, FlushState, Flushable};
+use super::replicas::follower_state::Followers;
+use super::replicas::full_copy::FullCopy;
+use super::replicas::isr_queue::IsrQueue;
 use super::leadership::Leadership;
 use super::usage::Usage;
 use super::waits::Waits;

@@ -10,10 +10,10 @@
 //! Source: `kafka.server.ReplicaManager`, `BrokerMetadataPublisher`.
 
 use super::availability::Availability;
-use super::flushes::FlushQueue;
+use super::maintenance::flushes::FlushQueue;
 use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
-use super::isr_queue::{IsrChanges, IsrCriteria};
+use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};

@@ -10,34 +10,22 @@
 //! Handlers find partitions through [`PartitionManager`]. `broker` passes cluster images to it, and schedules [`Maintenance`].
 
 mod availability;
-mod compaction;
-mod compaction_state;
 mod deletion;
 mod durability;
 mod error;
-mod fetch_wait;
-mod flushes;
-mod follower;
-mod follower_state;
-mod full_copy;
 mod giving_way;
 mod hosted;
 mod hosted_topics;
-mod isr_queue;
-mod leader;
 mod leadership;
 mod maintenance;
 mod manager;
-mod matching;
-mod old_metadata;
 mod opening;
 mod registration;
-mod session_wait;
+mod replicas;
 mod sync;
 #[cfg(test)]
 mod tests;
 mod transactions;
-mod truncation;
 mod usage;
 mod waits;
 
@@ -46,15 +34,15 @@ pub use crate::storage::{
     Truncation,
 };
 pub use error::{AppendError, Error, LookupError, ReadError};
-pub use fetch_wait::FetchWait;
-pub use follower::{Branch, Continuation, FetchState, FetchedRecords};
-pub use follower_state::{Fetcher, IsrChange, IsrChangeResult};
+pub use waits::fetch::FetchWait;
+pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
+pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
-pub use isr_queue::IsrCriteria;
+pub use replicas::isr_queue::IsrCriteria;
 pub use leadership::Leadership;
 pub use maintenance::Maintenance;
 pub use manager::PartitionManager;
-pub use session_wait::SessionWait;
+pub use waits::session::SessionWait;
 pub use transactions::MarkerError;
-pub use truncation::FollowerTruncation;
+pub use replicas::truncation::FollowerTruncation;

@@ -2,7 +2,7 @@
 //!
 //! This is pure state. `leader` updates it from fetches and derives the high watermark and the ISR from it.
 
-use super::leadership::Leadership;
+use crate::partition::leadership::Leadership;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 use std::ops::Range;
 use std::time::Duration;
@@ -19,16 +19,16 @@ pub struct Fetcher {
 
 /// The state of one follower.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Follower {
-    pub(super) fetcher: Fetcher,
+pub(in crate::partition) struct Follower {
+    pub(in crate::partition) fetcher: Fetcher,
     /// Its log end offset; `None` before its first fetch under this leader.
-    pub(super) end: Option<Offset>,
+    pub(in crate::partition) end: Option<Offset>,
     /// Its log start offset at its last fetch.
-    pub(super) start: Offset,
+    pub(in crate::partition) start: Offset,
     /// When it last had all records of the leader; `None` if never under this leader.
     pub(super) caught_up: Option<Instant>,
     /// The time of its last fetch under this leader, and the leader's log end offset then.
-    pub(super) last: Option<(Instant, Offset)>,
+    pub(in crate::partition) last: Option<(Instant, Offset)>,
     /// Its last fetch has qualified it for the ISR, and no proposal has used that yet.
     pub(super) may_join: bool,
     /// It began with an empty log under this leader, and has not reached the high watermark since.
@@ -37,18 +37,18 @@ pub(super) struct Follower {
 
 /// The state of all followers of a partition, on its leader.
 #[derive(Debug)]
-pub(super) struct Followers {
-    pub(super) known: Vec<Follower>,
+pub(in crate::partition) struct Followers {
+    pub(in crate::partition) known: Vec<Follower>,
     /// The first offset of the current leader epoch. A follower with a smaller log end offset may lack committed records.
     pub(super) epoch_start: i64,
     /// A follower with a smaller log start offset may have records whose deletion was acknowledged.
-    pub(super) required_start: Offset,
+    pub(in crate::partition) required_start: Offset,
     pub(super) proposal: Proposal,
 }
 
 /// The change of the ISR that this leader has proposed since the last change of the partition's metadata.
 #[derive(Debug, Default)]
-pub(super) enum Proposal {
+pub(in crate::partition) enum Proposal {
     #[default]
     None,
     /// The controllers have not responded yet, or newer metadata will show the result.
@@ -95,13 +95,13 @@ impl Default for Followers {
 
 impl Followers {
     /// Resets the state at the start of a leader epoch, when the leader's log has these `offsets`.
-    pub(super) fn start_epoch(&mut self, leadership: &Leadership, offsets: Range<Offset>, now: Instant) {
+    pub(in crate::partition) fn start_epoch(&mut self, leadership: &Leadership, offsets: Range<Offset>, now: Instant) {
         *self = Followers { epoch_start: offsets.end.0, required_start: offsets.start, ..Followers::default() };
         self.update(leadership, now);
     }
 
     /// Applies new metadata with the same leader epoch.
-    pub(super) fn update(&mut self, leadership: &Leadership, now: Instant) {
+    pub(in crate::partition) fn update(&mut self, leadership: &Leadership, now: Instant) {
         let before = std::mem::take(&mut self.known);
         let follower = |id: &BrokerId| match before.iter().find(|known| known.fetcher.id == *id) {
             Some(known) => *known,
@@ -122,7 +122,7 @@ impl Followers {
     }
 
     /// Lets the high watermark pass the followers that have left the ISR. One whose disk is full leaves while it is caught up.
-    pub(super) fn reset_departed(&mut self, isr_before: &[BrokerId], isr: &[BrokerId]) {
+    pub(in crate::partition) fn reset_departed(&mut self, isr_before: &[BrokerId], isr: &[BrokerId]) {
         for follower in &mut self.known {
             if isr_before.contains(&follower.fetcher.id) && !isr.contains(&follower.fetcher.id) {
                 follower.caught_up = None;
@@ -130,7 +130,7 @@ impl Followers {
         }
     }
 
-    pub(super) fn find(&mut self, id: BrokerId) -> Option<&mut Follower> {
+    pub(in crate::partition) fn find(&mut self, id: BrokerId) -> Option<&mut Follower> {
         self.known.iter_mut().find(|follower| follower.fetcher.id == id)
     }
 
@@ -163,7 +163,7 @@ impl Follower {
         self.caught_up.is_some_and(|caught_up| caught_up.elapsed() <= lag_max)
     }
 
-    pub(super) fn has_fetched_within(&self, time: Duration) -> bool {
+    pub(in crate::partition) fn has_fetched_within(&self, time: Duration) -> bool {
         self.last.is_some_and(|(at, _)| at.elapsed() <= time)
     }
 }

@@ -10,11 +10,11 @@
 //!
 //! Source: `Partition.maybeExpandIsr`, `maybeShrinkIsr`, `maybeIncrementLeaderHW`, `Replica` (KIP-497, KIP-903).
 
-use super::ReadError;
+use crate::partition::ReadError;
 use super::follower_state::{Fetcher, Follower, IsrChange, IsrChangeResult, Proposal};
 use super::full_copy::FULL_COPY_PAUSE_MAX;
-use super::hosted::{Partition, Read, ReadOutcome};
-use super::leadership::Leadership;
+use crate::partition::hosted::{Partition, Read, ReadOutcome};
+use crate::partition::leadership::Leadership;
 use crate::storage::{self, Bound, Position};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use std::ops::Range;
@@ -124,7 +124,7 @@ impl Partition {
     }
 
     /// The smallest log end offset of the followers that copy the whole log. They need the tombstones and markers after it.
-    pub(super) fn full_copy_end(&self) -> Option<Offset> {
+    pub(in crate::partition) fn full_copy_end(&self) -> Option<Offset> {
         let followers = self.followers().lock();
         let is_copying =
             |follower: &&Follower| follower.is_copying_all && follower.has_fetched_within(FULL_COPY_PAUSE_MAX);
@@ -132,7 +132,7 @@ impl Partition {
     }
 
     /// Advances the high watermark to the smallest log end offset of the replicas that it waits for (`Partition.maybeIncrementLeaderHW`).
-    pub(super) fn advance_by_followers(&self, log: &mut storage::Appender<'_>, own: Position) {
+    pub(in crate::partition) fn advance_by_followers(&self, log: &mut storage::Appender<'_>, own: Position) {
         let leadership = self.leadership();
         if !leadership.is_local || leadership.is_behind_logs || !self.has_min_insync_replicas(&leadership) {
             return;
@@ -154,7 +154,7 @@ impl Partition {
     }
 
     /// Advances the high watermark after a change of the replicas that it waits for.
-    pub(super) fn recheck_high_watermark(&self) {
+    pub(in crate::partition) fn recheck_high_watermark(&self) {
         let (before, after) = {
             let mut log = self.log().lock();
             let before = log.positions();
@@ -165,14 +165,14 @@ impl Partition {
     }
 
     /// Whether the high watermark is still that of the previous leader. Consumers may already have read further (KIP-207).
-    pub(super) fn is_end_unknown(&self, up_to: Bound) -> bool {
+    pub(in crate::partition) fn is_end_unknown(&self, up_to: Bound) -> bool {
         up_to != Bound::LogEnd
             && self.leadership().replicas.len() > 1
             && self.positions().high_watermark.offset.0 < self.followers().lock().epoch_start
     }
 
     /// Whether the ISR has `min.insync.replicas`, without which no record is committed (KIP-966).
-    pub(super) fn has_min_insync_replicas(&self, leadership: &Leadership) -> bool {
+    pub(in crate::partition) fn has_min_insync_replicas(&self, leadership: &Leadership) -> bool {
         let required = (self.log().config().insync_replicas_min as usize).min(leadership.replicas.len());
         leadership.isr.len() >= required
     }
@@ -263,7 +263,8 @@ mod tests {
     use crate::config::LogConfig;
     use crate::metadata;
     use crate::partition::hosted::Background;
-    use crate::partition::{Acks, IsrCriteria, Minimum, Replica, flushes::FlushQueue};
+    use crate::partition::{Acks, IsrCriteria, Minimum, Replica};
+    use crate::partition::maintenance::flushes::FlushQueue;
     use crate::record::{BatchBuilder, BatchInfo};
     use crate::runtime::{Clock, Reach};
     use crate::storage::{DataDirectory, LeaderBatch};

@@ -4,8 +4,12 @@
 //!
 //! `broker` schedules the tasks, on threads that may block. Compaction is in `compaction`.
 
-use super::compaction_state::CompactionState;
-use super::flushes::DueFlushes;
+mod compaction;
+mod compaction_state;
+pub(super) mod flushes;
+
+use compaction_state::CompactionState;
+use flushes::DueFlushes;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use crate::storage::{self, evict_folder_from_page_cache};

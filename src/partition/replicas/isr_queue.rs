@@ -14,12 +14,12 @@ use tokio::sync::Notify;
 
 /// The partitions whose ISR may have to change, each at most once.
 #[derive(Debug)]
-pub(super) struct IsrQueue<P> {
+pub(in crate::partition) struct IsrQueue<P> {
     /// By their addresses, in the order of their arrival.
     waiting: Mutex<IndexMap<usize, Arc<P>>>,
     added: Notify,
     criteria: ArcSwap<IsrCriteria>,
-    pub(super) changes: IsrChanges,
+    pub(in crate::partition) changes: IsrChanges,
 }
 
 /// Which followers may be in the ISR.
@@ -44,7 +44,7 @@ pub struct IsrChanges {
 
 impl IsrCriteria {
     /// Whether the controllers will let a follower join the ISR (`Partition.isReplicaIsrEligible`).
-    pub(super) fn is_eligible(&self, follower: Fetcher) -> bool {
+    pub(in crate::partition) fn is_eligible(&self, follower: Fetcher) -> bool {
         let registered = self.eligible.get(&follower.id);
         registered.is_some_and(|registered| follower.epoch.is_none_or(|epoch| epoch == *registered))
     }
@@ -63,13 +63,13 @@ impl<P> Default for IsrQueue<P> {
 
 impl<P> IsrQueue<P> {
     /// Adds a partition, unless it is queued already.
-    pub(super) fn push(&self, partition: &Arc<P>) {
+    pub(in crate::partition) fn push(&self, partition: &Arc<P>) {
         self.waiting.lock().entry(Arc::as_ptr(partition).addr()).or_insert_with(|| partition.clone());
         self.added.notify_one();
     }
 
     /// Removes and returns all partitions; waits until there is one.
-    pub(super) async fn take(&self) -> Vec<Arc<P>> {
+    pub(in crate::partition) async fn take(&self) -> Vec<Arc<P>> {
         loop {
             let taken = std::mem::take(&mut *self.waiting.lock());
             if !taken.is_empty() {
@@ -79,11 +79,11 @@ impl<P> IsrQueue<P> {
         }
     }
 
-    pub(super) fn set_criteria(&self, criteria: IsrCriteria) {
+    pub(in crate::partition) fn set_criteria(&self, criteria: IsrCriteria) {
         self.criteria.store(Arc::new(criteria));
     }
 
-    pub(super) fn criteria(&self) -> arc_swap::Guard<Arc<IsrCriteria>> {
+    pub(in crate::partition) fn criteria(&self) -> arc_swap::Guard<Arc<IsrCriteria>> {
         self.criteria.load()
     }
 }

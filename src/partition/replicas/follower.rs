@@ -16,10 +16,10 @@
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
-use super::durability::SyncNeed;
+use crate::partition::durability::SyncNeed;
 use super::full_copy::{self, FullCopy};
-use super::hosted::Partition;
-use super::manager::PartitionManager;
+use crate::partition::hosted::Partition;
+use crate::partition::manager::PartitionManager;
 use crate::record::BatchView;
 use crate::storage::{self, ActiveProducer, AppendError, FollowError, Log, Positions, Truncation};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
@@ -281,7 +281,7 @@ impl Partition {
 
     /// Where the log starts again if a truncation to `end` leaves no record. A replica that can be elected must not end below the committed
     /// records that it has deleted, although its leader may still have them.
-    pub(super) fn start_after_truncation(&self, end: Offset, leader_start: Offset) -> Offset {
+    pub(in crate::partition) fn start_after_truncation(&self, end: Offset, leader_start: Offset) -> Offset {
         let can_be_elected = self.electable_in.get() == self.leadership().epoch;
         if can_be_elected && end == self.log_start() { leader_start.max(end) } else { leader_start }
     }

@@ -7,8 +7,8 @@
 //!   costs each partition one mark;
 //! * a session holds no partition, so it keeps no file open.
 
-use super::hosted::Partition;
-use super::waits::SessionMarks;
+use crate::partition::hosted::Partition;
+use super::SessionMarks;
 use crate::storage::Bound;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -58,7 +58,7 @@ impl Drop for Waiting<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::waits::Waits;
+    use crate::partition::waits::Waits;
     use super::*;
     use std::time::Duration;
 

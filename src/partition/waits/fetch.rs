@@ -7,8 +7,8 @@
 //!   another read;
 //! * a [`FetchWait`] is registered with its partitions as long as it lives.
 
-use super::hosted::Partition;
-use super::waits::MissingBytes;
+use crate::partition::hosted::Partition;
+use super::MissingBytes;
 use crate::storage::Bound;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -52,7 +52,7 @@ impl Drop for FetchWait {
 
 #[cfg(test)]
 mod tests {
-    use super::super::waits::Waits;
+    use crate::partition::waits::Waits;
     use super::*;
     use std::time::Duration;
 

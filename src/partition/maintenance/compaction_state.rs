@@ -1,6 +1,6 @@
 //! The compacted logs that must not be cleaned now: other threads clean them, or an earlier attempt has failed.
 
-use super::hosted::Partition;
+use crate::partition::hosted::Partition;
 use crate::storage;
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
 use parking_lot::Mutex;
@@ -9,18 +9,18 @@ use std::sync::Arc;
 use tracing::error;
 
 /// The identity of a log.
-pub(super) type Key = (TopicId, PartitionIndex);
+pub(in crate::partition) type Key = (TopicId, PartitionIndex);
 
-pub(super) fn key(partition: &Partition) -> Key {
+pub(in crate::partition) fn key(partition: &Partition) -> Key {
     (partition.topic_id(), partition.topic_partition().partition)
 }
 
 /// The state that the cleaner threads share.
 #[derive(Debug, Default)]
-pub(super) struct CompactionState(Mutex<Excluded>);
+pub(in crate::partition) struct CompactionState(Mutex<Excluded>);
 
 #[derive(Debug, Default)]
-pub(super) struct Excluded {
+pub(in crate::partition) struct Excluded {
     running: HashSet<Key>,
     uncleanable: HashSet<Key>,
 }
@@ -44,7 +44,7 @@ impl CompactionState {
 }
 
 impl Excluded {
-    pub(super) fn contains(&self, key: &Key) -> bool {
+    pub(in crate::partition) fn contains(&self, key: &Key) -> bool {
         self.running.contains(key) || self.uncleanable.contains(key)
     }
 
@@ -58,9 +58,9 @@ impl Excluded {
 }
 
 /// The exclusive right to clean a log.
-pub(super) struct Claim<'a> {
+pub(in crate::partition) struct Claim<'a> {
     state: &'a CompactionState,
-    pub(super) partition: Arc<Partition>,
+    pub(in crate::partition) partition: Arc<Partition>,
 }
 
 impl Drop for Claim<'_> {

@@ -1,5 +1,8 @@
 //! The fetches and fetch sessions that wait for records of one partition.
 
+pub(super) mod fetch;
+pub(super) mod session;
+
 use crate::storage::Bound;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};

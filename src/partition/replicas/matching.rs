@@ -4,8 +4,8 @@
 //! divergence, or if it matched the previous leader and the election was clean. The metadata does not record earlier unclean elections, so
 //! a replica that has missed some changes, or has seen the partition without a leader, must compare its log again.
 
-use super::hosted::Partition;
-use super::leadership::Leadership;
+use crate::partition::hosted::Partition;
+use crate::partition::leadership::Leadership;
 use crate::metadata::PartitionRegistration;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 
@@ -38,7 +38,7 @@ impl Partition {
     }
 
     /// Must be called with new metadata, before it replaces the leadership.
-    pub(super) fn update_match(&self, next: &PartitionRegistration, local: BrokerId) {
+    pub(in crate::partition) fn update_match(&self, next: &PartitionRegistration, local: BrokerId) {
         if (next.leader.is_some() && next.isr.contains(&local)) || self.matches_after(next) {
             self.matched_in.set(next.leader_epoch);
         }
@@ -46,7 +46,7 @@ impl Partition {
 
     /// Whether a replica that this new metadata removes can be deleted. After a cancelled move, fewer than `min.insync.replicas` others may
     /// have the records that were acknowledged with its help.
-    pub(super) fn is_redundant_after(&self, next: &PartitionRegistration, local: BrokerId) -> bool {
+    pub(in crate::partition) fn is_redundant_after(&self, next: &PartitionRegistration, local: BrokerId) -> bool {
         let was_electable = {
             let leadership = self.leadership();
             leadership.is_eligible || leadership.isr.contains(&local)
@@ -55,7 +55,7 @@ impl Partition {
     }
 
     /// Whether the leader in this new metadata has all committed records of the local replica.
-    pub(super) fn matches_after(&self, next: &PartitionRegistration) -> bool {
+    pub(in crate::partition) fn matches_after(&self, next: &PartitionRegistration) -> bool {
         let leadership = self.leadership();
         // The ISR proves nothing if the metadata is older than the log.
         let is_known = self.last_record_epoch() <= Some(leadership.epoch);

@@ -4,10 +4,10 @@
 //!
 //! Source: `LogManager.truncateTo`, `LogManager.truncateFullyAndStartAt`.
 
-use super::hosted::Partition;
-use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
-use super::manager::PartitionManager;
-use super::opening::offline;
+use crate::partition::hosted::Partition;
+use crate::partition::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
+use crate::partition::manager::PartitionManager;
+use crate::partition::opening::offline;
 use crate::metadata::PartitionRegistration;
 use crate::storage::{self, Log, Truncated, Truncation};
 use crate::types::{LeaderEpoch, TopicId, TopicPartition};

@@ -1,0 +1,10 @@
+//! Replication of a partition: the sides of the leader and of a follower, and the checks that their logs match.
+
+pub(super) mod follower;
+pub(super) mod follower_state;
+pub(super) mod full_copy;
+pub(super) mod isr_queue;
+mod leader;
+mod matching;
+mod old_metadata;
+pub(super) mod truncation;
