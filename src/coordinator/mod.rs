@@ -1,67 +1,39 @@
 //! The group coordinator, whose state is in the internal topic `__consumer_offsets`, the [transaction coordinator](transaction), and
-//! the [share coordinator](share_state).
+//! the [share coordinator](share).
 //!
-//! A request runs in three steps, which `result.rs` describes: decide, append, apply. `runtime.rs` runs them for all coordinators.
+//! A request runs in three steps, which `runtime/result.rs` describes: decide, append, apply. `runtime/mod.rs` runs them for all coordinators.
 //!
 //! Invariants:
 //! * A client sees nothing that is not replicated, neither replies nor offsets.
 //! * Waiting requests are futures. A thousand waiting members need no thread and no polling.
 //!
-//! A group uses the classic protocol (`classic_group/`), the consumer protocol of KIP-848 (`consumer_group/`) or the share protocol of
-//! KIP-932 (`share_group/`). The last two are variants of `modern_group.rs`, and `group.rs` holds any of the three.
+//! A group uses the classic protocol (`group/classic/`), the consumer protocol of KIP-848 (`group/consumer/`) or the share protocol of
+//! KIP-932 (`group/share/`). The last two are variants of `group/modern.rs`, and `group/mod.rs` holds any of the three.
 //!
 //! Called by `handlers`, and by `broker`, which runs the tasks [`follow`](GroupCoordinator::follow),
 //! [`expire_groups`](GroupCoordinator::expire_groups) and [`expire_offsets`](GroupCoordinator::expire_offsets).
 //!
 //! Source: `GroupCoordinatorService`, `CoordinatorRuntime`.
 
-mod classic_group;
-mod classic_group_requests;
-mod completion;
-mod consumer_group;
-mod consumer_group_requests;
-mod consumer_protocol;
-mod error;
-mod expiry;
-mod expressions;
-#[cfg(test)]
-mod golden;
-mod grace;
 mod group;
-mod group_shard;
-mod journal;
-mod modern_group;
-mod offset_requests;
-mod offsets;
-mod pending;
 pub mod re2j;
-mod record_table;
-mod reminders;
-mod result;
 mod runtime;
-mod schema;
-mod shard;
-mod share_group;
-mod share_group_requests;
-pub mod share_state;
+pub mod share;
 #[cfg(test)]
 mod tests;
 pub mod transaction;
-mod unreplicated_offsets;
 
 pub use crate::types::GroupKind;
-pub use classic_group::{
-    Claim, DescribedMember, GroupState, JoinReply, JoinRequest, LeavingMember, Protocol, SyncRequest,
-};
-pub use consumer_group::{DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest};
-pub use error::{DetailedGroupError, GroupError};
+pub use group::classic::{Claim, DescribedMember, GroupState, JoinReply, JoinRequest, LeavingMember, Protocol, SyncRequest};
+pub use group::consumer::{DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest};
+pub use group::error::{DetailedGroupError, GroupError};
 pub use group::DescribedGroup;
-pub use group_shard::{Commit, ListedGroup, OFFSETS_TOPIC};
-pub use offset_requests::Stability;
-pub use offsets::TopicOffsets;
-pub use schema::CommittedOffset;
-pub use shard::Unavailable;
-pub use share_group::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};
+pub use group::shard::{Commit, ListedGroup, OFFSETS_TOPIC};
+pub use group::offsets::requests::Stability;
+pub use group::offsets::TopicOffsets;
+pub use group::schema::CommittedOffset;
+pub use runtime::shard::Unavailable;
+pub use group::share::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};
 
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -69,14 +41,14 @@ use crate::partition::{Acks, PartitionManager};
 use crate::runtime::{BlockingPermits, Clock, Task};
 use crate::types::{GroupId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use arc_swap::ArcSwap;
-use classic_group::{ClassicGroupContext, PendingReply};
-use completion::GroupResult;
+use group::classic::{ClassicGroupContext, PendingReply};
+use group::completion::GroupResult;
 use group::{Group, GroupContext};
-use group_shard::Groups;
-use journal::Writer;
-use result::CoordinatorResult;
+use group::shard::Groups;
+use runtime::journal::Writer;
+use runtime::result::CoordinatorResult;
 use runtime::{Done, Runtime, Slot};
-use share_state::StateStore;
+use share::StateStore;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,13 +1,13 @@
 //! Shards: operations, expiry, and replay of the log.
 
-use super::classic_group::ClassicGroup;
-use super::group_shard::{Groups, ShardContext};
+use super::group::classic::ClassicGroup;
+use super::group::shard::{Groups, ShardContext};
 use super::runtime::partition_for;
-use super::shard::{Now, Shard as _};
+use super::runtime::shard::{Now, Shard as _};
 use super::*;
 use crate::config::BrokerConfig;
-use crate::coordinator::schema::Record;
-use crate::coordinator::shard::LogRecord;
+use crate::coordinator::group::schema::Record;
+use crate::coordinator::runtime::shard::LogRecord;
 use crate::metadata::PartitionRegistration;
 use crate::metadata::records::TopicRecord;
 use crate::record::{EndMarker, TransactionEnd};
@@ -148,7 +148,7 @@ fn the_progress_of_redrives_does_not_expire() {
 fn retention_begins_when_the_group_becomes_empty() {
     let mut world = World::new();
     world.config.offset_retention = 10 * MINUTE;
-    let stored = schema::StoredGroup {
+    let stored = super::group::schema::StoredGroup {
         protocol_type: Some("consumer".into()),
         generation: Generation(3),
         protocol: None,

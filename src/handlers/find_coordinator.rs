@@ -15,7 +15,7 @@ use super::group::text;
 use super::{Call, Services};
 use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::coordinator::OFFSETS_TOPIC;
-use crate::coordinator::share_state::{SHARE_STATE_TOPIC, ShareKey};
+use crate::coordinator::share::{SHARE_STATE_TOPIC, ShareKey};
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::quota::MutationQuota;
 use crate::security::{Operation, Resource};

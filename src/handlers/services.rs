@@ -10,7 +10,7 @@ use crate::client::Router;
 use crate::config::{BrokerConfig, QuotasConfig};
 use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
 use crate::coordinator::GroupCoordinator;
-use crate::coordinator::share_state::{ShareCoordinator, StateStore};
+use crate::coordinator::share::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
 use crate::kraft::membership::NewerLeaders;
 use crate::metadata::ClusterImage;

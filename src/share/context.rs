@@ -4,7 +4,7 @@ use super::batch_cache::BatchCache;
 use super::window::{Now, WaitingMemory};
 use crate::client::Router;
 use crate::kraft::controller::Membership;
-use crate::coordinator::share_state::StateStore;
+use crate::coordinator::share::StateStore;
 use crate::partition::PartitionManager;
 use crate::runtime::{BlockingPermits, Clock};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Why a request to a share partition fails.
 
 use super::window::AckError;
-use crate::coordinator::share_state::StateError;
+use crate::coordinator::share::StateError;
 use crate::partition::ReadError;
 
 /// Why records of a partition could not be fetched or acknowledged.

@@ -30,7 +30,7 @@ pub use window::{AckError, AckType, Acknowledgement, AcquireMode, AcquiredRange}
 use crate::client::Router;
 use crate::config::ShareGroupSettings;
 use crate::kraft::controller::Membership;
-use crate::coordinator::share_state::{ShareKey, StateStore};
+use crate::coordinator::share::{ShareKey, StateStore};
 use crate::metadata::{ClusterImage, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use crate::partition::{Partition, PartitionManager, ReadError};
 use crate::runtime::{BlockingPermits, Clock, Task};

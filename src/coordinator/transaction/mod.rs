@@ -31,9 +31,9 @@ pub use shard::{ListedTransaction, TRANSACTIONS_TOPIC};
 pub use state::{ProducerIdAndEpoch, Transaction, TransactionProtocol, TransactionState};
 
 use super::GroupCoordinator;
-use super::result::CoordinatorResult;
+use super::runtime::result::CoordinatorResult;
 use super::runtime::{Done, Runtime};
-use super::shard::Now;
+use super::runtime::shard::Now;
 use crate::client::Router;
 use crate::config::TransactionsConfig;
 use crate::metadata::ClusterImage;

@@ -3,8 +3,8 @@
 //! Source: `TransactionLogKey.json`, `TransactionLogValue.json`, `TransactionLog`.
 
 use super::state::{ProducerIdAndEpoch, Transaction, TransactionProtocol, TransactionState};
-use crate::coordinator::record_table::{Versions, record_table};
-use crate::coordinator::shard::LogRecord;
+use crate::coordinator::runtime::record_table::{Versions, record_table};
+use crate::coordinator::runtime::shard::LogRecord;
 use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionalId};
 use crate::wire::codec::{DecodeError, Field, Reader, Writer, conversions, layouts};
 use bytes::BufMut;
@@ -104,7 +104,7 @@ impl Field<ByTopic> for BTreeSet<TopicPartition> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordinator::golden::Golden;
+    use crate::coordinator::runtime::golden::Golden;
     use crate::runtime::thread_time;
     use crate::types::TimestampMs;
 

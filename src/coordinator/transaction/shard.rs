@@ -2,7 +2,7 @@
 
 use super::schema::TransactionRecord;
 use super::state::{ProducerIdAndEpoch, Transaction, TransactionState};
-use crate::coordinator::shard::{JavaHash, Now, Shard};
+use crate::coordinator::runtime::shard::{JavaHash, Now, Shard};
 use crate::record::EndMarker;
 use crate::types::{Offset, ProducerId, TimestampMs, TransactionalId};
 use std::collections::HashMap;

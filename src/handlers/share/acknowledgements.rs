@@ -1,7 +1,7 @@
 //! What ShareFetch and ShareAcknowledge have in common: the member, its partitions and its acknowledgements.
 
 use super::{Refusal, check_enabled, plain};
-use crate::coordinator::share_state::StateError;
+use crate::coordinator::share::StateError;
 use crate::handlers::errors::{lookup_error, read_error};
 use crate::handlers::leaders::{Leaders, find_topic};
 use crate::handlers::{Call, Services};

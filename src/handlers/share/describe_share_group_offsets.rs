@@ -11,7 +11,7 @@
 use super::lag::{SharePosition, share_positions};
 use super::{Refusal, check_enabled, code_and_message, group_refusal, plain, standard, state_error};
 use crate::coordinator::GroupError;
-use crate::coordinator::share_state::StateError;
+use crate::coordinator::share::StateError;
 use crate::handlers::names::wire_name;
 use crate::handlers::{Call, Services};
 use crate::security::{Operation, Resource};

@@ -1,7 +1,7 @@
 //! The stored start offsets of a share group, and its lag. Asks share coordinators and leaders.
 
 use crate::client::{Destination, epoch_end, epoch_end_request, topic_name};
-use crate::coordinator::share_state::{ShareKey, ShareState, StateError};
+use crate::coordinator::share::{ShareKey, ShareState, StateError};
 use crate::handlers::Services;
 use crate::share::PartitionId;
 use crate::types::{GroupId, LeaderEpoch, Offset};

@@ -17,7 +17,7 @@ pub(super) use dead_letter_topic::check_dead_letter_topic;
 use super::Services;
 use super::errors::{ApiError, TOPIC_AUTHORIZATION_FAILED, group_error, unavailable};
 use crate::coordinator::DetailedGroupError;
-use crate::coordinator::share_state::StateError;
+use crate::coordinator::share::StateError;
 use crate::metadata::SHARE_VERSION;
 use crate::wire::ErrorCode;
 use kafka_protocol::protocol::StrBytes;

@@ -9,7 +9,7 @@
 //! Source: `ShareCoordinatorService`.
 
 use super::{Refusal, code_and_message, standard, state_error};
-use crate::coordinator::share_state::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
+use crate::coordinator::share::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::handlers::{Call, Services};
 use crate::security::{Operation, Resource};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};

@@ -4,7 +4,7 @@
 
 use super::{RETRY_PAUSE, SharePartition};
 use crate::config::FirstOffset;
-use crate::coordinator::share_state::{ShareState, StateError};
+use crate::coordinator::share::{ShareState, StateError};
 use crate::partition::Bound;
 use crate::share::window::{Window, length};
 use crate::types::{Offset, TimestampMs, TopicPartition};

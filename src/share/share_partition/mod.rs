@@ -19,7 +19,7 @@ use super::batch_cache::Owner;
 use super::context::ShareContext;
 use super::window::{Acknowledgement, Now, Window};
 use crate::config::ShareGroupSettings;
-use crate::coordinator::share_state::{ShareKey, ShareState, StateError};
+use crate::coordinator::share::{ShareKey, ShareState, StateError};
 use crate::partition::{Bound, Partition};
 use crate::types::{LeaderEpoch, MemberId, Offset};
 use crate::wire::share_status::{ShareStatus, ShareTotals};

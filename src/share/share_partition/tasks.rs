@@ -4,7 +4,7 @@
 
 use super::{RETRY_PAUSE, SharePartition, State};
 use crate::config::DeadLetterFailure;
-use crate::coordinator::share_state::StateError;
+use crate::coordinator::share::StateError;
 use crate::partition::{Bound, FetchWait};
 use crate::share::dead_letters::{self, Source};
 use crate::share::window::{Window, length};

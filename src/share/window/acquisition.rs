@@ -6,7 +6,7 @@
 
 use super::waiting::Candidate;
 use super::{Lock, Now, Window, length};
-use crate::coordinator::share_state::{Delivery, RecordState};
+use crate::coordinator::share::{Delivery, RecordState};
 use crate::types::{MemberId, Offset, TimestampMs};
 use std::ops::Range;
 

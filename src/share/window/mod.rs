@@ -37,7 +37,7 @@ pub(super) use ranges::length;
 pub(super) use waiting::Candidate;
 
 use crate::config::ShareGroupSettings;
-use crate::coordinator::share_state::{Delivery, RecordState, StateRange};
+use crate::coordinator::share::{Delivery, RecordState, StateRange};
 use crate::types::{MemberId, Offset, TimestampMs};
 use crate::wire::share_status::{ShareStatus, ShareTotals, Unfinished};
 use memory::Reservation;

@@ -3,7 +3,7 @@
 //! Invariant: the acknowledgements of one request apply together or not at all.
 
 use super::{Lock, Now, Window, length};
-use crate::coordinator::share_state::{Delivery, RecordState};
+use crate::coordinator::share::{Delivery, RecordState};
 use crate::types::{MemberId, Offset, TimestampMs};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;

@@ -36,7 +36,7 @@ const EXCEPTIONS: &[&str] = &[
     "kraft/controller/limits.rs",
     "kraft/controller/mod.rs",
     // Hot paths that skip the search for a remote destination.
-    "coordinator/share_state/store.rs",
+    "coordinator/share/store.rs",
     "coordinator/transaction/admission.rs",
     "coordinator/transaction/other_brokers.rs",
     // A single broker has no followers, and ignores the replication factors of internal topics.

@@ -1,0 +1,108 @@
+//! Requests of members with the classic protocol. If their group is a consumer group, `consumer_requests.rs` handles them.
+
+use super::classic::{Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, SyncReply, SyncRequest};
+use super::completion::GroupResult;
+use super::GroupContext;
+use super::shard::Groups;
+use crate::coordinator::runtime::Done;
+use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
+use crate::metadata::ClusterImage;
+use crate::types::{GroupId, MemberId};
+use tokio::sync::oneshot;
+
+impl GroupCoordinator {
+    /// Handles JoinGroup: adds a member, and waits for the others.
+    pub async fn join(&self, group: &GroupId, request: JoinRequest) -> JoinReply {
+        let member_id = request.member_id.clone();
+        let refused = |error| JoinReply::refused(error, member_id.clone());
+        if group.as_str().is_empty() {
+            return refused(GroupError::InvalidGroupId);
+        }
+        if !(self.config.session_timeout_min..=self.config.session_timeout_max).contains(&request.session_timeout) {
+            return refused(GroupError::InvalidSessionTimeout);
+        }
+        if let Some(reply) = self.join_consumer_group(group, &request).await {
+            return reply;
+        }
+        let (sender, reply) = oneshot::channel();
+        let created = self.create(group, &request.member_id);
+        let image = self.images.load_full();
+        match created.and_then(|()| self.start(group, &image, |shard, _, cx| shard.join(group, request, sender, cx))) {
+            Ok(()) => reply.await.unwrap_or_else(|_| refused(GroupError::Unavailable(Unavailable::NotCoordinator))),
+            Err(error) => refused(error),
+        }
+    }
+
+    fn create(&self, group: &GroupId, member: &MemberId) -> Result<(), GroupError> {
+        let slot = self.runtime.slot(group)?;
+        self.runtime.update(&slot, Some(group), |shard, now| shard.create(group, member, now))?;
+        Ok(())
+    }
+
+    /// Handles SyncGroup: waits for the leader's assignment, and returns the member's part.
+    pub async fn sync(&self, group: &GroupId, request: SyncRequest) -> SyncReply {
+        if group.as_str().is_empty() {
+            return SyncReply::refused(GroupError::InvalidGroupId);
+        }
+        let (sender, reply) = oneshot::channel();
+        let image = self.images.load_full();
+        match self.start(group, &image, |shard, _, cx| shard.sync(group, request, sender, &image, cx)) {
+            Ok(()) => {
+                reply.await.unwrap_or_else(|_| SyncReply::refused(GroupError::Unavailable(Unavailable::NotCoordinator)))
+            }
+            Err(error) => SyncReply::refused(error),
+        }
+    }
+
+    /// Runs an operation that replies through a sender.
+    pub(in crate::coordinator) fn start(
+        &self,
+        group: &GroupId,
+        image: &ClusterImage,
+        decide: impl FnOnce(&mut Groups, &GroupContext<'_>, &mut ClassicGroupContext<'_>) -> GroupResult<()>,
+    ) -> Result<(), GroupError> {
+        let slot = self.runtime.slot(group)?;
+        self.run(&slot, group, image, |shard, cx, classic_cx| Ok(decide(shard, cx, classic_cx)))?.value
+    }
+
+    /// Handles Heartbeat: renews a member's session.
+    ///
+    /// # Errors
+    /// [`GroupError::RebalanceInProgress`]: the member must join again. Otherwise it is not in the group or generation.
+    pub fn heartbeat(&self, group: &GroupId, claim: &Claim) -> Result<(), GroupError> {
+        if group.as_str().is_empty() {
+            return Err(GroupError::InvalidGroupId);
+        }
+        let slot = self.runtime.slot(group)?;
+        let image = self.images.load();
+        let broker = self.runtime.partitions().config();
+        let heartbeat = self.runtime.run(&slot, Some(group), |shard, _, now| {
+            shard.heartbeat(group, claim, &GroupContext { now, image: &image, config: &self.config, broker: &broker })
+        });
+        match heartbeat {
+            Ok(Done { value, .. }) => value,
+            // The session begins when the group has been loaded.
+            Err(Unavailable::Loading) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Handles LeaveGroup: removes members. Returns an outcome for each.
+    ///
+    /// # Errors
+    /// No member can leave now.
+    pub async fn leave(
+        &self,
+        group: &GroupId,
+        leavers: &[LeavingMember],
+    ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
+        if group.as_str().is_empty() {
+            return Err(GroupError::InvalidGroupId);
+        }
+        if let Some(left) = self.leave_consumer_group(group, leavers).await {
+            return left;
+        }
+        let image = self.images.load_full();
+        self.update(group, &image, |shard, _, cx| Ok(shard.leave(group, leavers, cx))).await
+    }
+}

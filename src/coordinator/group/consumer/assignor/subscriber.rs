@@ -1,0 +1,17 @@
+//! The input of the assignors.
+
+use crate::coordinator::group::modern::Partitions;
+use crate::types::TopicId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// A member, as far as it matters for its assignment.
+#[derive(Clone, Debug)]
+pub(in crate::coordinator) struct Subscriber {
+    /// The instance id of a static member.
+    pub instance: Option<Arc<str>>,
+    /// The topics that the member subscribes to. Members that share one set cost less than members with equal sets.
+    pub topics: Arc<BTreeSet<TopicId>>,
+    /// The previous target assignment.
+    pub owned: Partitions,
+}

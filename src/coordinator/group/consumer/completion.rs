@@ -1,0 +1,28 @@
+//! The result of an operation on a consumer group, and what follows the append of its records.
+
+use super::member::AssignmentAck;
+use super::record::ConsumerGroupRecord;
+use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::coordinator::group::schema::StoredGroup;
+use crate::types::MemberId;
+
+pub(in crate::coordinator) type ConsumerGroupResult<T> =
+    CoordinatorResult<ConsumerGroupRecord, T, ConsumerGroupCompletion>;
+
+/// How an operation on a consumer group ends.
+#[derive(Debug)]
+pub(in crate::coordinator) enum ConsumerGroupCompletion {
+    None,
+    Renewal(SessionRenewal),
+    /// The records are the group's tombstones. This classic group replaces it in the same append.
+    Downgrade(StoredGroup),
+}
+
+/// A request that renews the session of a member, once its records are applied.
+#[derive(Debug)]
+pub(in crate::coordinator) enum SessionRenewal {
+    /// The member stays in the group.
+    Heartbeat { member: MemberId, ack: AssignmentAck },
+    /// A static member has left and will return.
+    TemporaryLeave { member: MemberId },
+}

@@ -1,0 +1,246 @@
+//! A group of the consumer protocol (KIP-848): the coordinator assigns partitions, and each member adopts its assignment at its own pace.
+//!
+//! When members, their subscriptions or the partitions of their topics change, the group epoch increases and the coordinator computes a
+//! target assignment for it. With each heartbeat a member takes the next [step](assignment) towards its target. When it reaches the
+//! target, it is in the epoch of the target, too.
+//!
+//! Invariants, beside those of a [`ModernGroup`]:
+//! * A partition has one reader: a member gets it only when no other member owns or is revoking it.
+//! * A repeated request gets the same reply as the first one, whose response may have been lost.
+//!
+//! Called by [`Groups`](super::shard::Groups), one operation at a time.
+//!
+//! Source: KIP-848; `ConsumerGroup`, and `GroupMetadataManager.consumerGroupHeartbeat`.
+
+mod assignment;
+mod assignor;
+mod classic;
+mod commit;
+mod completion;
+mod convert;
+mod describe;
+mod draft;
+mod heartbeat;
+mod leave;
+mod member;
+mod message;
+pub(in crate::coordinator) mod record;
+#[cfg(test)]
+mod tests;
+
+pub use describe::{DescribedConsumer, DescribedConsumerGroup};
+pub use message::{HeartbeatAction, HeartbeatRequest};
+
+pub(in crate::coordinator) use commit::Admitted;
+pub(in crate::coordinator) use completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
+pub(in crate::coordinator) use convert::upgrade;
+pub(in crate::coordinator) use message::ConsumerGroupContext;
+
+use super::modern::{ModernGroup, Variant};
+use crate::metadata::ClusterImage;
+use crate::types::{MemberEpoch, MemberId, Offset, PartitionIndex, TopicId, TopicName};
+use assignment::CurrentAssignment;
+use member::{AssignmentAck, ConsumerMember};
+use record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+pub(in crate::coordinator) type ConsumerGroup = ModernGroup<Consumer>;
+
+/// The state that only consumer groups have.
+#[derive(Debug, Default)]
+pub(in crate::coordinator) struct Consumer {
+    /// The ids of static members by instance id.
+    static_members: HashMap<Arc<str>, MemberId>,
+    /// The member that owns or is revoking a partition.
+    readers: HashMap<(TopicId, PartitionIndex), MemberId>,
+    /// The distinct subscriptions, and how many members have each.
+    subscribed: BTreeMap<SubscribedTopics, usize>,
+    /// In how many of `subscribed` a topic is named.
+    topics: HashMap<Arc<str>, usize>,
+    expressions: BTreeMap<Arc<str>, ResolvedExpression>,
+    /// The log contains a record of Kafka 4.0 about the group's topics.
+    has_topics_record: bool,
+    /// The index of the metadata for which `topics_hash` is known to be right.
+    seen_metadata: Option<Offset>,
+    /// The topic names with which `expressions` were resolved.
+    seen_names: Option<Arc<BTreeMap<TopicId, TopicName>>>,
+}
+
+impl Variant for Consumer {
+    const NAME: &'static str = "consumer";
+    const FIRST_EPOCH: MemberEpoch = MemberEpoch::FIRST;
+    type Member = ConsumerMember;
+}
+
+impl ConsumerGroup {
+    pub(in crate::coordinator) fn apply(&mut self, record: ConsumerGroupRecord, now: Instant) {
+        match record {
+            ConsumerGroupRecord::Group(metadata) => self.apply_metadata(metadata),
+            ConsumerGroupRecord::Topics(exists) => self.variant.has_topics_record = exists,
+            ConsumerGroupRecord::TargetEpoch(target) => self.apply_target(target),
+            ConsumerGroupRecord::Expression(expression, Some(resolved)) => {
+                self.variant.expressions.insert(expression, resolved);
+            }
+            ConsumerGroupRecord::Expression(expression, None) => {
+                self.variant.expressions.remove(&expression);
+            }
+            ConsumerGroupRecord::Member(id, Some(subscription)) => self.put_subscription(id, subscription, now),
+            ConsumerGroupRecord::Member(id, None) => self.remove(&id),
+            ConsumerGroupRecord::Target(id, Some(target)) => self.member_or_insert(id, now).target = Some(target),
+            ConsumerGroupRecord::Current(id, Some(current)) => self.put_current(id, current, now),
+            ConsumerGroupRecord::Target(id, None) => {
+                if let Some(member) = self.members.get_mut(&id) {
+                    member.target = None;
+                }
+            }
+            ConsumerGroupRecord::Current(id, None) => {
+                if self.members.contains_key(&id) {
+                    self.put_current(id, CurrentAssignment::default(), now);
+                }
+            }
+        }
+    }
+
+    fn put_subscription(&mut self, id: MemberId, subscription: Arc<Subscription>, now: Instant) {
+        if let Some(instance) = &subscription.instance {
+            self.variant.static_members.insert(instance.clone(), id.clone());
+        }
+        self.variant.add_subscriber(&subscription.subscribed);
+        if let Some(before) = self.member_or_insert(id, now).subscription.replace(subscription) {
+            self.variant.remove_subscriber(&before.subscribed);
+        }
+    }
+
+    fn put_current(&mut self, id: MemberId, current: CurrentAssignment, now: Instant) {
+        let member = self.member_or_insert(id.clone(), now);
+        let before = std::mem::replace(&mut member.current, current);
+        let is_revoking = !member.current.revoking.is_empty();
+        let timeout = member.subscription.as_ref().map(|subscription| subscription.rebalance_timeout);
+        member.revokes_by = timeout.filter(|_| is_revoking).map(|timeout| now + timeout);
+        let revokes_by = member.revokes_by;
+        let held: Vec<_> = member.current.held().collect();
+        self.release(&id, &before);
+        self.variant.readers.extend(held.into_iter().map(|partition| (partition, id.clone())));
+        if let Some(at) = revokes_by {
+            self.schedule(at);
+        }
+    }
+
+    fn release(&mut self, id: &MemberId, current: &CurrentAssignment) {
+        for partition in current.held() {
+            if self.variant.readers.get(&partition) == Some(id) {
+                self.variant.readers.remove(&partition);
+            }
+        }
+    }
+
+    fn remove(&mut self, id: &MemberId) {
+        let Some(member) = self.members.remove(id) else { return };
+        self.release(id, &member.current);
+        let Some(subscription) = member.subscription else { return };
+        if let Some(instance) = &subscription.instance
+            && self.variant.static_members.get(instance) == Some(id)
+        {
+            self.variant.static_members.remove(instance);
+        }
+        self.variant.remove_subscriber(&subscription.subscribed);
+    }
+
+    /// Whether members subscribe to a topic, by name or by a regular expression.
+    pub(super) fn subscribes_to(&self, topic: &str) -> bool {
+        self.variant.topics.contains_key(topic)
+            || self.variant.expressions.values().any(|resolved| resolved.topics.contains(topic))
+    }
+
+    /// Tombstones for all records of a group without members.
+    pub(super) fn tombstones(&self) -> Vec<ConsumerGroupRecord> {
+        let mut records: Vec<ConsumerGroupRecord> = self
+            .variant
+            .expressions
+            .keys()
+            .map(|expression| ConsumerGroupRecord::Expression(expression.clone(), None))
+            .collect();
+        records.push(ConsumerGroupRecord::TargetEpoch(None));
+        if self.variant.has_topics_record {
+            records.push(ConsumerGroupRecord::Topics(false));
+        }
+        records.push(ConsumerGroupRecord::Group(None));
+        records
+    }
+
+    /// Ends a member's request after its records have been applied.
+    pub(in crate::coordinator) fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
+        match renewal {
+            SessionRenewal::Heartbeat { member, ack } => {
+                self.renew_session(&member, ack, cx);
+                self.follow_metadata(cx);
+            }
+            SessionRenewal::TemporaryLeave { member } => self.renew_session(&member, AssignmentAck::default(), cx),
+        }
+    }
+
+    fn renew_session(&mut self, id: &MemberId, ack: AssignmentAck, cx: &ConsumerGroupContext<'_>) {
+        if let Some(member) = self.members.get_mut(id) {
+            let expires_at = cx.now.instant + member.session_timeout(&cx.times);
+            if member.current.revoking.is_empty() {
+                member.revokes_by = None;
+            }
+            member.expires_at = Some(expires_at);
+            member.ack = ack;
+            let is_classic = member.classic().is_some();
+            self.schedule(expires_at);
+            if is_classic && self.members.values().all(|member| member.classic().is_some()) {
+                // The last member with the consumer protocol was a static one, and has returned with the classic protocol.
+                self.schedule(cx.now.instant);
+            }
+        }
+    }
+
+    /// Records that an operation has compared the group's topics with the metadata. Later ones skip that until the metadata changes.
+    fn follow_metadata(&mut self, cx: &ConsumerGroupContext<'_>) {
+        self.variant.seen_metadata = self.variant.seen_metadata.max(Some(cx.image.position.offset));
+        let is_resolved = |expression| cx.resolved.iter().any(|(resolved, _)| resolved == expression);
+        if !self.variant.expressions.is_empty() && self.variant.expressions.keys().all(is_resolved) {
+            self.variant.seen_names = Some(cx.image.names().clone());
+        }
+    }
+
+    /// The regular expressions that must be resolved before a heartbeat, including its own one.
+    pub(super) fn unresolved(&self, new: Option<&Arc<str>>, image: &ClusterImage) -> Vec<Arc<str>> {
+        let new = new.filter(|new| !new.is_empty());
+        let is_up_to_date = self.variant.seen_names.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, image.names()));
+        let known = self.variant.expressions.keys().filter(|known| !is_up_to_date && Some(*known) != new);
+        let new = new.filter(|new| !is_up_to_date || !self.variant.expressions.contains_key(*new));
+        known.chain(new).cloned().collect()
+    }
+}
+
+impl Consumer {
+    fn add_subscriber(&mut self, subscribed: &SubscribedTopics) {
+        if let Some(count) = self.subscribed.get_mut(subscribed) {
+            *count += 1;
+            return;
+        }
+        self.subscribed.insert(subscribed.clone(), 1);
+        subscribed.topics.iter().for_each(|topic| *self.topics.entry(topic.clone()).or_default() += 1);
+    }
+
+    fn remove_subscriber(&mut self, subscribed: &SubscribedTopics) {
+        let Some(count) = self.subscribed.get_mut(subscribed) else { return };
+        *count -= 1;
+        if *count > 0 {
+            return;
+        }
+        self.subscribed.remove(subscribed);
+        for topic in subscribed.topics.iter() {
+            if let Some(count) = self.topics.get_mut(topic) {
+                *count -= 1;
+                if *count == 0 {
+                    self.topics.remove(topic);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The subscriptions and assignments of classic consumers, which the group protocol carries as bytes.
+//!
+//! Invariant: no input panics or allocates more than its own size.
+//!
+//! Source: `ConsumerProtocolSubscription.json`, `ConsumerProtocolAssignment.json`.
+
+use crate::coordinator::runtime::record_table::reader;
+use crate::wire::codec::{DecodeError, Format, Writer};
+use bytes::Bytes;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The newest version of both messages.
+const VERSION_MAX: i16 = 3;
+const VERSION_OWNED: i16 = 1;
+const VERSION_GENERATION: i16 = 2;
+const VERSION_RACK: i16 = 3;
+
+/// Partitions by topic name.
+pub(in crate::coordinator) type PartitionsByName = Vec<(Arc<str>, Vec<i32>)>;
+
+/// The subscription of a classic consumer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::coordinator) struct ClassicSubscription {
+    pub(in crate::coordinator) topics: BTreeSet<Arc<str>>,
+    pub(in crate::coordinator) owned: PartitionsByName,
+    pub(in crate::coordinator) rack: Option<Arc<str>>,
+}
+
+pub(super) fn read_subscription(metadata: &[u8]) -> Result<ClassicSubscription, DecodeError> {
+    let mut reader = reader(metadata);
+    let version = reader.int16("the version")?;
+    if version < 0 {
+        return Err(DecodeError::Negative("the version"));
+    }
+    let mut read = ClassicSubscription { topics: reader.read()?, ..ClassicSubscription::default() };
+    reader.nullable_bytes("the user data")?;
+    if version >= VERSION_OWNED {
+        read.owned = reader.read()?;
+    }
+    if version >= VERSION_GENERATION {
+        reader.int32("the generation")?;
+    }
+    if version >= VERSION_RACK {
+        read.rack = reader.nullable_string("the rack")?.filter(|rack| !rack.is_empty()).map(Arc::from);
+    }
+    Ok(read)
+}
+
+/// Reads the partitions of an assignment, and whether the assignor has added user data.
+pub(super) fn read_assignment(assignment: &[u8]) -> Result<(PartitionsByName, bool), DecodeError> {
+    if assignment.is_empty() {
+        return Ok((Vec::new(), false));
+    }
+    let mut reader = reader(assignment);
+    reader.int16("the version")?;
+    let partitions = reader.read()?;
+    let user_data = reader.nullable_bytes("the user data")?;
+    Ok((partitions, user_data.is_some_and(|data| !data.is_empty())))
+}
+
+/// Writes an assignment in the version of a client's subscription.
+pub(super) fn assignment<'a>(subscription: &[u8], topics: impl ExactSizeIterator<Item = (&'a str, Vec<i32>)>) -> Bytes {
+    let version = reader(subscription).int16("the version").unwrap_or(0).clamp(0, VERSION_MAX);
+    let mut bytes = Vec::new();
+    let mut writer = Writer::new(&mut bytes, Format::CLASSIC);
+    writer.int16(version);
+    writer.length(topics.len());
+    for (topic, partitions) in topics {
+        writer.whole_string(topic);
+        writer.write(&partitions);
+    }
+    writer.write(&None::<Bytes>);
+    bytes.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::golden::{damage_checksum, hex};
+
+    #[test]
+    fn a_subscription_is_read_from_its_golden_bytes() {
+        let bytes = hex("0003 00000001 000174 0000000109 00000001 000174 00000001 00000007 00000004 000172");
+        let read = read_subscription(&bytes).unwrap();
+        assert_eq!(read.topics, BTreeSet::from([Arc::from("t")]));
+        assert_eq!(read.owned, [(Arc::from("t"), vec![7])]);
+        assert_eq!(read.rack.as_deref(), Some("r"));
+        let describe = |bytes: &[u8]| {
+            format!("{:?}", read_subscription(bytes).ok().map(|read| (read.topics, read.owned, read.rack)))
+        };
+        assert_eq!(damage_checksum(&bytes, describe), 945_279_755);
+    }
+
+    #[test]
+    fn an_assignment_has_its_golden_bytes() {
+        let bytes = assignment(&[0, 9], [("t", vec![7])].into_iter());
+        assert_eq!(bytes, hex("0003 00000001 000174 00000001 00000007 ffffffff"));
+        assert_eq!(read_assignment(&bytes), Ok((vec![(Arc::from("t"), vec![7])], false)));
+        let describe = |bytes: &[u8]| {
+            let names: Vec<String> = crate::wire::assigned_partitions(bytes).iter().map(ToString::to_string).collect();
+            format!("{:?} {names:?}", read_assignment(bytes).ok())
+        };
+        assert_eq!(damage_checksum(&bytes, describe), 2_210_187_939);
+    }
+}

@@ -1,0 +1,62 @@
+//! The tasks that remove expired members and offsets.
+
+use crate::coordinator::GroupCoordinator;
+use crate::coordinator::runtime::grace::GracePeriod;
+use super::shard::Groups;
+use crate::coordinator::runtime::reminders::Wake;
+use crate::coordinator::runtime::Done;
+use crate::coordinator::runtime::shard::Shard as _;
+use std::sync::Arc;
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+impl GroupCoordinator {
+    /// Removes members whose sessions have ended, and continues rebalances after their timeouts. Never returns.
+    pub(in crate::coordinator) async fn expire_groups(self: Arc<Self>) {
+        let mut grace = GracePeriod::ended(Instant::now());
+        loop {
+            let group = match self.runtime.reminders.next().await {
+                Wake::Due(group) => group,
+                Wake::Paused(late) => {
+                    if grace.begin(late, Instant::now()) {
+                        warn!(
+                            seconds = late.as_secs(),
+                            "process was paused or got no CPU time; extended the sessions of group members"
+                        );
+                    }
+                    continue;
+                }
+            };
+            let image = self.images.load_full();
+            // If the append fails, the group is due again. If the broker is no longer the coordinator, the next one removes the members.
+            let _ = self.start(&group, &image, |shard, cx, classic_cx| {
+                shard.expire(&group, grace.ends_after(cx.now.instant), cx, classic_cx)
+            });
+        }
+    }
+
+    /// Deletes offsets that have been unused for `offsets.retention.minutes`. Never returns.
+    pub(in crate::coordinator) async fn expire_offsets(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(self.config.offset_expiry_check_interval).await;
+            let coordinator = self.clone();
+            let expired = tokio::task::spawn_blocking(move || coordinator.expire_offsets_now()).await;
+            expired.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+        }
+    }
+
+    fn expire_offsets_now(&self) {
+        let now = self.runtime.clock().settled();
+        for slot in self.runtime.slots().iter().flatten() {
+            let Ok(ids) = slot.read(|shard, _| shard.ids()) else { continue };
+            // One operation for each group, so that requests to others need not wait.
+            for group in ids {
+                let expire = |shard: &mut Groups, _| shard.expire_offsets(&group, now, self.config.offset_retention);
+                let expired = self.runtime.update(slot, None, expire);
+                if let Ok(Done { value: count @ 1.., .. }) = expired {
+                    info!(%group, offsets = count, "deleted expired offsets");
+                }
+            }
+        }
+    }
+}

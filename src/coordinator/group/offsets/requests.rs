@@ -1,0 +1,138 @@
+//! Requests to commit, fetch and delete offsets.
+
+use crate::coordinator::group::classic::Claim;
+use crate::coordinator::group::shard::{Commit, Groups, ShardContext};
+use crate::coordinator::runtime::journal::Writer;
+use super::TopicOffsets;
+use crate::coordinator::runtime::Done;
+use crate::coordinator::group::schema::CommittedOffset;
+use crate::coordinator::transaction::ProducerIdAndEpoch;
+use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
+use crate::partition::{Partition, ProducerRefusal, TransactionRole};
+use crate::record::EndMarker;
+use crate::types::{GroupId, Offset, PartitionIndex, TopicPartition};
+use std::sync::Arc;
+
+/// How OffsetFetch treats offsets that are not final yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stability {
+    /// It returns the last replicated offsets without waiting.
+    AsIs,
+    /// It waits for replication, and refuses offsets that an open transaction may change (KIP-447).
+    Awaited,
+}
+
+impl GroupCoordinator {
+    /// Commits offsets. Returns an outcome for each.
+    ///
+    /// # Errors
+    /// The client may not commit offsets for this group, or they could not be replicated.
+    pub async fn commit(
+        &self,
+        group: &GroupId,
+        claim: &Claim,
+        commits: Vec<Commit>,
+    ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
+        let image = self.images.load_full();
+        let cx = |now| ShardContext { config: &self.config, image: &image, now };
+        let committed =
+            self.runtime.update_and_replicate(group, |shard, now| shard.commit(group, claim, commits, &cx(now)));
+        committed.await.map_err(|error| self.unknown_group(error))
+    }
+
+    /// Commits offsets in a producer's transaction. They become visible when the transaction is committed. `admit` adds the partition of
+    /// `__consumer_offsets` to the transaction, or checks that it has been added.
+    ///
+    /// # Errors
+    /// The client may not commit offsets for this group, or they could not be replicated.
+    pub async fn commit_in_transaction<E: From<GroupError>>(
+        &self,
+        group: &GroupId,
+        claim: &Claim,
+        producer: ProducerIdAndEpoch,
+        commits: Vec<Commit>,
+        admit: impl FnOnce(&Partition) -> Result<TransactionRole, E>,
+    ) -> Result<Vec<Result<(), GroupError>>, E> {
+        let slot = self.runtime.slot(group).map_err(GroupError::from)?;
+        let role = admit(&slot.partition)?;
+        let image = self.images.load_full();
+        let writer = Writer::Producer(producer.id, producer.epoch, role);
+        let Done { value, end } = self.runtime.update_as(&slot, Some(group), writer, |shard, now| {
+            let cx = ShardContext { config: &self.config, image: &image, now };
+            shard.commit_in_transaction(group, claim, commits, &cx)
+        })?;
+        self.runtime.wait_until_replicated(&slot, end).await.map_err(GroupError::from)?;
+        Ok(value)
+    }
+
+    /// Ends a producer's transaction in a partition of `__consumer_offsets`. Returns the log end offset after the marker, or why the
+    /// partition refuses it for good.
+    ///
+    /// # Errors
+    /// This broker does not lead the partition, or the append failed.
+    pub fn end_transaction(
+        &self,
+        partition: PartitionIndex,
+        marker: &EndMarker,
+    ) -> Result<Result<(Arc<Partition>, Offset), ProducerRefusal>, Unavailable> {
+        let slot = self.runtime.slot_at(partition)?;
+        let Done { value, end } = self.runtime.run(&slot, None, |shard, log, _| log.end_transaction(shard, marker))?;
+        Ok(value?.map(|()| (slot.partition.clone(), end)))
+    }
+
+    /// The committed offset of each partition.
+    ///
+    /// # Errors
+    /// This broker is not the coordinator, or is loading the group.
+    pub async fn offsets(
+        &self,
+        group: &GroupId,
+        partitions: &[TopicPartition],
+        stability: Stability,
+    ) -> Result<Vec<Result<Option<CommittedOffset>, GroupError>>, GroupError> {
+        match stability {
+            Stability::AsIs => {
+                let offsets = self
+                    .read(group, |shard, high_watermark| shard.replicated_offsets(group, partitions, high_watermark))?;
+                Ok(offsets.into_iter().map(Ok).collect())
+            }
+            Stability::Awaited => {
+                self.runtime.read_replicated(group, |shard| shard.stable_offsets(group, partitions)).await
+            }
+        }
+    }
+
+    /// All committed offsets of a group, and with [`Stability::Awaited`] the partitions whose offsets an open transaction may change.
+    ///
+    /// # Errors
+    /// This broker is not the coordinator, or is loading the group.
+    pub async fn all_offsets(
+        &self,
+        group: &GroupId,
+        stability: Stability,
+    ) -> Result<(TopicOffsets, Vec<TopicPartition>), GroupError> {
+        match stability {
+            Stability::AsIs => self
+                .read(group, |shard, high_watermark| (shard.all_replicated_offsets(group, high_watermark), Vec::new())),
+            Stability::Awaited => {
+                let read = |shard: &Groups| (shard.all_offsets(group), shard.unstable_partitions(group));
+                self.runtime.read_replicated(group, read).await
+            }
+        }
+    }
+
+    /// Deletes offsets. Returns an outcome for each.
+    ///
+    /// # Errors
+    /// The group does not exist, or its offsets may not be deleted now.
+    pub async fn delete_offsets(
+        &self,
+        group: &GroupId,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
+        if group.as_str().is_empty() {
+            return Err(GroupError::InvalidGroupId);
+        }
+        self.runtime.update_and_replicate(group, |shard, _| shard.delete_offsets(group, partitions)).await
+    }
+}

@@ -1,0 +1,65 @@
+//! The previous values of committed offsets whose latest commit is not replicated yet. OffsetFetch returns them without waiting.
+//!
+//! Invariants:
+//! * UnreplicatedOffsets are in log order. A change becomes visible when the high watermark covers its records.
+//! * Commits that were loaded from the log are visible at once. Kafka hides those above the new leader's high watermark, although they may
+//!   have been acknowledged.
+//! * The next operation after that drops the change, so the number of changes is bounded by what replicas have not fetched yet.
+//!
+//! Source: `TimelineHashMap`, which Kafka reads as of the last committed offset.
+
+use crate::coordinator::group::schema::CommittedOffset;
+use crate::types::{GroupId, Offset, TopicPartition};
+use std::collections::{HashMap, VecDeque};
+
+/// The capacity that an empty queue may keep.
+const IDLE_CAPACITY_MAX: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(in crate::coordinator) struct UnreplicatedOffsets(VecDeque<Change>);
+
+#[derive(Debug)]
+struct Change {
+    /// The log end offset after the operation; `None` until the operation ends.
+    end: Option<Offset>,
+    group: GroupId,
+    partition: TopicPartition,
+    before: Option<CommittedOffset>,
+}
+
+impl UnreplicatedOffsets {
+    /// Adds a change of the current operation.
+    pub(in crate::coordinator) fn push(&mut self, group: GroupId, partition: TopicPartition, before: Option<CommittedOffset>) {
+        self.0.push_back(Change { end: None, group, partition, before });
+    }
+
+    /// Ends the current operation, and drops the changes that are replicated.
+    pub(in crate::coordinator) fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset) {
+        let new = self.0.iter_mut().rev().take_while(|change| change.end.is_none());
+        new.for_each(|change| change.end = Some(log_end));
+        while self.0.front().is_some_and(|change| !change.is_after(high_watermark)) {
+            self.0.pop_front();
+        }
+        if self.0.is_empty() && self.0.capacity() > IDLE_CAPACITY_MAX {
+            // Loading a log or deleting topics causes many changes at once.
+            self.0 = VecDeque::new();
+        }
+    }
+
+    /// The last replicated values of a group's offsets that have changed since.
+    pub(in crate::coordinator) fn before(
+        &self,
+        group: &GroupId,
+        high_watermark: Offset,
+    ) -> HashMap<&TopicPartition, &Option<CommittedOffset>> {
+        // If an offset has changed several times, the oldest change comes last and wins.
+        let later = self.0.iter().rev().take_while(|change| change.is_after(high_watermark));
+        later.filter(|change| change.group == *group).map(|change| (&change.partition, &change.before)).collect()
+    }
+}
+
+impl Change {
+    fn is_after(&self, high_watermark: Offset) -> bool {
+        self.end.is_none_or(|end| end > high_watermark)
+    }
+}

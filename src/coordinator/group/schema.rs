@@ -1,0 +1,184 @@
+//! The records of `__consumer_offsets`, byte by byte as Kafka writes them.
+//!
+//! The table has a row for each type of key. The values of [consumer groups](super::consumer::record) and [share
+//! groups](super::share::record) are defined with these groups. Records of other group types are skipped.
+//!
+//! Source: `group-coordinator/src/main/resources/common/message/*.json`, `GroupCoordinatorRecordHelpers`.
+
+use super::consumer::record::ConsumerGroupRecord;
+use crate::coordinator::runtime::record_table::{UnreadTags, Versions, record_table};
+use crate::coordinator::runtime::shard::LogRecord;
+use super::share::record::{ShareGroupRecord, UntaggedHash};
+use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};
+use crate::wire::codec::{WithTags, conversions, layouts};
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A record of `__consumer_offsets`. Without a value it is a tombstone.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::coordinator) enum Record {
+    Offset {
+        group: GroupId,
+        topic: TopicName,
+        partition: PartitionIndex,
+        committed: Option<CommittedOffset>,
+    },
+    /// A classic group.
+    Group {
+        group: GroupId,
+        stored: Option<StoredGroup>,
+    },
+    /// A part of a consumer group.
+    Consumer {
+        group: GroupId,
+        record: ConsumerGroupRecord,
+    },
+    /// A part of a share group.
+    Share {
+        group: GroupId,
+        record: ShareGroupRecord,
+    },
+}
+
+/// A committed offset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommittedOffset {
+    /// The offset of the next record that the group will read.
+    pub offset: Offset,
+    /// The leader epoch of the last record that the group has read, if the client sent it.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// The client's metadata.
+    pub metadata: Box<str>,
+    /// When it was committed.
+    pub committed_at: TimestampMs,
+    /// When the offset expires, if the client set a retention time (OffsetCommit up to version 4).
+    pub expires_at: Option<TimestampMs>,
+}
+
+/// A classic group as the log stores it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::coordinator) struct StoredGroup {
+    /// `consumer` for consumers; `None` if the group never had a member.
+    pub protocol_type: Option<Arc<str>>,
+    pub generation: Generation,
+    /// The protocol by which the leader assigns partitions.
+    pub protocol: Option<Arc<str>>,
+    pub leader: Option<MemberId>,
+    pub state_since: TimestampMs,
+    pub members: Vec<StoredMember>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::coordinator) struct StoredMember {
+    pub id: MemberId,
+    pub instance_id: Option<Arc<str>>,
+    pub client_id: Arc<str>,
+    pub client_host: Arc<str>,
+    pub rebalance_timeout: Duration,
+    pub session_timeout: Duration,
+    pub subscription: Bytes,
+    pub assignment: Bytes,
+}
+
+/// The versions of offsets and of classic groups.
+const VERSIONS: Versions = Versions { newest: 4, flexible_since: 4 };
+
+record_table! {
+    impl LogRecord for Record {
+        1 or 0: key(group, topic, partition), value(committed, VERSIONS, written in offset_version(committed.as_ref()))
+            => Record::Offset { group, topic, partition, committed };
+        2: key(group), value(stored, VERSIONS, written in 3) => Record::Group { group, stored };
+
+        3: key(group), value(value) => Record::Consumer { group, record: ConsumerGroupRecord::Group(value) };
+        4: key(group), value(exists) => Record::Consumer { group, record: ConsumerGroupRecord::Topics(exists) };
+        5: key(group, id), value(value) => Record::Consumer { group, record: ConsumerGroupRecord::Member(id, value) };
+        6: key(group), value(value) => Record::Consumer { group, record: ConsumerGroupRecord::TargetEpoch(value) };
+        7: key(group, id), value(value as WithTags)
+            => Record::Consumer { group, record: ConsumerGroupRecord::Target(id, value) };
+        8: key(group, id), value(value) => Record::Consumer { group, record: ConsumerGroupRecord::Current(id, value) };
+        16: key(group, expression), value(value)
+            => Record::Consumer { group, record: ConsumerGroupRecord::Expression(expression, value) };
+
+        10: key(group, id), value(value) => Record::Share { group, record: ShareGroupRecord::Member(id, value) };
+        11: key(group), value(value as UntaggedHash) => Record::Share { group, record: ShareGroupRecord::Group(value) };
+        12: key(group), value(value) => Record::Share { group, record: ShareGroupRecord::TargetEpoch(value) };
+        13: key(group, id), value(value as WithTags)
+            => Record::Share { group, record: ShareGroupRecord::Target(id, value) };
+        14: key(group, id), value(value) => Record::Share { group, record: ShareGroupRecord::Current(id, value) };
+        15: key(group), value(value) => Record::Share { group, record: ShareGroupRecord::States(value) };
+    }
+}
+
+layouts! {
+    struct CommittedOffset {
+        offset;
+        leader_epoch, since 3;
+        metadata;
+        committed_at;
+        expires_at, since 1, until 1;
+        [UnreadTags];
+    }
+
+    struct StoredGroup {
+        protocol_type as EmptyForNone;
+        generation;
+        protocol;
+        leader;
+        state_since, since 2 = TimestampMs::NONE;
+        members;
+        [UnreadTags];
+    }
+
+    struct StoredMember {
+        id;
+        instance_id, since 3;
+        client_id;
+        client_host;
+        rebalance_timeout, since 1 = session_timeout;
+        session_timeout;
+        subscription;
+        assignment;
+    } tagged {}
+}
+
+/// A string that is never null; the empty one stands for none.
+enum EmptyForNone {}
+
+conversions! {
+    Option<Arc<str>> as EmptyForNone => Arc<str> {
+        read(string) => (!string.is_empty()).then_some(string);
+        write(string) => string.clone().unwrap_or_default();
+    }
+    Option<LeaderEpoch> => LeaderEpoch {
+        read(epoch) => (epoch != LeaderEpoch::NONE).then_some(epoch);
+        write(epoch) => epoch.unwrap_or(LeaderEpoch::NONE);
+    }
+    Option<TimestampMs> => TimestampMs {
+        read(time) => (time != TimestampMs::NONE).then_some(time);
+        write(time) => time.unwrap_or(TimestampMs::NONE);
+    }
+}
+
+impl Record {
+    /// Wraps the records of a consumer group.
+    pub(super) fn of_consumer_group(
+        id: &GroupId,
+        records: impl IntoIterator<Item = ConsumerGroupRecord>,
+    ) -> Vec<Record> {
+        records.into_iter().map(|record| Record::Consumer { group: id.clone(), record }).collect()
+    }
+
+    /// Wraps the records of a share group.
+    pub(super) fn of_share_group(id: &GroupId, records: impl IntoIterator<Item = ShareGroupRecord>) -> Vec<Record> {
+        records.into_iter().map(|record| Record::Share { group: id.clone(), record }).collect()
+    }
+}
+
+/// Only version 1 has an expiry time.
+fn offset_version(committed: Option<&CommittedOffset>) -> i16 {
+    if committed.is_some_and(|committed| committed.expires_at.is_some()) { 1 } else { 3 }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,293 @@
+//! The groups and committed offsets of one partition of `__consumer_offsets`.
+//!
+//! Invariants:
+//! * There is no I/O. An operation returns records, and [`apply`](Shard::apply) changes the state when they are in the log.
+//! * Replaying the log restores the state that wrote it.
+//! * Only `consumer_groups.rs` and `share_groups.rs`, which have the requests of one kind each, look inside a [`Group`].
+//! * Every group has a record or an offset. An empty group without offsets ends with a tombstone.
+//!
+//! Called by [`GroupCoordinator`](crate::coordinator::GroupCoordinator), under the shard's lock.
+//!
+//! Source: `GroupCoordinatorShard`.
+
+use super::classic::ClassicGroupContext;
+use super::completion::{GroupCompletion, GroupResult};
+use super::error::GroupError;
+use super::{Group, GroupContext, RecordEffect};
+use super::offsets::{Offsets, tombstone};
+use super::offsets::pending::PendingOffsets;
+use crate::coordinator::runtime::result::CoordinatorResult;
+use super::schema::{CommittedOffset, Record};
+use crate::coordinator::runtime::shard::{JavaHash, Now, Shard, Unavailable};
+use super::offsets::unreplicated::UnreplicatedOffsets;
+use crate::config::GroupsConfig;
+use crate::metadata::ClusterImage;
+use crate::record::{EndMarker, TransactionEnd};
+use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use std::collections::HashMap;
+use tokio::time::Instant;
+
+mod commits;
+mod consumer_groups;
+mod members;
+mod share_groups;
+
+/// The internal topic that stores groups and committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+#[derive(Debug, Default)]
+pub(in crate::coordinator) struct Groups {
+    groups: HashMap<GroupId, Entry>,
+    unreplicated: UnreplicatedOffsets,
+    pending: PendingOffsets,
+}
+
+#[derive(Debug)]
+struct Entry {
+    group: Group,
+    offsets: Offsets,
+    /// The time of the group's earliest reminder.
+    reminder: Option<Instant>,
+}
+
+/// The outcome for each offset or member of a request.
+type Outcomes = Vec<Result<(), GroupError>>;
+
+/// An offset in a commit request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Commit {
+    /// The topic, which exists.
+    pub topic: TopicName,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The offset and its metadata.
+    pub committed: CommittedOffset,
+}
+
+/// The input of an operation on offsets.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::coordinator) struct ShardContext<'a> {
+    pub config: &'a GroupsConfig,
+    pub image: &'a ClusterImage,
+    pub now: Now,
+}
+
+/// A group as ListGroups shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedGroup {
+    /// The group id.
+    pub id: GroupId,
+    /// The protocol of the group.
+    pub kind: GroupKind,
+    /// The protocol type; empty for a group that only has offsets.
+    pub protocol_type: String,
+    /// Kafka's name of the group's state.
+    pub state: &'static str,
+}
+
+impl Entry {
+    /// Ends the group's reminder if its time has come. Returns whether the group is due.
+    fn take_reminder(&mut self, now: Instant) -> bool {
+        self.reminder = self.reminder.filter(|reminder| *reminder > now);
+        self.reminder.is_none() && self.group.due().is_some_and(|due| due <= now)
+    }
+}
+
+impl JavaHash for GroupId {
+    fn java_hash(&self) -> i32 {
+        GroupId::java_hash(self)
+    }
+}
+
+impl Shard for Groups {
+    const TOPIC: &'static str = OFFSETS_TOPIC;
+    type Id = GroupId;
+    type Record = Record;
+
+    fn apply(&mut self, record: Record, producer: Option<ProducerId>, now: Now) {
+        match (record, producer) {
+            (Record::Offset { group, topic, partition, committed: Some(committed) }, Some(producer)) => {
+                self.entry(&group, now);
+                self.pending.add(producer, group, TopicPartition { topic, partition }, committed);
+            }
+            (Record::Offset { group, topic, partition, committed }, _) => {
+                self.apply_offset(group, topic, partition, committed, now);
+            }
+            (record, _) => self.apply_to_group(record, now),
+        }
+    }
+
+    fn end_transaction(&mut self, marker: &EndMarker, now: Now) {
+        match marker.end {
+            TransactionEnd::Abort => self.pending.abort(marker.producer_id),
+            TransactionEnd::Commit => {
+                for (group, TopicPartition { topic, partition }, committed) in self.pending.commit(marker.producer_id) {
+                    self.apply_offset(group, topic, partition, Some(committed), now);
+                }
+            }
+        }
+    }
+
+    fn ids(&self) -> Vec<GroupId> {
+        self.groups.keys().cloned().collect()
+    }
+
+    fn reminder(&mut self, id: &GroupId) -> Option<Instant> {
+        let entry = self.groups.get_mut(id)?;
+        let due = entry.group.due()?;
+        if entry.reminder.is_some_and(|reminder| reminder <= due) {
+            return None;
+        }
+        entry.reminder = Some(due);
+        Some(due)
+    }
+
+    fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset) {
+        self.unreplicated.update_offsets(log_end, high_watermark);
+    }
+}
+
+impl Groups {
+    /// Applies an offset that belongs to no transaction, or whose transaction has been committed.
+    fn apply_offset(
+        &mut self,
+        group: GroupId,
+        topic: TopicName,
+        partition: PartitionIndex,
+        committed: Option<CommittedOffset>,
+        now: Now,
+    ) {
+        let key = TopicPartition { topic, partition };
+        if !self.pending.is_empty() {
+            self.pending.supersede(&group, &key);
+        }
+        // A consumer that assigns its partitions itself commits offsets without a group record.
+        let entry = match committed {
+            Some(_) => Some(self.entry(&group, now)),
+            None => self.groups.get_mut(&group),
+        };
+        let before = entry.and_then(|entry| entry.offsets.apply(&key.topic, partition, committed));
+        self.unreplicated.push(group, key, before);
+    }
+
+    /// The entry of a group. One that has no record of its own is a classic group.
+    fn entry(&mut self, id: &GroupId, now: Now) -> &mut Entry {
+        let new = || Entry {
+            group: Group::new(GroupKind::Classic, id.clone(), now),
+            offsets: Offsets::default(),
+            reminder: None,
+        };
+        self.groups.entry(id.clone()).or_insert_with(new)
+    }
+
+    fn apply_to_group(&mut self, record: Record, now: Now) {
+        let Some((id, effect)) = RecordEffect::for_record(&record) else { return };
+        match effect {
+            RecordEffect::Write(kind) => {
+                let group = &mut self.entry(&id, now).group;
+                if group.kind() != kind {
+                    *group = Group::new(kind, id, now);
+                }
+                group.apply(record, now.instant);
+            }
+            RecordEffect::DeletePart => {
+                if let Some(group) = self.group_mut(&id) {
+                    group.apply(record, now.instant);
+                }
+            }
+            RecordEffect::Delete(kind) => self.remove_group(&id, kind, now),
+        }
+    }
+
+    /// Removes a group if it is of this kind. Its offsets have tombstones of their own.
+    fn remove_group(&mut self, id: &GroupId, kind: GroupKind, now: Now) {
+        if self.groups.get(id).is_none_or(|entry| entry.group.kind() != kind) {
+            return;
+        }
+        if let Some(entry) = self.groups.remove(id)
+            && !entry.offsets.is_empty()
+        {
+            self.entry(id, now).offsets = entry.offsets;
+        }
+    }
+
+    fn find(&self, id: &GroupId) -> Result<&Entry, GroupError> {
+        self.groups.get(id).ok_or(GroupError::UnknownGroup)
+    }
+
+    pub(in crate::coordinator) fn group(&self, id: &GroupId) -> Option<&Group> {
+        self.groups.get(id).map(|entry| &entry.group)
+    }
+
+    fn group_mut(&mut self, id: &GroupId) -> Option<&mut Group> {
+        self.groups.get_mut(id).map(|entry| &mut entry.group)
+    }
+
+    /// Ends an operation whose records have been applied, or could not be appended.
+    ///
+    /// # Errors
+    /// The append failed, and so does the request.
+    pub(in crate::coordinator) fn complete(
+        &mut self,
+        id: &GroupId,
+        completion: GroupCompletion,
+        appended: Result<(), Unavailable>,
+        cx: &GroupContext<'_>,
+        classic_cx: &mut ClassicGroupContext<'_>,
+    ) -> Result<(), Unavailable> {
+        completion.outcome(appended)?;
+        if let Some(group) = self.group_mut(id) {
+            group.complete(completion, appended, cx, classic_cx);
+        }
+        Ok(())
+    }
+
+    /// Removes expired members and continues rebalances. During a grace period no member is removed.
+    pub(in crate::coordinator) fn expire(
+        &mut self,
+        id: &GroupId,
+        grace_ends_at: Option<Instant>,
+        cx: &GroupContext<'_>,
+        classic_cx: &mut ClassicGroupContext<'_>,
+    ) -> GroupResult<()> {
+        if let Some(entry) = self.groups.get_mut(id)
+            && entry.take_reminder(cx.now.instant)
+        {
+            return entry.group.expire(id, grace_ends_at, cx, classic_cx);
+        }
+        GroupResult::without_completion(Vec::new(), ())
+    }
+
+    /// Deletes a group and its offsets.
+    ///
+    /// # Errors
+    /// The group does not exist or has members.
+    pub(in crate::coordinator) fn delete_group(&self, id: &GroupId) -> Result<CoordinatorResult<Record, ()>, GroupError> {
+        let entry = self.find(id)?;
+        // A group with states was created since the caller checked for them.
+        if !entry.group.is_empty() || entry.group.has_partition_states() {
+            return Err(GroupError::NotEmpty);
+        }
+        let mut records = entry.offsets.tombstones(id, |_, _, _| true);
+        // An open transaction must not bring the group back when it commits its offsets.
+        let pending =
+            self.pending.partitions(id).filter(|key| entry.offsets.get(key.topic.as_str(), key.partition).is_none());
+        records.extend(pending.map(|key| tombstone(id, &key.topic, key.partition)));
+        records.extend(entry.group.tombstones(id));
+        Ok(CoordinatorResult::new(records, ()))
+    }
+
+    pub(in crate::coordinator) fn list(&self) -> Vec<ListedGroup> {
+        let list = |(id, entry): (&GroupId, &Entry)| ListedGroup {
+            id: id.clone(),
+            kind: entry.group.kind(),
+            protocol_type: entry.group.protocol_type().to_owned(),
+            state: entry.group.state(),
+        };
+        self.groups.iter().map(list).collect()
+    }
+
+    pub(in crate::coordinator) fn member_count(&self, id: &GroupId) -> usize {
+        self.groups.get(id).map_or(0, |entry| entry.group.member_count())
+    }
+}

@@ -1,0 +1,174 @@
+//! Writes the records of a coordinator to its log, and replays them.
+//!
+//! Invariants:
+//! * The records of one call are appended together, all or none of them.
+//! * Replay skips a record that cannot be read, with a warning. A batch that cannot be read makes it fail.
+
+use super::shard::{LogRecord, Now, Shard, Unavailable};
+use crate::partition::{
+    Acks, AppendError, Bound, LeaderBatch, MarkerError, Outcome, Partition, ProducerRefusal, Read, ReadError,
+    ReadOutcome, TransactionRole,
+};
+use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed};
+use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicPartition};
+use std::io;
+use std::sync::Arc;
+use tracing::warn;
+
+/// A batch ends when its records exceed this size.
+const BATCH_BYTES: usize = 512 << 10;
+const READ_BYTES: usize = 4 << 20;
+
+/// The writer of a record batch.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::coordinator) enum Writer {
+    /// The coordinator.
+    Coordinator,
+    /// A producer, in its transaction.
+    Producer(ProducerId, ProducerEpoch, TransactionRole),
+}
+
+impl Writer {
+    pub(in crate::coordinator) fn producer(self) -> Option<ProducerId> {
+        match self {
+            Writer::Coordinator => None,
+            Writer::Producer(id, ..) => Some(id),
+        }
+    }
+}
+
+/// Appends records, all or none of them.
+pub(in crate::coordinator) fn append<R: LogRecord>(
+    partition: &Arc<Partition>,
+    records: &[R],
+    writer: Writer,
+    now: TimestampMs,
+) -> Result<(), Unavailable> {
+    let (begin, role) = match writer {
+        Writer::Coordinator => (BatchBuilder::new(Offset::ZERO), TransactionRole::Records),
+        Writer::Producer(id, epoch, role) => {
+            (BatchBuilder::new(Offset::ZERO).producer(id, epoch, Sequence::NONE).transactional(), role)
+        }
+    };
+    let mut built = Vec::new();
+    let mut batch = begin.clone();
+    for record in records {
+        if batch.records_bytes() > BATCH_BYTES {
+            built.push(std::mem::replace(&mut batch, begin.clone()).build());
+        }
+        batch.append(now, Some(&record.key()), record.value().as_deref(), &[]);
+    }
+    built.push(batch.build());
+    let batches = built.iter().map(|bytes| batch_of(bytes, role)).collect();
+    append_batches(partition, batches, now)
+}
+
+/// Appends the end marker of a transaction. The inner error is final: the partition knows a newer producer or coordinator.
+pub(in crate::coordinator) fn append_marker(
+    partition: &Arc<Partition>,
+    marker: &EndMarker,
+    now: TimestampMs,
+) -> Result<Result<(), ProducerRefusal>, Unavailable> {
+    match partition.append_marker(marker, now) {
+        Ok(_) => Ok(Ok(())),
+        Err(MarkerError::Refused(refusal)) => Ok(Err(refusal)),
+        Err(MarkerError::Append(error)) => Err(report_failure(partition, &error)),
+    }
+}
+
+fn batch_of(bytes: &[u8], role: TransactionRole) -> LeaderBatch<'_> {
+    let info = BatchInfo::parse_header(bytes).expect("the batch was just built");
+    LeaderBatch { role, ..LeaderBatch::new(bytes, info) }
+}
+
+fn append_batches(
+    partition: &Arc<Partition>,
+    mut batches: Vec<LeaderBatch<'_>>,
+    now: TimestampMs,
+) -> Result<(), Unavailable> {
+    let appended = partition.append_as_leader(&mut batches, Acks::All, now);
+    let refused = batches.iter().find_map(|batch| match batch.outcome {
+        Outcome::Refused(refusal) => Some(refusal),
+        Outcome::Pending | Outcome::Appended { .. } | Outcome::Duplicate { .. } => None,
+    });
+    if let Some(refusal) = refused {
+        let TopicPartition { topic, partition } = partition.topic_partition();
+        warn!(%topic, %partition, error = %refusal, "refused a producer's records for the coordinator");
+        return Err(Unavailable::NotAvailable);
+    }
+    appended.map_err(|error| report_failure(partition, &error))
+}
+
+/// Logs why an append failed, and returns what clients are told.
+fn report_failure(partition: &Partition, error: &AppendError) -> Unavailable {
+    let TopicPartition { topic, partition } = partition.topic_partition();
+    warn!(%topic, %partition, %error, "could not append coordinator records");
+    match error {
+        AppendError::NotLeader | AppendError::Offline | AppendError::DiskFull(_) => Unavailable::NotCoordinator,
+        AppendError::NotEnoughReplicas { .. } => Unavailable::NotAvailable,
+        AppendError::LargerThanSegment { .. } => Unavailable::TooLarge,
+    }
+}
+
+/// Why the log of a coordinator could not be loaded.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::coordinator) enum LoadError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+}
+
+/// Loads the state of a shard from its log. Blocks on disk reads.
+pub(in crate::coordinator) fn load<S: Shard>(partition: &Partition, now: Now) -> Result<S, LoadError> {
+    let mut shard = S::default();
+    let positions = partition.positions();
+    // The high watermark of a new leader may still be behind. All records of its log will be committed, so all of them are applied.
+    // Reads return them at once, because the previous coordinator may have acknowledged any of them.
+    let mut from = positions.log_start;
+    let end = positions.log_end.offset;
+    let mut bytes = Vec::new();
+    while from < end {
+        let ReadOutcome::Records(found) =
+            partition.read(&Read { bound: Bound::LogEnd, ..Read::own(from, READ_BYTES) })?
+        else {
+            break;
+        };
+        let Some(slice) = found.slice else { break };
+        bytes.clear();
+        slice.read_into(&mut bytes)?;
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            let batch = BatchView::parse(rest)?;
+            replay(&mut shard, &batch, now)?;
+            from = batch.info().next_offset();
+            rest = &rest[batch.bytes().len()..];
+        }
+        shard.update_offsets(from, from);
+    }
+    Ok(shard)
+}
+
+fn replay<S: Shard>(shard: &mut S, batch: &BatchView<'_>, now: Now) -> Result<(), Malformed> {
+    let info = batch.info();
+    if info.attributes.is_control() {
+        EndMarker::read(batch)?.iter().for_each(|marker| shard.end_transaction(marker, now));
+        return Ok(());
+    }
+    let producer = info.attributes.is_transactional().then_some(info.producer_id);
+    let mut records = batch.records(DECOMPRESSED_BYTES_MAX)?;
+    while let Some(record) = records.next_record() {
+        let record = record?;
+        match S::Record::read(record.key.unwrap_or_default(), record.value) {
+            Ok(Some(read)) => shard.apply(read, producer, now),
+            Ok(None) => {}
+            Err(error) => {
+                let offset = info.base_offset.plus(record.offset_delta.into());
+                warn!(topic = S::TOPIC, %offset, %error, "skipped a coordinator record that could not be read");
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,386 @@
+//! The runtime of the coordinators, whose state is in an internal topic.
+//!
+//! The hash of a group id or transactional id selects a partition of the topic, and the leader of this partition is the coordinator. The
+//! state of a partition is a [`Shard`]. It is loaded from the log when the broker becomes the leader, and dropped when another one does. If
+//! the topic gets more partitions, they are not used before the next start, as in Kafka: ids would lose their state while they are in use.
+//!
+//! Invariants:
+//! * An operation runs under the lock of its shard, which is never held across an `await`. Records are appended under this lock, so the log
+//!   has them in the order in which they were applied.
+//! * Stored state changes only by records, which are appended and then [applied](Shard::apply). If the append fails, nothing changes.
+//! * A reply waits until the high watermark covers all that it depends on.
+//!
+//! Called by the coordinators. Source: `CoordinatorRuntime`.
+
+#[cfg(test)]
+pub(super) mod golden;
+pub(super) mod grace;
+pub(super) mod journal;
+pub(super) mod record_table;
+pub(super) mod reminders;
+pub(super) mod result;
+pub(super) mod shard;
+
+use journal::Writer;
+use reminders::Reminders;
+use result::CoordinatorResult;
+use shard::{JavaHash, Now, Shard, Unavailable};
+use crate::partition::{Acks, Partition, PartitionManager, ProducerRefusal, Unacknowledged};
+use crate::record::EndMarker;
+use crate::runtime::{Clock, DiskMutex};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
+use arc_swap::{ArcSwap, Guard};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tracing::{error, info};
+
+/// A partition of the internal topic that this broker leads, and its state.
+#[derive(Debug)]
+pub(super) struct Slot<S> {
+    pub(super) partition: Arc<Partition>,
+    pub(super) epoch: LeaderEpoch,
+    content: DiskMutex<Content<S>>,
+}
+
+#[derive(Debug)]
+enum Content<S> {
+    Loading,
+    Ready(S),
+    /// The log could not be read.
+    Failed,
+}
+
+type Slots<S> = Vec<Option<Arc<Slot<S>>>>;
+type Loading<S> = (Arc<Slot<S>>, JoinHandle<()>);
+
+/// The log of the shard on which an operation runs.
+pub(super) struct ShardLog<'a> {
+    partition: &'a Arc<Partition>,
+    now: Now,
+}
+
+impl ShardLog<'_> {
+    /// Appends records, all or none of them, and applies them.
+    ///
+    /// # Errors
+    /// The append failed, and the shard has not changed.
+    pub(super) fn append_and_apply<S: Shard>(
+        &self,
+        shard: &mut S,
+        records: Vec<S::Record>,
+        writer: Writer,
+    ) -> Result<(), Unavailable> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        journal::append(self.partition, &records, writer, self.now.time)?;
+        let producer = writer.producer();
+        records.into_iter().for_each(|record| shard.apply(record, producer, self.now));
+        Ok(())
+    }
+
+    /// Appends the end marker of a transaction, and applies it, unless the partition refuses it.
+    ///
+    /// # Errors
+    /// The append failed, and the shard has not changed.
+    pub(super) fn end_transaction<S: Shard>(
+        &self,
+        shard: &mut S,
+        marker: &EndMarker,
+    ) -> Result<Result<(), ProducerRefusal>, Unavailable> {
+        let appended = journal::append_marker(self.partition, marker, self.now.time)?;
+        if appended.is_ok() {
+            shard.end_transaction(marker, self.now);
+        }
+        Ok(appended)
+    }
+}
+
+/// What an operation returned, and the log end offset after it.
+pub(super) struct Done<T> {
+    pub(super) value: T,
+    pub(super) end: Offset,
+}
+
+/// The shards of an internal topic that this broker leads.
+#[derive(Debug)]
+pub(super) struct Runtime<S: Shard> {
+    clock: Clock,
+    partitions: Arc<PartitionManager>,
+    replication_timeout: Duration,
+    /// By partition. `None`: another broker leads the partition, or it is offline.
+    slots: ArcSwap<Slots<S>>,
+    hosting: Mutex<()>,
+    pub(super) reminders: Reminders<S::Id>,
+}
+
+impl<S: Shard> Runtime<S> {
+    /// Creates a runtime. It has no shards before [`host`](Runtime::host).
+    pub(super) fn new(clock: Clock, partitions: Arc<PartitionManager>, replication_timeout: Duration) -> Runtime<S> {
+        let (slots, hosting) = (ArcSwap::default(), Mutex::default());
+        Runtime { clock, partitions, replication_timeout, slots, hosting, reminders: Reminders::default() }
+    }
+
+    pub(super) fn partitions(&self) -> &Arc<PartitionManager> {
+        &self.partitions
+    }
+
+    pub(super) fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    pub(super) fn now(&self) -> Now {
+        Now { instant: Instant::now(), time: self.clock.now() }
+    }
+
+    /// Updates the shards to the partitions that this broker leads now. Returns the ones that must be loaded, with the tasks that do it.
+    pub(super) fn host(self: &Arc<Self>) -> Vec<Loading<S>> {
+        let _one_at_a_time = self.hosting.lock();
+        let hosted = self.partitions.hosted();
+        let before = self.slots.load();
+        let mut loading = Vec::new();
+        let mut slot = |index: usize, partition: &Arc<Partition>| {
+            let leadership = partition.leadership();
+            let known = before.get(index).and_then(Option::as_ref);
+            match known {
+                _ if !leadership.is_local => None,
+                Some(known) if Arc::ptr_eq(&known.partition, partition) && known.epoch == leadership.epoch => {
+                    Some(known.clone())
+                }
+                _ => Some(self.load(partition.clone(), leadership.epoch, &mut loading)),
+            }
+        };
+        let slots = hosted.topic(S::TOPIC).map(|topic| {
+            let index = |index| PartitionIndex(i32::try_from(index).expect("a topic has fewer than 2^31 partitions"));
+            let is_known = before.iter().flatten().any(|slot| slot.partition.topic_id() == topic.id);
+            let count = if is_known { before.len() } else { topic.partition_count() };
+            (0..count).map(|i| topic.partition(index(i)).ok().and_then(|found| slot(i, found))).collect()
+        });
+        self.slots.store(Arc::new(slots.unwrap_or_default()));
+        loading
+    }
+
+    fn load(
+        self: &Arc<Self>,
+        partition: Arc<Partition>,
+        epoch: LeaderEpoch,
+        loading: &mut Vec<Loading<S>>,
+    ) -> Arc<Slot<S>> {
+        let positions = partition.positions();
+        let is_empty = positions.log_start == positions.log_end.offset;
+        let content = if is_empty { Content::Ready(S::default()) } else { Content::Loading };
+        let slot = Arc::new(Slot { partition, epoch, content: DiskMutex::new(content) });
+        if !is_empty {
+            let (runtime, filled) = (self.clone(), slot.clone());
+            loading.push((slot.clone(), tokio::task::spawn_blocking(move || runtime.fill(&filled))));
+        }
+        slot
+    }
+
+    fn fill(&self, slot: &Slot<S>) {
+        let (TopicPartition { topic, partition }, since) = (slot.partition.topic_partition(), Instant::now());
+        let mut shard: S = match journal::load(&slot.partition, self.now()) {
+            Ok(shard) => shard,
+            Err(error) => {
+                error!(%topic, %partition, %error, "could not load coordinator state; its groups or transactions are unavailable");
+                *slot.content.lock() = Content::Failed;
+                return;
+            }
+        };
+        let ids = shard.ids();
+        info!(%topic, %partition, count = ids.len(), milliseconds = since.elapsed().as_millis(), "loaded coordinator state");
+        let reminders: Vec<_> = ids.into_iter().filter_map(|id| Some((shard.reminder(&id)?, id))).collect();
+        *slot.content.lock() = Content::Ready(shard);
+        // Deadlines may have passed while the log was loaded.
+        let now = Instant::now();
+        reminders.into_iter().for_each(|(at, id)| self.reminders.add(at.max(now), id));
+    }
+
+    /// The partition of the topic that stores an id; `None` if the topic does not exist yet.
+    pub(super) fn partition_of(&self, id: &S::Id) -> Option<PartitionIndex> {
+        let count = match self.slots.load().len() {
+            0 => self.partitions.hosted().topic(S::TOPIC)?.partition_count(),
+            count => count,
+        };
+        Some(PartitionIndex(partition_for(id, count)))
+    }
+
+    /// The slot that stores an id.
+    pub(super) fn slot(&self, id: &S::Id) -> Result<Arc<Slot<S>>, Unavailable> {
+        let slots = self.slots.load();
+        if slots.is_empty() {
+            return Err(Unavailable::NotCoordinator);
+        }
+        slots[partition_for(id, slots.len()) as usize].clone().ok_or(Unavailable::NotCoordinator)
+    }
+
+    /// The slot of a partition.
+    pub(super) fn slot_at(&self, index: PartitionIndex) -> Result<Arc<Slot<S>>, Unavailable> {
+        let slots = self.slots.load();
+        let found = usize::try_from(index.0).ok().and_then(|index| slots.get(index)?.clone());
+        found.ok_or(Unavailable::NotCoordinator)
+    }
+
+    pub(super) fn slots(&self) -> Guard<Arc<Slots<S>>> {
+        self.slots.load()
+    }
+
+    /// Collects what `list` returns for each shard. Shards that could not be loaded are skipped.
+    ///
+    /// # Errors
+    /// A shard is being loaded.
+    pub(super) fn list<T>(&self, list: impl Fn(&S) -> Vec<T>) -> Result<Vec<T>, Unavailable> {
+        let mut listed = Vec::new();
+        for slot in self.slots().iter().flatten() {
+            match slot.read(|shard, _| list(shard)) {
+                Ok(here) => listed.extend(here),
+                Err(Unavailable::Loading) => return Err(Unavailable::Loading),
+                Err(_) => {}
+            }
+        }
+        Ok(listed)
+    }
+
+    /// Runs an operation under the lock of a shard, and then sets a reminder for the next deadline of `id`.
+    pub(super) fn run<T>(
+        &self,
+        slot: &Slot<S>,
+        id: Option<&S::Id>,
+        operation: impl FnOnce(&mut S, &ShardLog<'_>, Now) -> T,
+    ) -> Result<Done<T>, Unavailable> {
+        let mut content = slot.lock()?;
+        let shard = content.ready()?;
+        let now = self.now();
+        let value = operation(shard, &ShardLog { partition: &slot.partition, now }, now);
+        let reminder = id.and_then(|id| Some((shard.reminder(id)?, id.clone())));
+        let positions = slot.partition.positions();
+        let end = positions.log_end.offset;
+        shard.update_offsets(end, positions.high_watermark.offset);
+        drop(content);
+        if let Some((at, id)) = reminder {
+            self.reminders.add(at, id);
+        }
+        Ok(Done { value, end })
+    }
+
+    /// Appends and applies the records that `decide` returns.
+    ///
+    /// # Errors
+    /// `decide` refused the request, or the append failed. Nothing has changed.
+    pub(super) fn update<T, E: From<Unavailable>>(
+        &self,
+        slot: &Slot<S>,
+        id: Option<&S::Id>,
+        decide: impl FnOnce(&mut S, Now) -> Result<CoordinatorResult<S::Record, T>, E>,
+    ) -> Result<Done<T>, E> {
+        self.update_as(slot, id, Writer::Coordinator, decide)
+    }
+
+    /// Like [`update`](Runtime::update), with a choice of writer.
+    pub(super) fn update_as<T, E: From<Unavailable>>(
+        &self,
+        slot: &Slot<S>,
+        id: Option<&S::Id>,
+        writer: Writer,
+        decide: impl FnOnce(&mut S, Now) -> Result<CoordinatorResult<S::Record, T>, E>,
+    ) -> Result<Done<T>, E> {
+        let Done { value, end } = self.run(slot, id, |shard, log, now| {
+            let CoordinatorResult { records, reply, completion: () } = decide(shard, now)?;
+            log.append_and_apply(shard, records, writer)?;
+            Ok::<T, E>(reply)
+        })?;
+        Ok(Done { value: value?, end })
+    }
+
+    /// Appends and applies the records that `decide` returns, and waits until they are replicated.
+    ///
+    /// # Errors
+    /// `decide` refused the request, or the records could not be appended or replicated.
+    pub(super) async fn update_and_replicate<T, E: From<Unavailable>>(
+        &self,
+        id: &S::Id,
+        decide: impl FnOnce(&mut S, Now) -> Result<CoordinatorResult<S::Record, T>, E>,
+    ) -> Result<T, E> {
+        let slot = self.slot(id)?;
+        let Done { value, end } = self.update_or_refuse(&slot, id, decide).await?;
+        self.wait_until_replicated(&slot, end).await?;
+        Ok(value)
+    }
+
+    /// Like [`update`](Runtime::update), but returns an error only when earlier records are replicated: they may be the reason for it.
+    ///
+    /// # Errors
+    /// `decide` refused the request, or the append failed. Nothing has changed.
+    pub(super) async fn update_or_refuse<T, E: From<Unavailable>>(
+        &self,
+        slot: &Slot<S>,
+        id: &S::Id,
+        decide: impl FnOnce(&mut S, Now) -> Result<CoordinatorResult<S::Record, T>, E>,
+    ) -> Result<Done<T>, E> {
+        let updated = self.update(slot, Some(id), decide);
+        if updated.is_err() {
+            let _ = self.wait_until_replicated(slot, slot.partition.positions().log_end.offset).await;
+        }
+        updated
+    }
+
+    /// Reads a shard, and waits until everything in it is replicated.
+    pub(super) async fn read_replicated<T, E: From<Unavailable>>(
+        &self,
+        id: &S::Id,
+        read: impl FnOnce(&S) -> T,
+    ) -> Result<T, E> {
+        let slot = self.slot(id)?;
+        let Done { value, end } = self.run(&slot, Some(id), |shard, _, _| read(shard))?;
+        self.wait_until_replicated(&slot, end).await?;
+        Ok(value)
+    }
+
+    /// Waits until the log of a shard is replicated up to `end`.
+    pub(super) async fn wait_until_replicated(&self, slot: &Slot<S>, end: Offset) -> Result<(), Unavailable> {
+        if slot.partition.is_acknowledged(end, Acks::All) {
+            return Ok(());
+        }
+        let deadline = Instant::now() + self.replication_timeout;
+        slot.partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(|error| match error {
+            Unacknowledged::TimedOut => Unavailable::NotAvailable,
+            Unacknowledged::NotLeader | Unacknowledged::Offline => Unavailable::NotCoordinator,
+        })
+    }
+}
+
+impl<S> Slot<S> {
+    /// Locks the shard, unless another broker coordinates by now, or the holder of the lock is stuck in an append.
+    fn lock(&self) -> Result<MutexGuard<'_, Content<S>>, Unavailable> {
+        if self.partition.is_replaced() {
+            return Err(Unavailable::NotCoordinator);
+        }
+        self.content.lock_unless(|| self.partition.disk().is_stuck()).ok_or(Unavailable::NotCoordinator)
+    }
+
+    /// Reads the shard without waiting. `read` also gets the high watermark of its log.
+    pub(super) fn read<T>(&self, read: impl FnOnce(&S, Offset) -> T) -> Result<T, Unavailable> {
+        let mut content = self.lock()?;
+        let shard = content.ready()?;
+        Ok(read(shard, self.partition.positions().high_watermark.offset))
+    }
+}
+
+impl<S> Content<S> {
+    fn ready(&mut self) -> Result<&mut S, Unavailable> {
+        match self {
+            Content::Ready(shard) => Ok(shard),
+            Content::Loading => Err(Unavailable::Loading),
+            Content::Failed => Err(Unavailable::NotCoordinator),
+        }
+    }
+}
+
+/// The partition that stores an id (`Utils.abs(groupId.hashCode) % partitions`).
+pub(super) fn partition_for(id: &impl JavaHash, partitions: usize) -> i32 {
+    let hash = id.java_hash().checked_abs().unwrap_or(0);
+    hash % i32::try_from(partitions).expect("a topic has fewer than 2^31 partitions")
+}

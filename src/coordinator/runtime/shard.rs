@@ -1,0 +1,81 @@
+//! The state of one partition of an internal topic, as the [runtime](crate::coordinator::runtime) sees it.
+
+use crate::record::EndMarker;
+use crate::types::{Offset, ProducerId, TimestampMs};
+use crate::wire::codec::DecodeError;
+use std::fmt;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The current time of both clocks.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::coordinator) struct Now {
+    /// For deadlines.
+    pub instant: Instant,
+    /// For timestamps in the log.
+    pub time: TimestampMs,
+}
+
+impl Now {
+    /// Whether `duration` has passed since a timestamp. This is also true if the clock has been set back since.
+    pub(in crate::coordinator) fn has_passed(&self, duration: Duration, since: TimestampMs) -> bool {
+        let passed = i128::from(self.time.0) - i128::from(since.0);
+        passed < 0 || passed >= duration.as_millis() as i128
+    }
+}
+
+/// Why a coordinator cannot serve a request now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unavailable {
+    /// Another broker is the coordinator, or there is none yet.
+    #[error("this broker is not the coordinator")]
+    NotCoordinator,
+    /// The coordinator is loading its state from the log.
+    #[error("the coordinator is loading")]
+    Loading,
+    /// The records could not be replicated, or there are too few replicas.
+    #[error("the coordinator's log cannot be written now")]
+    NotAvailable,
+    /// The records are larger than a segment.
+    #[error("the record is too large for the coordinator's log")]
+    TooLarge,
+}
+
+/// The state of one partition of an internal topic.
+pub(in crate::coordinator) trait Shard: fmt::Debug + Default + Send + 'static {
+    /// The internal topic.
+    const TOPIC: &'static str;
+    /// A group id or a transactional id.
+    type Id: Clone + fmt::Debug + Ord + Send + Sync + JavaHash;
+    type Record: LogRecord;
+
+    /// Applies a record after the append or at replay. `producer` is set if the record belongs to a transaction.
+    fn apply(&mut self, record: Self::Record, producer: Option<ProducerId>, now: Now);
+
+    /// Applies the end of a producer's transaction.
+    fn end_transaction(&mut self, marker: &EndMarker, now: Now);
+
+    /// All ids in this shard.
+    fn ids(&self) -> Vec<Self::Id>;
+
+    /// The next deadline of an id, if it is earlier than the last one that was returned.
+    fn reminder(&mut self, id: &Self::Id) -> Option<Instant>;
+
+    /// Called after each operation with the log end offset and the high watermark.
+    fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset);
+}
+
+/// An id whose hash selects a partition.
+pub(in crate::coordinator) trait JavaHash {
+    /// Java's `String.hashCode`.
+    fn java_hash(&self) -> i32;
+}
+
+/// A record of an internal topic.
+pub(in crate::coordinator) trait LogRecord: Clone {
+    /// Reads a record. Returns `None` if its key is of an unknown type.
+    fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, DecodeError>;
+    fn key(&self) -> Vec<u8>;
+    /// `None` for a tombstone.
+    fn value(&self) -> Option<Vec<u8>>;
+}
