@@ -40,7 +40,7 @@ pub mod schema;
 #[doc(hidden)]
 pub mod security;
 mod server;
-mod share;
+mod share_partition;
 #[doc(hidden)]
 pub mod storage;
 #[doc(hidden)]

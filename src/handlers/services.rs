@@ -18,7 +18,7 @@ use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
 use crate::runtime::{BlockingPermits, Clock};
 use crate::security::Authorizer;
-use crate::share::SharePartitions;
+use crate::share_partition::SharePartitions;
 use crate::types::{BrokerId, Offset};
 use crate::wire::api::NodeRole;
 use std::path::PathBuf;

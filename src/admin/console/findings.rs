@@ -13,7 +13,7 @@ use crate::admin::snapshot::Snapshot;
 use crate::client::Destination;
 use crate::client::admin::GroupLag;
 use crate::security::{ListenerSecurity, Resource};
-use crate::share::LedSharePartition;
+use crate::share_partition::LedSharePartition;
 use crate::storage::Leftovers;
 use crate::types::{GroupId, TimestampMs};
 use std::collections::BTreeMap;

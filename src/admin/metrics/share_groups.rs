@@ -2,7 +2,7 @@
 
 use super::super::RunningBroker;
 use super::Page;
-use crate::share::LedSharePartition;
+use crate::share_partition::LedSharePartition;
 use crate::wire::share_status::{ShareStatus, ShareTotals};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -7,7 +7,7 @@ use crate::handlers::leaders::{Leaders, find_topic};
 use crate::handlers::{Call, Services};
 use crate::partition::Partition;
 use crate::security::{Operation, Resource};
-use crate::share::{AckError, AckType, Acknowledgement, PartitionId, SessionError, ShareConsumer, ShareError};
+use crate::share_partition::{AckError, AckType, Acknowledgement, PartitionId, SessionError, ShareConsumer, ShareError};
 use crate::types::Offset;
 use crate::wire::{CurrentLeader, ErrorCode, TopicRef};
 use futures_util::future::join_all;

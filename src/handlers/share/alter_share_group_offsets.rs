@@ -10,7 +10,7 @@ use crate::handlers::find_coordinator::create_share_state_topic;
 use crate::handlers::{Call, Services};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
-use crate::share::PartitionId;
+use crate::share_partition::PartitionId;
 use crate::types::{GroupId, Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_share_group_offsets_response::{

@@ -3,7 +3,7 @@
 use crate::client::{Destination, epoch_end, epoch_end_request, topic_name};
 use crate::coordinator::share::{ShareKey, ShareState, StateError};
 use crate::handlers::Services;
-use crate::share::PartitionId;
+use crate::share_partition::PartitionId;
 use crate::types::{GroupId, LeaderEpoch, Offset};
 use futures_util::{StreamExt, stream};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};

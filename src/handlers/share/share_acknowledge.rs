@@ -13,7 +13,7 @@ use crate::handlers::group::text;
 use crate::handlers::leaders::Leaders;
 use crate::handlers::response::throttle_ms;
 use crate::handlers::{Call, Services};
-use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId};
+use crate::share_partition::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_acknowledge_response::{NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse};

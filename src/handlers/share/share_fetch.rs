@@ -21,10 +21,7 @@ use crate::handlers::response::{milliseconds, throttle_ms};
 use crate::handlers::{Call, Services, TopicAccess};
 use crate::partition::Partition;
 use crate::quota::QuotaKind;
-use crate::share::{
-    AcquireMode, AcquiredRange, AcquiredRecords, CLOSING_EPOCH, FetchBudget, FetchLimits, OPENING_EPOCH, PartitionId,
-    SessionError, ShareConsumer,
-};
+use crate::share_partition::{AcquireMode, AcquiredRange, AcquiredRecords, CLOSING_EPOCH, FetchBudget, FetchLimits, OPENING_EPOCH, PartitionId, SessionError, ShareConsumer};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_fetch_response::{

@@ -1,6 +1,6 @@
 //! A fetch of a share consumer: acquires records from its partitions, or waits for some.
 
-use super::share_partition::{AcquiredRecords, FetchBudget, SharePartition};
+use super::partition::{AcquiredRecords, FetchBudget, SharePartition};
 use super::{ShareConsumer, ShareError, SharePartitions};
 use crate::partition::{FetchWait, Minimum, Partition, Read, ReadError, ReadOutcome};
 use crate::runtime::Reach;

@@ -10,9 +10,9 @@
 use super::{SharePartition, State};
 use crate::config::ShareGroupSettings;
 use crate::partition::ReadError;
-use crate::share::ShareError;
-use crate::share::batches::{self, Batch, Batches, Candidates};
-use crate::share::window::{AcquireMode, AcquiredRange, Candidate, Company, Demand, Window, length};
+use crate::share_partition::ShareError;
+use crate::share_partition::batches::{self, Batch, Batches, Candidates};
+use crate::share_partition::window::{AcquireMode, AcquiredRange, Candidate, Company, Demand, Window, length};
 use crate::types::{MemberId, Offset, TopicPartition};
 use bytes::Bytes;
 use std::ops::Range;
@@ -65,7 +65,7 @@ impl SharePartition {
     ///
     /// # Errors
     /// The log or the state could not be read. Nothing was acquired.
-    pub(in crate::share) async fn acquire(
+    pub(in crate::share_partition) async fn acquire(
         &self,
         member: &MemberId,
         budget: &mut FetchBudget,

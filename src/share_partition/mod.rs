@@ -17,14 +17,14 @@ mod context;
 mod dead_letters;
 mod error;
 mod fetch;
+mod partition;
 mod sessions;
-mod share_partition;
 mod window;
 
 pub use error::ShareError;
 pub use fetch::FetchLimits;
 pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, SessionError, ShareConsumer};
-pub use share_partition::{AcquiredRecords, FetchBudget};
+pub use partition::{AcquiredRecords, FetchBudget};
 pub use window::{AckError, AckType, Acknowledgement, AcquireMode, AcquiredRange};
 
 use crate::client::Router;
@@ -41,7 +41,7 @@ use context::ShareContext;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use sessions::Sessions;
-use share_partition::SharePartition;
+use partition::SharePartition;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

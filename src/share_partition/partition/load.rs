@@ -6,7 +6,7 @@ use super::{RETRY_PAUSE, SharePartition};
 use crate::config::FirstOffset;
 use crate::coordinator::share::{ShareState, StateError};
 use crate::partition::Bound;
-use crate::share::window::{Window, length};
+use crate::share_partition::window::{Window, length};
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use tokio::time::sleep;
 use tracing::warn;
