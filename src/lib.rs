@@ -20,7 +20,6 @@ pub mod client;
 pub mod config;
 mod coordinator;
 mod filter;
-mod handlers;
 mod kraft;
 #[doc(hidden)]
 pub mod metadata;

@@ -3,7 +3,7 @@
 //! Invariant: only an ephemeral broker accepts faults. The request is protected like a [reset](super::reset).
 
 use super::State;
-use crate::handlers::Fault;
+use crate::server::api::Fault;
 use crate::types::parse_duration;
 use crate::wire::api::APIS;
 use crate::wire::{ApiKey, ErrorCode, name_of};

@@ -29,7 +29,7 @@ mod without_console;
 use crate::client;
 use crate::config::AdminConfig;
 use crate::kraft::controller::{Controller, QuorumState};
-use crate::handlers::Services;
+use crate::server::api::Services;
 use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
 #[cfg(feature = "console")]

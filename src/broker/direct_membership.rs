@@ -4,7 +4,7 @@
 
 use crate::client::Transport;
 use crate::kraft::controller::{Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState};
-use crate::handlers::describe_active_quorum;
+use crate::server::api::describe_active_quorum;
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
 use crate::metadata::{Endpoint, Feature, Published};
 use crate::quota::MutationQuota;

@@ -4,7 +4,7 @@
 //! of such a transaction too.
 
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
-use crate::handlers::Services;
+use crate::server::api::Services;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;

@@ -48,7 +48,7 @@ mod users;
 use crate::admin::{Admin, Parts};
 use crate::config::{self, ClusterConfig};
 use crate::kraft::controller::{ConfigRules, Controller, Defaults, NewTopic};
-use crate::handlers::Services;
+use crate::server::api::Services;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
@@ -73,7 +73,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 pub use crate::config::BrokerConfig;
-pub use crate::handlers::Fault;
+pub use crate::server::api::Fault;
 pub use crate::runtime::{Clock, Disk};
 pub use crate::types::ClusterId;
 pub use crate::wire::{ApiKey, ErrorCode};

@@ -4,7 +4,7 @@ use super::direct_membership::DirectMembership;
 use super::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::Controller;
-use crate::handlers::{ClusterAccess, Services};
+use crate::server::api::{ClusterAccess, Services};
 use crate::kraft::membership::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
 use crate::metadata::CLUSTER_FEATURES;
 use crate::partition::PartitionManager;

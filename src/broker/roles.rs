@@ -17,7 +17,7 @@ use super::{
 };
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{BrokerRegistration, Controller};
-use crate::handlers::ClusterAccess;
+use crate::server::api::ClusterAccess;
 use crate::kraft::membership::ClusterMembership;
 use crate::metadata::SUPPORTED_FEATURES;
 use crate::partition::PartitionManager;

@@ -10,7 +10,7 @@
 //! A group uses the classic protocol (`group/classic/`), the consumer protocol of KIP-848 (`group/consumer/`) or the share protocol of
 //! KIP-932 (`group/share/`). The last two are variants of `group/modern.rs`, and `group/mod.rs` holds any of the three.
 //!
-//! Called by `handlers`, and by `broker`, which runs the tasks [`follow`](GroupCoordinator::follow),
+//! Called by `server::api`, and by `broker`, which runs the tasks [`follow`](GroupCoordinator::follow),
 //! [`expire_groups`](GroupCoordinator::expire_groups) and [`expire_offsets`](GroupCoordinator::expire_offsets).
 //!
 //! Source: `GroupCoordinatorService`, `CoordinatorRuntime`.

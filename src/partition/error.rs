@@ -1,4 +1,4 @@
-//! The errors of partitions. `handlers` map them to Kafka's error codes.
+//! The errors of partitions. `server::api` map them to Kafka's error codes.
 
 use crate::storage;
 use crate::types::Offset;

@@ -5,7 +5,7 @@
 //! * if no quota of a kind is configured, a check costs one atomic load;
 //! * memory is bounded: counters without recent events no longer matter and are dropped.
 //!
-//! Called by `server` and `handlers`. Modelled on Kafka's `ClientQuotaManager` and `QuotaUtils`.
+//! Called by `server` and `server::api`. Modelled on Kafka's `ClientQuotaManager` and `QuotaUtils`.
 
 mod bucket;
 mod mutations;

@@ -5,7 +5,7 @@
 //!   reports the throttle time;
 //! * if a decision is retried, [`MutationQuota::begin`] returns the tokens of the abandoned attempt.
 //!
-//! `controller` takes tokens for each topic, and `handlers` reads the throttle time. Modelled on Kafka's `ControllerMutationQuotaManager`,
+//! `controller` takes tokens for each topic, and `server::api` reads the throttle time. Modelled on Kafka's `ControllerMutationQuotaManager`,
 //! `StrictControllerMutationQuota` and `PermissiveControllerMutationQuota`.
 
 use super::bucket::Bucket;

@@ -6,7 +6,7 @@
 //! * only the controllers change an ISR ([`Partition::isr_change`](crate::partition::Partition::isr_change)).
 //!
 //! `broker` runs the tasks of this module. The leader's view of its followers is in `partition`, its side of their fetches in
-//! `handlers/fetch`.
+//! `server/api/records/fetch`.
 //!
 //! Source: `ReplicaManager`, `ReplicaFetcherManager`, `AlterPartitionManager`, `AssignmentsManager`.
 

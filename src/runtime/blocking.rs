@@ -6,7 +6,7 @@
 //! * the caller waits for the work, so the requests of a connection keep their order;
 //! * a task that waits for a permit holds no lock.
 //!
-//! Called by `handlers`, `net` and `server`.
+//! Called by `server::api`, `net` and `server`.
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Semaphore, SemaphorePermit, TryAcquireError};

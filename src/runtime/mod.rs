@@ -1,5 +1,5 @@
 //! Services that all parts of the broker use: the clock, deadlines, the disk, permits for blocking work, and the responses on their way
-//! from `storage` and `handlers` to `net`.
+//! from `storage` and `server::api` to `net`.
 
 mod blocking;
 mod clock;

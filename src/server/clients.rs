@@ -1,6 +1,6 @@
 //! The clients that are currently connected.
 
-use crate::handlers::Client;
+use crate::server::api::Client;
 use crate::net::Disconnector;
 use parking_lot::Mutex;
 use std::collections::HashMap;

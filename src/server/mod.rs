@@ -8,27 +8,27 @@
 //!
 //! Called by `broker`.
 
-mod authentication;
+pub(crate) mod api;
 mod clients;
 mod connection;
+mod context;
 mod limits;
 mod login_warnings;
 mod requests;
-mod session;
 
 use crate::config::BrokerConfig;
-use crate::handlers::{Client, Services};
+use crate::server::api::{Client, Services};
 use crate::net::{Budget, Listener, Stream, connected_pair};
 use crate::runtime::DiskCondition;
 use crate::security::{Authorizer, ListenerSecurity};
-use authentication::authenticate;
+use connection::authentication::authenticate;
 use clients::Clients;
 use connection::Connection;
 use futures_util::FutureExt;
 use limits::{Admission, Limits};
 pub(crate) use login_warnings::LoginWarnings;
 use requests::Requests;
-use session::Session;
+use connection::session::Session;
 use std::io;
 use std::net::Ipv4Addr;
 use std::panic::AssertUnwindSafe;

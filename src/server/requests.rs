@@ -2,7 +2,7 @@
 //!
 //! Source: `RequestChannel.Metrics`.
 
-use crate::handlers::Call;
+use crate::server::api::Call;
 use crate::runtime::metrics::{Distribution, Histogram, PerThread};
 use crate::wire::api::{APIS, Api, ApiKey};
 use std::sync::OnceLock;

@@ -9,7 +9,7 @@
 //! * a share partition has a window only while its group has sessions on this broker, or while it has something left to write. So it
 //!   reads the state again after the offsets of the empty group were changed.
 //!
-//! Called by `handlers`, and by `broker`, which runs [`follow`](SharePartitions::follow). Source: `SharePartitionManager`.
+//! Called by `server::api`, and by `broker`, which runs [`follow`](SharePartitions::follow). Source: `SharePartitionManager`.
 
 mod batch_cache;
 mod batches;

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * numbers that could be confused at a call site have types of their own;
-//! * the protocol's special values (−1, −2) are constants here, and are translated in `handlers`;
+//! * the protocol's special values (−1, −2) are constants here, and are translated in `server::api`;
 //! * a [`TopicName`] always follows Kafka's naming rules.
 
 mod batch;

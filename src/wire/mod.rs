@@ -9,7 +9,7 @@
 //! * `codec` alone defines how fields are encoded, also for the records of the metadata log and of the coordinators;
 //! * bytes from the network never cause a panic, or an allocation of more than a documented multiple of their size.
 //!
-//! Called by `net` and `server` (headers, frames), `handlers` (bodies), and the clients in `cli` and `replication`.
+//! Called by `net` and `server` (headers, frames), `server::api` (bodies), and the clients in `cli` and `replication`.
 
 pub mod api;
 pub mod api_versions;

@@ -6,7 +6,7 @@ use super::problem::Problem;
 use super::table::{Column, paged, table};
 use super::text::{count, name};
 use super::visit::Visit;
-use crate::handlers::Client;
+use crate::server::api::Client;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 use serde::Serialize;

@@ -6,7 +6,7 @@
 use super::problem::Problem;
 use super::visit::Visit;
 use crate::client::Destination;
-use crate::handlers::Client;
+use crate::server::api::Client;
 use crate::security::Authorizer;
 use crate::types::Offset;
 use crate::wire::{ErrorCode, NONE, name_of};

@@ -5,7 +5,7 @@ use super::problem::Problem;
 use crate::admin::viewer::Viewer;
 use crate::admin::{AdminState, RunningBroker};
 use crate::client::admin::Admin;
-use crate::handlers::Services;
+use crate::server::api::Services;
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, TimestampMs};
 use axum::extract::FromRequestParts;

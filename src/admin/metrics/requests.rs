@@ -2,7 +2,7 @@
 
 use super::super::RunningBroker;
 use super::{NoLabels, Page};
-use crate::handlers::TopicAccess;
+use crate::server::api::TopicAccess;
 use crate::server::RequestStatistics;
 use crate::wire::name_of;
 use prometheus_client::metrics::MetricType;

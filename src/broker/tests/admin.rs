@@ -3,7 +3,7 @@
 use super::*;
 use crate::broker::secured::Identity;
 use crate::coordinator::{Claim, Commit, CommittedOffset};
-use crate::handlers::{Client, produce_one};
+use crate::server::api::{Client, produce_one};
 use crate::record::BatchBuilder;
 use crate::security::Authorizer;
 use crate::types::{Generation, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};

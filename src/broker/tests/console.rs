@@ -2,7 +2,7 @@
 
 use super::admin::{any_client, ask, commit, config_with_admin, get, page, started_by, value};
 use super::*;
-use crate::handlers::produce_one;
+use crate::server::api::produce_one;
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 
 /// Resolves a relative link on a page.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::client::{Cluster, Destination, Error as ClientError, Router, Settings, text, topic_name};
-use crate::handlers::Client;
+use crate::server::api::Client;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, FindCoordinatorRequest, MetadataRequest};
 

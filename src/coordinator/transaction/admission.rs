@@ -7,7 +7,7 @@
 //! * For other clients, the coordinator adds the partition, and replies when that is replicated.
 //! * If the transaction ends before the coordinator replies, the batch does not begin another one.
 //!
-//! Called by `handlers` for Produce and TxnOffsetCommit. Source: `AddPartitionsToTxnManager`,
+//! Called by `server::api` for Produce and TxnOffsetCommit. Source: `AddPartitionsToTxnManager`,
 //! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`.
 
 use super::other_brokers::by_topic;

@@ -13,7 +13,7 @@
 //! * A transaction that is open in a partition but unknown to its coordinator is aborted before the broker serves clients, if there is no
 //!   other broker.
 //!
-//! Called by `handlers`, and by `broker`, which runs the tasks. Source: `TransactionCoordinator`, `TransactionStateManager`,
+//! Called by `server::api`, and by `broker`, which runs the tasks. Source: `TransactionCoordinator`, `TransactionStateManager`,
 //! `TransactionMarkerChannelManager`.
 
 mod admission;

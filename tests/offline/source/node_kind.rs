@@ -40,14 +40,14 @@ const EXCEPTIONS: &[&str] = &[
     "coordinator/transaction/admission.rs",
     "coordinator/transaction/other_brokers.rs",
     // A single broker has no followers, and ignores the replication factors of internal topics.
-    "handlers/fetch/read.rs",
-    "handlers/find_coordinator.rs",
-    "handlers/list_offsets.rs",
+    "server/api/records/fetch/read.rs",
+    "server/api/groups/find_coordinator.rs",
+    "server/api/records/list_offsets.rs",
     // Settings of replication, which a single broker lacks, and the router's own question.
-    "handlers/fetch/preferred_read_replica.rs",
-    "handlers/fetch/wait.rs",
-    "handlers/routes.rs",
-    "handlers/services.rs",
+    "server/api/records/fetch/preferred_read_replica.rs",
+    "server/api/records/fetch/wait.rs",
+    "server/api/routes.rs",
+    "server/context.rs",
 ];
 
 #[test]

@@ -14,7 +14,7 @@ use crate::admin::console::topics;
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::config::LogConfig;
-use crate::handlers::produce_one;
+use crate::server::api::produce_one;
 use crate::record::{BatchBuilder, partition_of};
 use crate::schema::{self, Part, SchemaId, Selector, Tagged};
 use crate::security::Operation;

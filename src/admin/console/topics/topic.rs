@@ -13,7 +13,7 @@ use crate::admin::console::text::{bytes, count, list, name};
 use crate::admin::console::visit::Visit;
 use crate::admin::history::TopicRates;
 use crate::admin::problem::Problem;
-use crate::handlers::TopicAccess;
+use crate::server::api::TopicAccess;
 use crate::metadata::Topic;
 use crate::partition::LookupError;
 use crate::security::{Operation, Resource};

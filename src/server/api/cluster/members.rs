@@ -1,0 +1,39 @@
+//! Requests of a cluster's brokers and controllers to the active controller, which decides them in `controller`.
+//!
+//! * AlterPartition (key 56), versions 2–3
+//! * BrokerRegistration (key 62), versions 0–4
+//! * BrokerHeartbeat (key 63), versions 0–2
+//! * AllocateProducerIds (key 67), version 0
+//! * ControllerRegistration (key 70), version 0
+//! * AssignReplicasToDirs (key 73), version 0
+//!
+//! The senders need ClusterAction on the cluster. Source: `ControllerApis`.
+
+use crate::server::api::{Call, Services, authorized_controller};
+use crate::security::Operation;
+use kafka_protocol::messages::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse,
+    AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, ControllerRegistrationRequest,
+    ControllerRegistrationResponse,
+};
+
+macro_rules! decided_by_the_controller {
+    ($($handler:ident, $request:ident -> $response:ident: $decide:ident;)*) => {$(
+        pub(in crate::server) async fn $handler(services: &Services, call: &Call<'_>, request: $request) -> $response {
+            match authorized_controller(services, call, Operation::ClusterAction) {
+                Ok(controller) => controller.$decide(request).await,
+                Err(code) => $response::default().with_error_code(code.code()),
+            }
+        }
+    )*};
+}
+
+decided_by_the_controller! {
+    alter_partition, AlterPartitionRequest -> AlterPartitionResponse: alter_partition;
+    register_broker, BrokerRegistrationRequest -> BrokerRegistrationResponse: broker_registration;
+    heartbeat, BrokerHeartbeatRequest -> BrokerHeartbeatResponse: broker_heartbeat;
+    allocate_producer_ids, AllocateProducerIdsRequest -> AllocateProducerIdsResponse: allocate_producer_ids_for;
+    register_controller, ControllerRegistrationRequest -> ControllerRegistrationResponse: controller_registration;
+    assign_replicas_to_dirs, AssignReplicasToDirsRequest -> AssignReplicasToDirsResponse: assign_replicas_to_dirs;
+}

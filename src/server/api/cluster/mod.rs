@@ -1,0 +1,15 @@
+//! The APIs about nodes: their versions, directories and registrations, and the metadata quorum.
+
+pub(super) mod alter_replica_log_dirs;
+pub(super) mod api_versions;
+pub(super) mod describe_cluster;
+pub(super) mod describe_log_dirs;
+pub(super) mod describe_quorum;
+pub(super) mod elections;
+mod hand_over;
+pub(super) mod members;
+pub(super) mod metadata_log;
+pub(in crate::server) mod observers;
+pub(super) mod raft_voters;
+pub(super) mod unregister_broker;
+pub(super) mod update_features;

@@ -1,0 +1,151 @@
+//! DescribeConfigs (key 32), versions 1–4.
+//!
+//! Returns the configuration of topics, groups, this broker, all brokers and client metrics subscriptions, with sources and, on request,
+//! synonyms and documentation; also the levels of loggers.
+//!
+//! Source: `ConfigHelper.describeConfigs`.
+
+use super::alter_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED};
+use crate::server::context::{NotThisBroker, this_broker};
+use crate::server::api::{Call, Services};
+use super::loggers;
+use crate::config::{
+    ConfigEntry, broker_entries, client_metrics_entries, default_broker_entries, group_entries, topic_entries,
+};
+use crate::security::{Operation, Resource};
+use crate::types::TopicName;
+use crate::wire::ErrorCode;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeMap;
+
+/// The source of a logger's level (`DescribeConfigsResponse.ConfigSource`).
+const DYNAMIC_BROKER_LOGGER: i8 = 6;
+
+pub(in crate::server) fn handle(services: &Services, call: &Call<'_>, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let results = request.resources.iter().map(|resource| {
+        let result = DescribeConfigsResult::default()
+            // Without an error, Kafka's message is empty, not null.
+            .with_error_message(Some(StrBytes::default()))
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(resource.resource_name.clone());
+        // An empty list selects all settings, like null.
+        let keys = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
+        let is_wanted = |name: &str| keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == name));
+        let configs = match resource.resource_type {
+            BROKER_LOGGER => levels(services, call, resource)
+                .map(|levels| levels.into_iter().filter(|(name, _)| is_wanted(name)).map(level).collect()),
+            _ => entries(services, call, resource).map(|entries| {
+                let entries = entries.into_iter().filter(|entry| is_wanted(entry.name));
+                entries.map(|entry| described(entry, &request)).collect()
+            }),
+        };
+        match configs {
+            Ok(configs) => result.with_configs(configs),
+            Err((code, message)) => {
+                result.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)))
+            }
+        }
+    });
+    DescribeConfigsResponse::default().with_results(results.collect())
+}
+
+fn levels(
+    services: &Services,
+    call: &Call<'_>,
+    resource: &DescribeConfigsResource,
+) -> Result<Vec<(&'static str, String)>, (ErrorCode, String)> {
+    call.authorize(Operation::DescribeConfigs, Resource::Cluster).map_err(coded)?;
+    loggers::levels(services, &resource.resource_name)
+}
+
+fn level((logger, level): (&'static str, String)) -> DescribeConfigsResourceResult {
+    DescribeConfigsResourceResult::default()
+        .with_name(StrBytes::from_static_str(logger))
+        .with_value(Some(StrBytes::from_string(level)))
+        .with_config_source(DYNAMIC_BROKER_LOGGER)
+        .with_documentation(None)
+}
+
+fn entries(
+    services: &Services,
+    call: &Call<'_>,
+    resource: &DescribeConfigsResource,
+) -> Result<Vec<ConfigEntry>, (ErrorCode, String)> {
+    let name = resource.resource_name.as_str();
+    let allowed = |resource| call.authorize(Operation::DescribeConfigs, resource).is_ok();
+    match resource.resource_type {
+        TOPIC if !allowed(Resource::Topic(name)) => Err(coded(ErrorCode::TopicAuthorizationFailed)),
+        TOPIC => match services.image().topic(name) {
+            Some(topic) => Ok(topic_entries(&topic.configs, &services.settings())),
+            None => match TopicName::new(name) {
+                // Kafka's message is empty.
+                Ok(_) => Err((ErrorCode::UnknownTopicOrPartition, String::new())),
+                Err(e) => Err((ErrorCode::InvalidTopicException, e.to_string())),
+            },
+        },
+        GROUP if !allowed(Resource::Group(name)) => Err(coded(ErrorCode::GroupAuthorizationFailed)),
+        GROUP if name.is_empty() => Err((ErrorCode::InvalidRequest, "Group name must not be empty".into())),
+        GROUP => {
+            let image = services.image();
+            Ok(group_entries(image.group_configs.get(name).unwrap_or(&BTreeMap::new()), &services.settings()))
+        }
+        _ if !allowed(Resource::Cluster) => Err(coded(ErrorCode::ClusterAuthorizationFailed)),
+        // The empty name stands for the dynamic configuration of all brokers.
+        BROKER if name.is_empty() => Ok(default_broker_entries(&services.settings())),
+        BROKER => match this_broker(services, name) {
+            Ok(_) => Ok(broker_entries(&services.settings())),
+            Err(reason) => {
+                let local = services.config.node_id;
+                let text = match reason {
+                    NotThisBroker::Other => {
+                        format!("Unexpected broker id, expected {local} or empty string, but received {name}")
+                    }
+                    NotThisBroker::NoNumber => format!("Broker id must be an integer, but it is: {name}"),
+                };
+                Err((ErrorCode::InvalidRequest, text))
+            }
+        },
+        CLIENT_METRICS if name.is_empty() => {
+            Err((ErrorCode::InvalidRequest, "Client metrics subscription name must not be empty".into()))
+        }
+        CLIENT_METRICS => {
+            let image = services.image();
+            Ok(client_metrics_entries(image.client_metrics.get(name).unwrap_or(&BTreeMap::new())))
+        }
+        other => Err((ErrorCode::InvalidRequest, format!("Unsupported resource type: {other}"))),
+    }
+}
+
+fn coded(code: ErrorCode) -> (ErrorCode, String) {
+    let text = match code {
+        ErrorCode::TopicAuthorizationFailed => TOPIC_AUTHORIZATION_FAILED,
+        ErrorCode::GroupAuthorizationFailed => GROUP_AUTHORIZATION_FAILED,
+        _ => CLUSTER_AUTHORIZATION_FAILED,
+    };
+    (code, text.into())
+}
+
+fn described(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
+    let synonyms = entry.synonyms.iter().filter(|_| request.include_synonyms).map(|synonym| {
+        DescribeConfigsSynonym::default()
+            .with_name(StrBytes::from_string(synonym.name.to_string()))
+            .with_value(synonym.value.clone().map(StrBytes::from_string))
+            .with_source(synonym.source.code())
+    });
+    let documentation = request.include_documentation.then(|| StrBytes::from_string(entry.documentation.to_string()));
+    DescribeConfigsResourceResult::default()
+        .with_name(StrBytes::from_string(entry.name.to_string()))
+        .with_synonyms(synonyms.collect())
+        .with_value(entry.value.map(StrBytes::from_string))
+        .with_read_only(entry.read_only)
+        .with_config_source(entry.source.code())
+        .with_is_sensitive(entry.sensitive)
+        .with_config_type(entry.kind.code())
+        .with_documentation(documentation)
+}

@@ -1,0 +1,69 @@
+//! Forwards requests to the active controller of the cluster, with the principal and address of the client (KIP-590).
+//!
+//! Invariants: a single broker forwards nothing; if forwarding fails, the client gets an error on which it retries.
+//!
+//! Source: `ApiKeys.forwardable`, `ForwardingManager`, `KafkaApis.forwardToController`.
+
+use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group};
+use super::finish::{Used, finish};
+use super::{Call, RequestError, Services, respond};
+use crate::kraft::membership::Requester;
+use crate::runtime::Outgoing;
+use crate::wire::api::HandledBy;
+use crate::wire::{self, ApiKey, ErrorCode, parse_header};
+use bytes::Bytes;
+use kafka_protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
+use std::time::Duration;
+
+/// Whether the active controller handles this request.
+pub fn is_forwarded(services: &Services, call: &Call<'_>, body: &[u8]) -> bool {
+    call.api.api().handled_by == HandledBy::Controller && services.controller.is_none() && !has_loggers(call, body)
+}
+
+/// Whether a request changes log levels of this broker. Also true for a malformed request, which the local handler rejects.
+fn has_loggers(call: &Call<'_>, body: &[u8]) -> bool {
+    match call.api {
+        ApiKey::AlterConfigs => wire::decode::<AlterConfigsRequest>(call.version, body)
+            .map_or(true, |request| request.resources.iter().any(|resource| resource.resource_type == BROKER_LOGGER)),
+        ApiKey::IncrementalAlterConfigs => wire::decode::<IncrementalAlterConfigsRequest>(call.version, body)
+            .map_or(true, |request| request.resources.iter().any(|resource| resource.resource_type == BROKER_LOGGER)),
+        _ => false,
+    }
+}
+
+/// The client of a request, in the form that controllers expect.
+pub(super) fn requester<'a>(call: &Call<'a>) -> Requester<'a> {
+    let principal = &call.client.principal;
+    Requester { kind: principal.kind(), name: principal.name(), host: call.client.host(), client_id: call.client_id }
+}
+
+/// Forwards a request unchanged to the active controller, and appends its response to `out`.
+///
+/// # Errors
+/// [`RequestError`]: the connection must be closed.
+pub async fn forward(
+    services: &Services,
+    call: &Call<'_>,
+    frame: Bytes,
+    out: &mut Outgoing,
+) -> Result<Option<Duration>, RequestError> {
+    if let Ok((_, body)) = parse_header(&frame)
+        && Box::pin(has_invalid_group(services, call, body)).await
+    {
+        return Box::pin(respond(services, call, body, out)).await;
+    }
+    match services.membership.forward(frame.clone(), &requester(call)).await {
+        Ok(answered) => {
+            let length = i32::try_from(answered.len()).map_err(|_| RequestError::UnansweredError(-1))?;
+            out.bytes.extend_from_slice(&length.to_be_bytes());
+            out.bytes.extend_from_slice(&answered);
+            Ok(finish(services, call, Used::Nothing, Duration::ZERO))
+        }
+        Err(error) => {
+            tracing::warn!(api = %call.api, ?error, "could not forward request to the controller");
+            let code = if error == ErrorCode::NotController { ErrorCode::RequestTimedOut } else { error };
+            let (_, body) = parse_header(&frame).expect("the header was parsed before");
+            Box::pin(respond(services, &Call { fault: Some(code), ..*call }, body, out)).await
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Handles requests: one file for each Kafka API.
+//!
+//! Invariants:
+//! * types of the wire format, and its −1 and −2 for "none", do not leave this module;
+//! * every handler authorizes the client before it acts;
+//! * each partition or topic of a request succeeds or fails on its own, with Kafka's error code.
+//!
+//! Called by `server`, which owns the sockets and keeps requests in order.
+
+mod activity;
+mod call;
+pub(super) mod cluster;
+mod configs;
+pub mod envelope;
+mod errors;
+pub(super) mod failures;
+pub(super) mod faults;
+pub mod finish;
+pub(crate) mod forward;
+mod groups;
+mod in_process;
+mod names;
+pub(crate) mod produce_one;
+pub(super) mod records;
+mod response;
+mod routes;
+mod security;
+mod share;
+mod topics;
+pub(super) mod transactions;
+
+use crate::kraft::controller::Controller;
+use crate::quota::{MutationQuota, QuotaKind, QuotaStrictness};
+use crate::runtime::{Outgoing, polled};
+use crate::security::{Operation, Resource};
+use crate::wire::api::{HandledBy, NodeRole, each_api};
+use crate::wire::{self, ApiKey, EncodeError, ErrorCode, Malformed};
+use finish::{Used, finish, finish_sending};
+use response::{AnyResponse, milliseconds, throttle_ms};
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+pub use activity::{Activity, TopicAccess};
+pub use call::{Call, Client, Software};
+pub use cluster::describe_quorum::describe_active_quorum;
+pub use faults::Fault;
+pub use forward::{forward, is_forwarded};
+pub use produce_one::produce_one;
+pub use super::context::{ClusterAccess, Services};
+
+/// Why the broker closes a connection instead of responding.
+#[derive(Debug, thiserror::Error)]
+pub enum RequestError {
+    /// The body does not match the schema of its version.
+    #[error("malformed body: {0}")]
+    Malformed(#[from] Malformed),
+    /// An ACL request that contains the type, operation or permission UNKNOWN.
+    #[error("ACL with an unknown type, operation or permission")]
+    UnknownInAcl,
+    /// The response could not be encoded. This is a bug; only the connection ends.
+    #[error(transparent)]
+    Encoding(#[from] EncodeError),
+    /// A Produce request with `acks=0` failed. It has no response, so closing the connection is the only signal.
+    #[error("produce with acks=0 failed with error code {0}")]
+    UnansweredError(i16),
+}
+
+/// Whether the response depends on other clients: JoinGroup and SyncGroup wait for the other members of the group, ShareFetch waits for
+/// records, and Fetch waits for changes of the metadata if a controller handles it.
+pub fn waits_for_others(api: ApiKey) -> bool {
+    matches!(api, ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::ShareFetch | ApiKey::Fetch)
+}
+
+/// Handles every request except SASL, Produce, Envelope and the Fetch of a broker, which have entry points of their own. Returns how long the
+/// connection must be muted if the client exceeds its quota; the response contains the same time.
+///
+/// # Errors
+/// [`RequestError`]: the connection must be closed.
+pub async fn respond(
+    services: &Services,
+    call: &Call<'_>,
+    body: &[u8],
+    out: &mut Outgoing,
+) -> Result<Option<Duration>, RequestError> {
+    let is_timed = services.quotas.has(QuotaKind::Request);
+    let (answer, spent) = polled(is_timed, pin!(handle(services, call, body))).await;
+    // As in Kafka, quotas do not apply to the nodes of the cluster.
+    let is_for_nodes = services.role == NodeRole::Controller
+        && (call.api == ApiKey::Fetch || call.api.api().handled_by == HandledBy::OnlyController);
+    let used = if is_for_nodes { Used::Replicated } else { Used::Nothing };
+    let pause = finish(services, call, used, spent).unwrap_or_default();
+    let mut answer = answer?;
+    // A handler sets a throttle time for the quota on metadata changes. The longer pause applies.
+    let pause = pause.max(answer.throttle_time());
+    answer.set_throttle_time(pause);
+    if let Some(error) = call.fault {
+        answer.refuse(error);
+    }
+    answer.each_code(|code| services.failures.note(call.api, *code));
+    let since = is_timed.then(Instant::now);
+    answer.encode(out, call)?;
+    if let Some(since) = since {
+        finish_sending(services, call.identity(), since.elapsed());
+    }
+    Ok((!pause.is_zero()).then_some(pause))
+}
+
+async fn handle<'a>(services: &Services, call: &Call<'_>, body: &'a [u8]) -> Result<AnyResponse<'a>, RequestError> {
+    macro_rules! dispatch {
+        ($($name:ident = $code:literal, $request:ident: $min:literal..=$max:literal $(advertised from $advertised:literal)?,
+            $handled_by:ident, $kind:ident $($path:ident)::+;)*) => {
+            match call.api { $(ApiKey::$name => dispatch!(@$kind $name $($path)::+),)* }
+        };
+        (@sync $name:ident $($path:ident)::+) => {
+            AnyResponse::$name($($path)::+(services, call, wire::decode(call.version, body)?))
+        };
+        (@async $name:ident $($path:ident)::+) => {
+            AnyResponse::$name($($path)::+(services, call, wire::decode(call.version, body)?).await)
+        };
+        (@fallible $name:ident $($path:ident)::+) => {
+            AnyResponse::$name($($path)::+(services, call, wire::decode(call.version, body)?).await?)
+        };
+        (@body $name:ident $($path:ident)::+) => { $($path)::+(services, call, body).await? };
+        (@server $name:ident $part:ident) => { unreachable!(concat!("the server's ", stringify!($part), " handles it")) };
+    }
+    if call.api == ApiKey::Fetch && services.role == NodeRole::Controller {
+        return Ok(AnyResponse::Fetch(cluster::metadata_log::fetch(services, call, wire::decode(call.version, body)?).await));
+    }
+    Ok(each_api!(dispatch))
+}
+
+/// The controller for a request that needs `operation` on the cluster.
+///
+/// # Errors
+/// The client is not authorized, or this broker forwards such requests.
+fn authorized_controller<'a>(
+    services: &'a Services,
+    call: &Call<'_>,
+    operation: Operation,
+) -> Result<&'a Controller, ErrorCode> {
+    call.authorize(operation, Resource::Cluster)?;
+    services.controller().map_err(|_| ErrorCode::NotController)
+}
+
+/// The client's quota on metadata changes. From version `strict_from` on, clients understand THROTTLING_QUOTA_EXCEEDED.
+fn mutation_quota<'a>(services: &'a Services, call: &Call<'_>, strict_from: i16) -> MutationQuota<'a> {
+    let strictness = if call.version >= strict_from { QuotaStrictness::Strict } else { QuotaStrictness::Permissive };
+    services.quotas.mutations(call.identity(), strictness, services.clock.now())
+}

@@ -1,0 +1,180 @@
+//! ListOffsets (key 2), versions 1–11.
+//!
+//! Returns the offset for a timestamp, or for one of these special values:
+//!
+//! | timestamp | from version | offset |
+//! |---:|---:|---|
+//! | −1 | 1 | latest; from version 2 on, the last stable offset for `read_committed` |
+//! | −2 | 1 | earliest |
+//! | −3 | 7 | of the record with the largest timestamp |
+//! | −4 | 8 | earliest on the local disk |
+//! | −5 | 9 | latest in tiered storage, which is not supported: −1 |
+//! | −6 | 11 | earliest that is still to be tiered: −1 |
+//!
+//! Versions:
+//! * 4: leader epochs
+//! * 10: timeout for tiered storage, which is ignored
+//!
+//! Source: `KafkaApis.handleListOffsetRequest`, `UnifiedLog.fetchOffsetByTimestamp`.
+
+use crate::server::api::errors::{lookup_error, read_error};
+use crate::server::api::{Call, Services};
+use crate::partition::{Bound, Partition, ReadError, TimestampOffset};
+use crate::security::{Operation, Resource};
+use crate::types::{LeaderEpoch, PartitionIndex, TimestampMs};
+use crate::wire::ErrorCode;
+use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
+use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+const MAX_TIMESTAMP: i64 = -3;
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
+const READ_COMMITTED: i8 = 1;
+/// The first version whose clients understand OFFSET_NOT_AVAILABLE.
+const VERSION_OFFSET_NOT_AVAILABLE: i16 = 5;
+const CONSUMER: i32 = -1;
+
+/// The position whose offset a client requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Point {
+    Latest,
+    Earliest,
+    MaxTimestamp,
+    Tiered,
+    Time(TimestampMs),
+}
+
+impl Point {
+    fn of(timestamp: i64, version: i16) -> Option<Point> {
+        match timestamp {
+            LATEST => Some(Point::Latest),
+            EARLIEST => Some(Point::Earliest),
+            MAX_TIMESTAMP if version >= 7 => Some(Point::MaxTimestamp),
+            EARLIEST_LOCAL if version >= 8 => Some(Point::Earliest),
+            LATEST_TIERED if version >= 9 => Some(Point::Tiered),
+            EARLIEST_PENDING_UPLOAD if version >= 11 => Some(Point::Tiered),
+            0.. => Some(Point::Time(TimestampMs(timestamp))),
+            _ => None,
+        }
+    }
+}
+
+pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: ListOffsetsRequest) -> ListOffsetsResponse {
+    let bound = match request.isolation_level == READ_COMMITTED && call.version >= 2 {
+        // Followers and debugging consumers.
+        _ if request.replica_id.0 != CONSUMER && services.router.has_remote_nodes() => Bound::LogEnd,
+        true => Bound::LastStable,
+        false => Bound::HighWatermark,
+    };
+    let duplicates = duplicate_partitions(&request);
+    let mut rejected = HashSet::new();
+    let mut topics = Vec::with_capacity(request.topics.len());
+    for topic in request.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
+        let name = topic.name.as_str();
+        let allowed = call.authorize(Operation::Describe, Resource::Topic(name));
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for wanted in &topic.partitions {
+            let is_named_twice =
+                allowed.is_ok() && !duplicates.is_empty() && duplicates.contains(&(name, wanted.partition_index));
+            if is_named_twice && !rejected.insert((name, wanted.partition_index)) {
+                continue;
+            }
+            let found = if is_named_twice {
+                Err(ErrorCode::InvalidRequest)
+            } else if let Err(code) = allowed {
+                Err(code)
+            } else {
+                find(services, name, wanted, call.version, bound).await
+            };
+            partitions.push(answer(wanted.partition_index, call.version, found));
+        }
+        topics.push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions));
+    }
+    ListOffsetsResponse::default().with_topics(topics)
+}
+
+/// The partitions that the request names more than once.
+fn duplicate_partitions(request: &ListOffsetsRequest) -> HashSet<(&str, i32)> {
+    // Hashes each topic name once, however many partitions the topic has.
+    let mut by_topic: HashMap<&str, HashSet<i32>> = HashMap::new();
+    let mut duplicates = HashSet::new();
+    for topic in &request.topics {
+        let seen = by_topic.entry(topic.name.as_str()).or_default();
+        let repeated = topic.partitions.iter().map(|p| p.partition_index).filter(|index| !seen.insert(*index));
+        duplicates.extend(repeated.map(|index| (topic.name.as_str(), index)));
+    }
+    duplicates
+}
+
+fn answer(index: i32, version: i16, found: Result<Option<TimestampOffset>, ErrorCode>) -> ListOffsetsPartitionResponse {
+    let answer = ListOffsetsPartitionResponse::default().with_partition_index(index);
+    match found {
+        Ok(None) => answer,
+        Ok(Some(found)) => {
+            let epoch = found.epoch.filter(|_| version >= 4).unwrap_or(LeaderEpoch::NONE);
+            answer.with_offset(found.offset.0).with_timestamp(found.timestamp.0).with_leader_epoch(epoch.0)
+        }
+        Err(code) => answer.with_error_code(code.code()),
+    }
+}
+
+async fn find(
+    services: &Services,
+    topic: &str,
+    wanted: &ListOffsetsPartition,
+    version: i16,
+    bound: Bound,
+) -> Result<Option<TimestampOffset>, ErrorCode> {
+    let point = Point::of(wanted.timestamp, version).ok_or(ErrorCode::UnsupportedVersion)?;
+    let partition = services.partitions.find(topic, PartitionIndex(wanted.partition_index)).map_err(lookup_error)?;
+    let epoch = LeaderEpoch(wanted.current_leader_epoch);
+    let epoch = (version >= 4 && epoch != LeaderEpoch::NONE).then_some(epoch);
+    let found = match point {
+        Point::Latest => partition.latest(bound, epoch).map(Some),
+        Point::Earliest => partition.earliest(epoch).map(Some),
+        Point::Tiered => partition.earliest(epoch).map(|_| None),
+        Point::MaxTimestamp | Point::Time(_) => search(partition, point, bound, epoch).await,
+    };
+    found.map_err(|e| match read_error(&e) {
+        ErrorCode::OffsetNotAvailable if version < VERSION_OFFSET_NOT_AVAILABLE => ErrorCode::LeaderNotAvailable,
+        code => code,
+    })
+}
+
+/// Searches by timestamp on a blocking thread, because this reads and decompresses batches, possibly from a cold disk.
+async fn search(
+    partition: Arc<Partition>,
+    point: Point,
+    bound: Bound,
+    epoch: Option<LeaderEpoch>,
+) -> Result<Option<TimestampOffset>, ReadError> {
+    let search = move || match point {
+        Point::Time(at) => partition.offset_for_timestamp(at, bound, epoch),
+        _ => partition.offset_of_max_timestamp(epoch),
+    };
+    tokio::task::spawn_blocking(search).await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_special_timestamp_is_valid_only_from_its_version_on() {
+        assert_eq!(Point::of(MAX_TIMESTAMP, 6), None);
+        assert_eq!(Point::of(MAX_TIMESTAMP, 7), Some(Point::MaxTimestamp));
+        assert_eq!(Point::of(EARLIEST_LOCAL, 7), None);
+        assert_eq!(Point::of(EARLIEST_LOCAL, 8), Some(Point::Earliest));
+        assert_eq!(Point::of(LATEST_TIERED, 8), None);
+        assert_eq!(Point::of(EARLIEST_PENDING_UPLOAD, 10), None);
+        assert_eq!(Point::of(EARLIEST_PENDING_UPLOAD, 11), Some(Point::Tiered));
+        assert_eq!(Point::of(-7, 11), None);
+        assert_eq!(Point::of(0, 1), Some(Point::Time(TimestampMs(0))));
+    }
+}

@@ -1,0 +1,402 @@
+//! Checks the batches of a run of Produce requests.
+//!
+//! Invariants:
+//! * batches are appended when the whole run is checked. They are appended earlier if 8 MiB were recompressed (the size of the requests
+//!   does not limit this), if the run moves to a blocking thread, or if a request begins a transaction;
+//! * a request that is appended in part is always finished in the same run;
+//! * a request that must wait ends the run. After the wait it is parsed again, because its bytes may have moved; every other request
+//!   is parsed once.
+
+use super::VERSION_ZSTD;
+use super::append::{CheckedBatch, append, count_rejected};
+use super::blocked::{Blocked, VerifiedPartitions};
+use super::recompression::Allowance;
+use crate::config::{CompressedBatches, LogConfig};
+use crate::coordinator::transaction::TransactionError;
+use crate::server::api::errors::{invalid_batch, lookup_error};
+use crate::server::api::records::leaders::find_topic;
+use crate::server::api::{Call, RequestError, Services};
+use crate::partition::{Acks, HostedTopic, HostedTopics, LeaderBatch, Partition, TransactionRole};
+use crate::record::{self, BatchInfo, Compression, InvalidBatch, Rules, Strictness};
+use crate::security::Operation;
+use crate::types::{PartitionIndex, TimestampMs};
+use crate::wire::produce::{self, Explanation, PartitionResponse};
+use crate::wire::{ErrorCode, TopicRef};
+use arc_swap::Guard;
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+use tracing::debug;
+
+/// The client id that may write to internal topics (`AdminUtils.ADMIN_CLIENT_ID`).
+const ADMIN_CLIENT: &str = "__admin_client";
+/// How many recompressed bytes a run holds before it appends them; one more batch may exceed this.
+const RECOMPRESSED_BYTES_MAX: usize = 8 << 20;
+
+/// A request whose batches are checked.
+pub(super) struct CheckedRequest<'a> {
+    pub(super) call: &'a Call<'a>,
+    pub(super) acks: i16,
+    pub(super) timeout_ms: i32,
+    /// Its part of the run's partitions.
+    pub(super) partitions: Range<usize>,
+    /// Its part of the run's batches.
+    pub(super) batches: Range<usize>,
+}
+
+/// A run of requests that are checked, and appended together.
+pub(super) struct Run<'a> {
+    pub(super) services: &'a Services,
+    /// The request that is being checked.
+    pub(super) call: &'a Call<'a>,
+    pub(super) transactional_id: Option<&'a str>,
+    hosted: &'a HostedTopics,
+    now: TimestampMs,
+    allowance: Allowance,
+    /// The topic of the last batch. Batches of one topic are usually adjacent.
+    topic: Option<(TopicRef<'a>, Result<&'a HostedTopic, ErrorCode>)>,
+    /// The partition of the last batch, if it belongs to that topic.
+    pub(super) target: Option<Target<'a>>,
+    /// The batches that passed the checks.
+    pub(super) batches: Vec<CheckedBatch<'a>>,
+    /// How many of them, from the front, are appended.
+    appended: usize,
+    /// The size of copies held by batches that are not appended yet: recompressed or corrected ones.
+    copied_bytes: usize,
+    /// The verified partitions of the next request.
+    pub(super) verified: &'a mut Option<VerifiedPartitions>,
+    /// The positions of partitions in which the current request begins a transaction.
+    pub(super) verified_roles: Vec<(usize, Result<TransactionRole, TransactionError>)>,
+    /// Why the run ended before the next request.
+    pub(super) blocked: Option<Blocked>,
+}
+
+pub(super) struct Target<'a> {
+    index: i32,
+    pub(super) partition: &'a Arc<Partition>,
+    config: Guard<Arc<LogConfig>>,
+    pub(super) is_internal: bool,
+}
+
+/// How far a request was checked.
+pub(super) enum Progress {
+    /// Every batch is checked, or its partition has an error.
+    Done,
+    /// All partitions have an error.
+    Rejected,
+    /// Not all batches could be checked.
+    Stopped(Stopped),
+}
+
+/// Why a request cannot be checked on this thread, or not yet.
+pub(super) enum Stopped {
+    /// The request must wait.
+    Blocked(Blocked),
+    /// The batch of the partition at `at`, and all behind it, must be checked on a blocking thread.
+    TooLargeForWorker { at: usize },
+}
+
+/// Why a batch is not appended.
+pub(super) enum Unfit {
+    Rejected(PartitionResponse),
+    /// Recompressing it would take too long on a worker thread.
+    TooLargeForWorker,
+}
+
+impl Unfit {
+    #[cold]
+    pub(super) fn rejected(code: ErrorCode, message: Option<String>) -> Unfit {
+        Unfit::Rejected(PartitionResponse::error(code.code()).explained(message))
+    }
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        services: &'a Services,
+        frames: &'a [(Call<'a>, &'a [u8])],
+        hosted: &'a HostedTopics,
+        allowance: Allowance,
+        verified: &'a mut Option<VerifiedPartitions>,
+    ) -> Run<'a> {
+        Run {
+            services,
+            call: &frames[0].0,
+            transactional_id: None,
+            hosted,
+            now: services.clock.now(),
+            allowance,
+            topic: None,
+            target: None,
+            batches: Vec::with_capacity(frames.len()),
+            appended: 0,
+            copied_bytes: 0,
+            verified,
+            verified_roles: Vec::new(),
+            blocked: None,
+        }
+    }
+
+    /// Parses requests and checks their batches, up to the first request that must wait.
+    ///
+    /// # Errors
+    /// [`RequestError`]: a request is malformed. Those before it are checked.
+    #[inline(always)]
+    pub(super) fn check_all(
+        &mut self,
+        frames: &'a [(Call<'a>, &'a [u8])],
+        partitions: &mut Vec<produce::Partition<'a>>,
+        requests: &mut Vec<CheckedRequest<'a>>,
+    ) -> Result<(), RequestError> {
+        for (position, (call, body)) in frames.iter().enumerate() {
+            let (partitions_from, batches_from) = (partitions.len(), self.batches.len());
+            let produce::Request { transactional_id, acks, timeout_ms } =
+                produce::Request::parse(call.version, body, partitions)?;
+            (self.call, self.transactional_id) = (call, transactional_id);
+            let mut progress = match transactional_id {
+                Some(id) => self.verify_transaction(id, partitions, partitions_from),
+                None => Progress::Done,
+            };
+            if matches!(progress, Progress::Done) {
+                progress = self.check_request(acks, partitions, partitions_from);
+            }
+            let (partitions_to, batches_to) = (partitions.len(), self.batches.len());
+            requests.push(CheckedRequest {
+                call,
+                acks,
+                timeout_ms,
+                partitions: partitions_from..partitions_to,
+                batches: batches_from..batches_to,
+            });
+            if let Progress::Stopped(reason) = progress {
+                return self.leave_worker(reason, &frames[position + 1..], partitions, requests);
+            }
+            if transactional_id.is_some() {
+                *self.verified = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the run before the last request, or finishes this request and those in `frames` on a blocking thread.
+    #[cold]
+    fn leave_worker(
+        &mut self,
+        reason: Stopped,
+        frames: &'a [(Call<'a>, &'a [u8])],
+        partitions: &mut Vec<produce::Partition<'a>>,
+        requests: &mut Vec<CheckedRequest<'a>>,
+    ) -> Result<(), RequestError> {
+        let blocked = match reason {
+            Stopped::Blocked(blocked) => blocked,
+            Stopped::TooLargeForWorker { at } => match self.services.recompression.try_take() {
+                Some(permit) => {
+                    return permit.run_blocking(|| self.continue_blocking(at, frames, partitions, requests));
+                }
+                None => Blocked::Recompression,
+            },
+        };
+        let request = requests.pop().expect("the request was just added");
+        self.batches.truncate(request.batches.start);
+        self.blocked = Some(blocked);
+        Ok(())
+    }
+
+    /// Finishes the last request from the partition at `at` on, and then the requests in `frames`.
+    fn continue_blocking(
+        &mut self,
+        at: usize,
+        frames: &'a [(Call<'a>, &'a [u8])],
+        partitions: &mut Vec<produce::Partition<'a>>,
+        requests: &mut Vec<CheckedRequest<'a>>,
+    ) -> Result<(), RequestError> {
+        // The batches that are already checked need not wait for the recompression of the others.
+        self.append(partitions);
+        self.allowance = Allowance::BlockingThread;
+        let request = requests.last_mut().expect("the request was just added");
+        self.check_request(request.acks, partitions, at);
+        request.batches.end = self.batches.len();
+        *self.verified = None;
+        let checked = self.check_all(frames, partitions, requests);
+        self.append(partitions);
+        checked
+    }
+
+    /// Checks the batches of a request, from the partition at `from` on.
+    #[inline(always)]
+    fn check_request(&mut self, acks: i16, partitions: &mut [produce::Partition<'a>], from: usize) -> Progress {
+        self.batches.reserve(partitions.len() - from);
+        for at in from..partitions.len() {
+            match self.check(acks, at, &partitions[at]) {
+                Ok(()) => {}
+                Err(Unfit::Rejected(answer)) => self.reject(&mut partitions[at], answer),
+                Err(Unfit::TooLargeForWorker) => return Progress::Stopped(Stopped::TooLargeForWorker { at }),
+            }
+            // A worker thread recompresses far less than this.
+            if self.copied_bytes > RECOMPRESSED_BYTES_MAX && self.allowance == Allowance::BlockingThread {
+                self.append(partitions);
+            }
+        }
+        Progress::Done
+    }
+
+    #[cold]
+    fn reject(&self, data: &mut produce::Partition<'a>, answer: PartitionResponse) {
+        let (code, peer) = (answer.error_code, self.call.client.peer);
+        let reason = answer.explanation.as_ref().and_then(|explanation| explanation.message.as_deref());
+        match data.topic {
+            TopicRef::Name(topic) => {
+                debug!(topic, partition = data.index, error = code, reason, %peer, "rejected batch")
+            }
+            TopicRef::Id(id) => {
+                debug!(topic_id = ?id, partition = data.index, error = code, reason, %peer, "rejected batch")
+            }
+        }
+        if let Some(target) = self.target.as_ref().filter(|target| target.index == data.index) {
+            count_rejected(target.partition, code, data.records);
+        }
+        data.answer = answer;
+    }
+
+    /// Checks one batch, and queues it for appending.
+    #[inline(always)]
+    fn check(&mut self, acks: i16, at: usize, data: &produce::Partition<'a>) -> Result<(), Unfit> {
+        let acks = match acks {
+            0 => Acks::None,
+            1 => Acks::Leader,
+            -1 => Acks::All,
+            _ => return Err(Unfit::rejected(ErrorCode::InvalidRequiredAcks, None)),
+        };
+        self.find(data).map_err(|code| Unfit::rejected(code, None))?;
+        let Some(Target { partition, config, is_internal, .. }) = &self.target else {
+            unreachable!("the partition was just found")
+        };
+        if *is_internal && self.call.client_id != Some(ADMIN_CLIENT) {
+            let text = format!("Cannot append to internal topic {}", partition.topic_partition().topic);
+            return Err(Unfit::rejected(ErrorCode::InvalidTopicException, Some(text)));
+        }
+        let Some(bytes) = data.records else {
+            return Err(Unfit::rejected(ErrorCode::InvalidRecord, Some("The record set is null.".into())));
+        };
+        let rules = Rules {
+            message_bytes_max: config.message_bytes_max,
+            timestamp_type: config.timestamp_type,
+            timestamp_before_max: config.timestamp_before_max,
+            timestamp_after_max: config.timestamp_after_max,
+            now: self.now,
+            strictness: match self.services.config.compressed_batches {
+                CompressedBatches::Header => Strictness::Header,
+                CompressedBatches::Strict => Strictness::Full,
+            },
+            compacted: config.compaction.map(|_| partition.topic_partition()),
+        };
+        match config.compression {
+            Some(codec) if record::must_recompress(bytes, codec) => {
+                check_codec(self.call.version, &BatchInfo::parse_header(bytes).expect("the batch has a codec"))?;
+                let plain_bytes = (record::batch_codec(bytes) == Some(Compression::None)).then_some(bytes.len());
+                if !self.allowance.take(plain_bytes) {
+                    return Err(Unfit::TooLargeForWorker);
+                }
+                let (bytes, info) = record::recompress(bytes, &rules, codec).map_err(|e| invalid(&e))?;
+                self.queue(at, acks, bytes.into(), &info)
+            }
+            Some(_) | None => match &record::validate_produced(bytes, &rules) {
+                Ok(info) => {
+                    check_codec(self.call.version, info)?;
+                    self.queue(at, acks, record::corrected(bytes, info), info)
+                }
+                Err(e) => Err(invalid(e)),
+            },
+        }
+    }
+
+    /// Queues a checked batch for appending.
+    #[inline(always)]
+    fn queue(&mut self, at: usize, acks: Acks, bytes: Cow<'a, [u8]>, info: &BatchInfo) -> Result<(), Unfit> {
+        let Some(Target { partition, config, .. }) = &self.target else { unreachable!("the partition was found") };
+        check_size(info, partition, config)?;
+        let mut batch = LeaderBatch::new(bytes, *info);
+        if info.attributes.is_transactional() {
+            batch.role = self.transactional_role(at)?;
+        }
+        if let Cow::Owned(bytes) = &batch.bytes {
+            self.copied_bytes += bytes.len();
+        }
+        self.batches.push(CheckedBatch { at, partition, acks, batch, end: None });
+        Ok(())
+    }
+
+    /// Finds the partition of a batch, and makes it the target.
+    #[inline(always)]
+    pub(super) fn find(&mut self, data: &produce::Partition<'a>) -> Result<(), ErrorCode> {
+        if self.topic.as_ref().is_none_or(|(topic, _)| *topic != data.topic) {
+            let found = find_topic(self.call, self.hosted, data.topic, Operation::Write);
+            self.topic = Some((data.topic, found));
+            self.target = None;
+        }
+        if self.target.as_ref().is_none_or(|target| target.index != data.index) {
+            let (_, topic) = self.topic.as_ref().expect("the topic was just looked up");
+            let topic = (*topic)?;
+            let partition = topic.partition(PartitionIndex(data.index)).map_err(lookup_error)?;
+            // All partitions of a topic have the same settings.
+            let config = self.target.take().map_or_else(|| partition.config(), |target| target.config);
+            let is_internal = topic.name.is_internal();
+            self.target = Some(Target { index: data.index, partition, config, is_internal });
+        }
+        Ok(())
+    }
+
+    /// Whether there are checked batches that are not appended yet.
+    pub(super) fn has_pending_batches(&self) -> bool {
+        self.appended < self.batches.len()
+    }
+
+    /// Appends the checked batches, and fills in the response of their partitions.
+    #[inline(always)]
+    pub(super) fn append(&mut self, partitions: &mut [produce::Partition<'a>]) {
+        if !self.has_pending_batches() {
+            return;
+        }
+        let since = Instant::now();
+        let batches = &mut self.batches[self.appended..];
+        append(batches, partitions, self.now);
+        self.services.append_speed.record(since, Instant::now());
+        if self.copied_bytes > 0 {
+            batches.iter_mut().for_each(|checked| checked.batch.bytes = Cow::Borrowed(&[]));
+        }
+        (self.appended, self.copied_bytes) = (self.batches.len(), 0);
+    }
+}
+
+/// Rejects codecs that the version of the request does not allow.
+fn check_codec(version: i16, info: &BatchInfo) -> Result<(), Unfit> {
+    if version < VERSION_ZSTD && info.attributes.compression() == Ok(Compression::Zstd) {
+        let message = format!("Produce requests with version {version} are not allowed to use ZStandard compression");
+        return Err(Unfit::rejected(ErrorCode::UnsupportedCompressionType, Some(message)));
+    }
+    Ok(())
+}
+
+/// Rejects a batch that is larger than a segment. The append would reject all batches of the partition with it.
+fn check_size(info: &BatchInfo, partition: &Partition, config: &LogConfig) -> Result<(), Unfit> {
+    if info.size_bytes <= config.segment_bytes {
+        return Ok(());
+    }
+    let message = format!(
+        "Message batch size is {} bytes in append to partition {}, which exceeds the maximum configured segment size of {}.",
+        info.size_bytes,
+        partition.topic_partition(),
+        config.segment_bytes
+    );
+    Err(Unfit::rejected(ErrorCode::RecordListTooLarge, Some(message)))
+}
+
+#[cold]
+fn invalid(e: &InvalidBatch) -> Unfit {
+    let record_errors = e.records().iter().map(|r| (r.index, Some(r.message.clone()))).collect();
+    let explanation = Explanation { record_errors, message: Some(e.to_string()), current_leader: None };
+    Unfit::Rejected(PartitionResponse {
+        explanation: Some(Box::new(explanation)),
+        ..PartitionResponse::error(invalid_batch(e).code())
+    })
+}

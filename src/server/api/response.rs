@@ -1,0 +1,77 @@
+//! The responses of all APIs except Produce and Fetch, as one type.
+//!
+//! Invariants: only this file sets the throttle time of a response; versions without one leave it out.
+
+use super::{Call, RequestError};
+use crate::runtime::Outgoing;
+use crate::wire::api::each_api;
+use crate::wire::{self, Response, messages, offset_commit};
+use kafka_protocol::protocol::Request;
+use std::time::Duration;
+
+// OffsetCommit has its own codec, which borrows from the request.
+macro_rules! responses {
+    ($($name:ident = $code:literal, $request:ident: $min:literal..=$max:literal $(advertised from $advertised:literal)?,
+        $handled_by:ident, $kind:ident $($path:ident)::+;)*) => {
+        /// A response that is not encoded yet.
+        #[derive(Debug)]
+        #[expect(dead_code, reason = "the server responds to some APIs itself")]
+        pub(in crate::server) enum AnyResponse<'a> {
+            CommittedOffsets(offset_commit::Response<'a>),
+            $($name(<messages::$request as Request>::Response),)*
+        }
+
+        impl AnyResponse<'_> {
+            /// The throttle time; `None` if the API has none.
+            fn throttle_ms(&mut self) -> Option<&mut i32> {
+                match self {
+                    AnyResponse::CommittedOffsets(answer) => Some(&mut answer.throttle_ms),
+                    $(AnyResponse::$name(answer) => answer.throttle_time_ms(),)*
+                }
+            }
+
+            /// Visits every error code, including 0 for success. Changes to those of OffsetCommit have no effect.
+            pub(super) fn each_code(&mut self, mut visit: impl FnMut(&mut i16)) {
+                match self {
+                    AnyResponse::CommittedOffsets(answer) => answer.codes().for_each(|mut code| visit(&mut code)),
+                    $(AnyResponse::$name(answer) => answer.each_error_code(visit),)*
+                }
+            }
+
+            /// Appends the response to `out` as a whole frame.
+            pub(in crate::server) fn encode(&self, out: &mut Outgoing, call: &Call<'_>) -> Result<(), RequestError> {
+                let (out, id, version) = (&mut out.bytes, call.correlation_id, call.version);
+                Ok(match self {
+                    AnyResponse::CommittedOffsets(answer) => answer.encode(out, id, version),
+                    $(AnyResponse::$name(answer) => wire::encode_response(out, id, version, answer)?,)*
+                })
+            }
+        }
+    };
+}
+
+each_api!(responses);
+
+impl AnyResponse<'_> {
+    /// The throttle time, or zero.
+    pub(super) fn throttle_time(&mut self) -> Duration {
+        self.throttle_ms().map_or(Duration::ZERO, |throttle_ms| milliseconds(*throttle_ms))
+    }
+
+    /// Sets the throttle time, if the API has one.
+    pub(super) fn set_throttle_time(&mut self, time: Duration) {
+        if let Some(field) = self.throttle_ms() {
+            *field = throttle_ms(time);
+        }
+    }
+}
+
+/// Converts a time from the wire format. Negative values become zero.
+pub(super) fn milliseconds(count: i32) -> Duration {
+    Duration::from_millis(u64::try_from(count).unwrap_or(0))
+}
+
+/// Converts a pause to the wire format.
+pub(super) fn throttle_ms(pause: Duration) -> i32 {
+    i32::try_from(pause.as_millis()).unwrap_or(i32::MAX)
+}

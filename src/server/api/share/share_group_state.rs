@@ -1,0 +1,208 @@
+//! InitializeShareGroupState (key 83), ReadShareGroupState (84) and DeleteShareGroupState (86), version 0; WriteShareGroupState (85) and
+//! ReadShareGroupStateSummary (87), versions 0–1 (KIP-932).
+//!
+//! Brokers send them to the share coordinator. Each partition succeeds or fails on its own.
+//!
+//! Versions:
+//! * 1: the number of finished records (KIP-1226)
+//!
+//! Source: `ShareCoordinatorService`.
+
+use super::{Refusal, code_and_message, standard, state_error};
+use crate::coordinator::share::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
+use crate::server::api::{Call, Services};
+use crate::security::{Operation, Resource};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::wire::ErrorCode;
+use crate::wire::messages::{
+    DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, InitializeShareGroupStateRequest,
+    InitializeShareGroupStateResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
+    ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse, WriteShareGroupStateRequest,
+    WriteShareGroupStateResponse, delete_share_group_state_response as delete,
+    initialize_share_group_state_response as initialize, read_share_group_state_response as read,
+    read_share_group_state_summary_response as summary, write_share_group_state_response as write,
+};
+use futures_util::future::join_all;
+
+/// Builds the response to a request. `$result` computes the result of one partition, from the coordinator, the key and the request's
+/// partition. The partitions of a topic wait for their replicas together.
+macro_rules! for_each_partition {
+    ($services:ident, $call:ident, $request:ident => $response:ty, $topic:ty, $result:expr) => {{
+        let mut results = Vec::new();
+        let is_complete =
+            !$request.group_id.is_empty() && $request.topics.iter().all(|topic| !topic.partitions.is_empty());
+        // As in Kafka, an incomplete request gets an empty response.
+        for topic in $request.topics.into_iter().filter(|_| is_complete) {
+            let group = &$request.group_id;
+            let partitions = topic.partitions.into_iter().map(|partition| async move {
+                let index = partition.partition;
+                let key = ShareKey {
+                    group: group.as_str().into(),
+                    topic: TopicId(topic.topic_id),
+                    partition: PartitionIndex(index),
+                };
+                let outcome = match check($call, &key) {
+                    Ok(()) => $result($services.shares.states().local(), &key, partition).await,
+                    Err(refusal) => Err(refusal),
+                };
+                let (code, message) = code_and_message(&outcome);
+                outcome.unwrap_or_default().with_partition(index).with_error_code(code).with_error_message(message)
+            });
+            let partitions = join_all(partitions).await;
+            results.push(<$topic>::default().with_topic_id(topic.topic_id).with_partitions(partitions));
+        }
+        <$response>::default().with_results(results)
+    }};
+}
+
+pub(in crate::server) async fn initialize(
+    services: &Services,
+    call: &Call<'_>,
+    request: InitializeShareGroupStateRequest,
+) -> InitializeShareGroupStateResponse {
+    use crate::wire::messages::initialize_share_group_state_request::PartitionData;
+    async fn one(
+        states: &ShareCoordinator,
+        key: &ShareKey,
+        data: PartitionData,
+    ) -> Result<initialize::PartitionResult, Refusal> {
+        not_negative("state epoch", data.state_epoch)?;
+        states
+            .initialize(key, data.state_epoch, start_offset(data.start_offset))
+            .await
+            .map_err(|error| refusal(error, "Initialize"))?;
+        Ok(initialize::PartitionResult::default())
+    }
+    for_each_partition!(services, call, request => InitializeShareGroupStateResponse, initialize::InitializeStateResult, one)
+}
+
+pub(in crate::server) async fn read(
+    services: &Services,
+    call: &Call<'_>,
+    request: ReadShareGroupStateRequest,
+) -> ReadShareGroupStateResponse {
+    use crate::wire::messages::read_share_group_state_request::PartitionData;
+    async fn one(
+        states: &ShareCoordinator,
+        key: &ShareKey,
+        data: PartitionData,
+    ) -> Result<read::PartitionResult, Refusal> {
+        not_negative("leader epoch", data.leader_epoch)?;
+        let state = states.read(key, LeaderEpoch(data.leader_epoch)).await.map_err(|error| refusal(error, "Read"))?;
+        let batches = state.ranges.iter().map(|(offsets, delivery)| {
+            read::StateBatch::default()
+                .with_first_offset(offsets.start.0)
+                .with_last_offset(offsets.end.0 - 1)
+                .with_delivery_state(delivery.state.code())
+                .with_delivery_count(delivery.count)
+        });
+        let result = read::PartitionResult::default().with_unknown_tagged_fields(state.extension());
+        Ok(result
+            .with_state_epoch(state.state_epoch)
+            .with_start_offset(state.start.map_or(-1, |start| start.0))
+            .with_state_batches(batches.collect()))
+    }
+    for_each_partition!(services, call, request => ReadShareGroupStateResponse, read::ReadStateResult, one)
+}
+
+pub(in crate::server) async fn write(
+    services: &Services,
+    call: &Call<'_>,
+    request: WriteShareGroupStateRequest,
+) -> WriteShareGroupStateResponse {
+    use crate::wire::messages::write_share_group_state_request::PartitionData;
+    async fn one(
+        states: &ShareCoordinator,
+        key: &ShareKey,
+        data: PartitionData,
+    ) -> Result<write::PartitionResult, Refusal> {
+        not_negative("leader epoch", data.leader_epoch)?;
+        not_negative("state epoch", data.state_epoch)?;
+        let ranges = data.state_batches.iter();
+        let ranges = ranges.map(|batch| {
+            state_range(batch.first_offset, batch.last_offset, batch.delivery_state, batch.delivery_count)
+        });
+        let change = ShareState {
+            state_epoch: data.state_epoch,
+            leader_epoch: LeaderEpoch(data.leader_epoch),
+            start: start_offset(data.start_offset),
+            finished: data.delivery_complete_count,
+            ranges: ranges
+                .collect::<Option<_>>()
+                .ok_or_else(|| invalid("A state batch is empty or has an unknown state.".into()))?,
+            log_epoch: None,
+        };
+        states
+            .write(key, change.with_extension(&data.unknown_tagged_fields))
+            .await
+            .map_err(|error| refusal(error, "Write"))?;
+        Ok(write::PartitionResult::default())
+    }
+    for_each_partition!(services, call, request => WriteShareGroupStateResponse, write::WriteStateResult, one)
+}
+
+pub(in crate::server) async fn delete(
+    services: &Services,
+    call: &Call<'_>,
+    request: DeleteShareGroupStateRequest,
+) -> DeleteShareGroupStateResponse {
+    use crate::wire::messages::delete_share_group_state_request::PartitionData;
+    async fn one(
+        states: &ShareCoordinator,
+        key: &ShareKey,
+        _: PartitionData,
+    ) -> Result<delete::PartitionResult, Refusal> {
+        states.delete(key).await.map_err(|error| refusal(error, "Delete"))?;
+        Ok(delete::PartitionResult::default())
+    }
+    for_each_partition!(services, call, request => DeleteShareGroupStateResponse, delete::DeleteStateResult, one)
+}
+
+pub(in crate::server) async fn read_summary(
+    services: &Services,
+    call: &Call<'_>,
+    request: ReadShareGroupStateSummaryRequest,
+) -> ReadShareGroupStateSummaryResponse {
+    use crate::wire::messages::read_share_group_state_summary_request::PartitionData;
+    async fn one(
+        states: &ShareCoordinator,
+        key: &ShareKey,
+        _: PartitionData,
+    ) -> Result<summary::PartitionResult, Refusal> {
+        let Some(state) = states.summary(key).await.map_err(|error| refusal(error, "Read"))? else {
+            return Ok(summary::PartitionResult::default().with_start_offset(-1));
+        };
+        Ok(summary::PartitionResult::default()
+            .with_state_epoch(state.state_epoch)
+            .with_leader_epoch(state.leader_epoch.0)
+            .with_start_offset(state.start.map_or(-1, |start| start.0))
+            .with_delivery_complete_count(state.finished))
+    }
+    for_each_partition!(services, call, request => ReadShareGroupStateSummaryResponse, summary::ReadStateSummaryResult, one)
+}
+
+fn check(call: &Call<'_>, key: &ShareKey) -> Result<(), Refusal> {
+    call.authorize(Operation::ClusterAction, Resource::Cluster).map_err(standard)?;
+    not_negative("partition id", key.partition.0)
+}
+
+fn not_negative(name: &str, number: i32) -> Result<(), Refusal> {
+    if number < 0 { Err(invalid(format!("The {name} cannot be a negative number."))) } else { Ok(()) }
+}
+
+fn invalid(message: String) -> Refusal {
+    (ErrorCode::InvalidRequest, Some(message))
+}
+
+fn refusal(error: StateError, operation: &str) -> Refusal {
+    match error {
+        StateError::Uninitialized => {
+            invalid(format!("{operation} operation on uninitialized share partition not allowed."))
+        }
+        _ => (state_error(error), Some(error.to_string())),
+    }
+}
+
+fn start_offset(offset: i64) -> Option<Offset> {
+    (offset >= 0).then_some(Offset(offset))
+}

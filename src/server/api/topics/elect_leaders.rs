@@ -1,0 +1,37 @@
+//! ElectLeaders (key 43), versions 0–2.
+//!
+//! A request without a list of partitions covers all topics, and its response contains only partitions that need an election.
+//!
+//! Versions:
+//! * 1: the type of the election, and an error code for the whole request
+//!
+//! Source: `ReplicationControlManager.electLeaders` (KIP-460).
+
+use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::{Call, Services, authorized_controller};
+use crate::security::Operation;
+use crate::wire::{ErrorCode, NONE};
+use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
+use kafka_protocol::protocol::StrBytes;
+
+pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: ElectLeadersRequest) -> ElectLeadersResponse {
+    let response = match authorized_controller(services, call, Operation::Alter) {
+        Ok(controller) => controller.elect_leaders(request).await,
+        Err(code) => unauthorized(request, code),
+    };
+    if call.version == 0 { response.with_error_code(NONE) } else { response }
+}
+
+fn unauthorized(request: ElectLeadersRequest, code: ErrorCode) -> ElectLeadersResponse {
+    let results = request.topic_partitions.into_iter().flatten().map(|wanted| {
+        let partitions = wanted.partitions.iter().map(|index| {
+            PartitionResult::default()
+                .with_partition_id(*index)
+                .with_error_code(code.code())
+                .with_error_message(Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED)))
+        });
+        ReplicaElectionResult::default().with_partition_result(partitions.collect()).with_topic(wanted.topic)
+    });
+    ElectLeadersResponse::default().with_error_code(code.code()).with_replica_election_results(results.collect())
+}

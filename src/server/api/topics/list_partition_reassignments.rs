@@ -1,0 +1,24 @@
+//! ListPartitionReassignments (key 46), version 0.
+//!
+//! As in Kafka, partitions that are not being reassigned are left out, and so are unknown ones.
+//!
+//! Source: `ReplicationControlManager.listPartitionReassignments`.
+
+use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::{Call, Services, authorized_controller};
+use crate::security::Operation;
+use kafka_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
+use kafka_protocol::protocol::StrBytes;
+
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
+    match authorized_controller(services, call, Operation::Describe) {
+        Ok(controller) => controller.list_partition_reassignments(request).await,
+        Err(code) => ListPartitionReassignmentsResponse::default()
+            .with_error_code(code.code())
+            .with_error_message(Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED))),
+    }
+}

@@ -1,0 +1,32 @@
+//! Allocates producer ids from blocks that the controller assigns durably.
+//!
+//! Invariant: no id is used twice, even after a restart. The rest of a block is lost when the process ends.
+//!
+//! Source: `RPCProducerIdManager`.
+
+use crate::kraft::controller::{Error, Membership};
+use crate::types::ProducerId;
+use std::ops::Range;
+use tokio::sync::Mutex;
+
+/// The current block of producer ids.
+#[derive(Debug, Default)]
+pub(in crate::server) struct ProducerIds {
+    block: Mutex<Range<i64>>,
+}
+
+impl ProducerIds {
+    /// Returns a new id. Requests another block if the current one is used up.
+    ///
+    /// # Errors
+    /// The controller could not assign a block.
+    pub(in crate::server) async fn next(&self, membership: &dyn Membership) -> Result<ProducerId, Error> {
+        let mut block = self.block.lock().await;
+        if block.is_empty() {
+            *block = membership.allocate_producer_ids().await?;
+        }
+        let id = block.start;
+        block.start += 1;
+        Ok(ProducerId(id))
+    }
+}

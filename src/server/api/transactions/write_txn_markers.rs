@@ -1,0 +1,83 @@
+//! WriteTxnMarkers (key 27), versions 1–2.
+//!
+//! Writes the markers that end a transaction to partitions. Coordinators on other brokers send it, and administrators who abort a
+//! hanging transaction.
+//!
+//! Versions:
+//! * 2: the `transaction.version` of the transaction (KIP-1228); from level 2 on, the marker has an epoch that has written no records
+//!
+//! Source: `KafkaApis.handleWriteTxnMarkersRequest`.
+
+use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged, unavailable};
+use crate::server::api::produce_one::ACKNOWLEDGED_WITHIN_MS;
+use crate::server::api::{Call, Services, milliseconds};
+use crate::coordinator::OFFSETS_TOPIC;
+use crate::partition::{Acks, MarkerError};
+use crate::record::{EndMarker, TransactionEnd};
+use crate::security::{Operation, Resource};
+use crate::types::{PartitionIndex, ProducerEpoch, ProducerId};
+use crate::wire::ErrorCode;
+use crate::wire::error::code_of;
+use crate::wire::messages::{WriteTxnMarkersRequest, write_txn_markers_request::WritableTxnMarkerTopic};
+use kafka_protocol::messages::WriteTxnMarkersResponse;
+use kafka_protocol::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+};
+use tokio::time::Instant;
+
+/// The first level of `transaction.version` at which every transaction has its own epoch.
+const LEVEL_EPOCH_PER_TRANSACTION: i8 = 2;
+
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: WriteTxnMarkersRequest,
+) -> WriteTxnMarkersResponse {
+    let allowed = call
+        .authorize(Operation::Alter, Resource::Cluster)
+        .or_else(|_| call.authorize(Operation::ClusterAction, Resource::Cluster));
+    let mut results = Vec::with_capacity(request.markers.len());
+    for asked in request.markers {
+        let marker = EndMarker {
+            producer_id: ProducerId(asked.producer_id.0),
+            producer_epoch: ProducerEpoch(asked.producer_epoch),
+            end: if asked.transaction_result { TransactionEnd::Commit } else { TransactionEnd::Abort },
+            coordinator_epoch: asked.coordinator_epoch,
+            needs_new_epoch: asked.transaction_version >= LEVEL_EPOCH_PER_TRANSACTION,
+        };
+        let mut topics = Vec::with_capacity(asked.topics.len());
+        for WritableTxnMarkerTopic { name, partition_indexes, .. } in asked.topics {
+            let mut partitions = Vec::with_capacity(partition_indexes.len());
+            for index in partition_indexes {
+                let written = match allowed {
+                    Ok(()) => write(services, &name, PartitionIndex(index), &marker).await,
+                    Err(code) => Err(code),
+                };
+                let result = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
+                partitions.push(result.with_error_code(code_of(&written)));
+            }
+            topics.push(WritableTxnMarkerTopicResult::default().with_name(name).with_partitions(partitions));
+        }
+        results.push(WritableTxnMarkerResult::default().with_producer_id(asked.producer_id).with_topics(topics));
+    }
+    WriteTxnMarkersResponse::default().with_markers(results)
+}
+
+async fn write(services: &Services, topic: &str, index: PartitionIndex, marker: &EndMarker) -> Result<(), ErrorCode> {
+    let (partition, end) = match topic {
+        OFFSETS_TOPIC => {
+            let appended = services.groups.end_transaction(index, marker).map_err(unavailable)?;
+            appended.map_err(|refusal| producer_refusal(&refusal))?
+        }
+        _ => {
+            let partition = services.partitions.find(topic, index).map_err(lookup_error)?;
+            let end = partition.append_marker(marker, services.clock.now()).map_err(|error| match error {
+                MarkerError::Append(error) => append_error(&error).0,
+                MarkerError::Refused(refusal) => producer_refusal(&refusal),
+            })?;
+            (partition, end)
+        }
+    };
+    let deadline = Instant::now() + milliseconds(ACKNOWLEDGED_WITHIN_MS);
+    partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(unacknowledged)
+}

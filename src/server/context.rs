@@ -1,0 +1,253 @@
+//! The parts of the broker that handlers use.
+
+use super::api::failures::Failures;
+use super::api::faults::Faults;
+use super::api::records::fetch::FetchSessions;
+use super::api::cluster::observers::Observers;
+use super::api::records::produce::{AppendSpeed, recompression_permits};
+use super::api::transactions::producer_ids::ProducerIds;
+use crate::client::Router;
+use crate::config::{BrokerConfig, QuotasConfig};
+use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
+use crate::coordinator::GroupCoordinator;
+use crate::coordinator::share::{ShareCoordinator, StateStore};
+use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
+use crate::kraft::membership::NewerLeaders;
+use crate::metadata::ClusterImage;
+use crate::partition::PartitionManager;
+use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
+use crate::runtime::{BlockingPermits, Clock};
+use crate::security::Authorizer;
+use crate::share_partition::SharePartitions;
+use crate::types::{BrokerId, Offset};
+use crate::wire::api::NodeRole;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// How many reads may wait for the disk at a time. Each occupies a thread, and more of them would not make a disk faster.
+const COLD_READS_AT_ONCE_MAX: usize = 4;
+/// How long a controller delays a response for the broker in its process. Brokers of earlier versions repeat a request after five seconds.
+const OWN_BROKER_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The place of some listeners in the cluster.
+pub struct ClusterAccess {
+    /// The role in which the node receives their requests.
+    pub role: NodeRole,
+    /// The node's membership.
+    pub membership: Arc<dyn Membership>,
+    /// The controller that decides the requests of clients; `None` if they are forwarded.
+    pub controller: Option<Arc<Controller>>,
+}
+
+/// The parts of the broker that handlers call.
+pub struct Services {
+    /// The settings at startup. The partition manager has those that were changed at run time.
+    pub config: Arc<BrokerConfig>,
+    /// The clock.
+    pub clock: Clock,
+    /// The partitions on this broker.
+    pub partitions: Arc<PartitionManager>,
+    /// The metadata of the cluster, and the decisions that this broker needs from the active controller.
+    pub membership: Arc<dyn Membership>,
+    /// The controller that decides the requests of clients; `None` if they are forwarded.
+    pub controller: Option<Arc<Controller>>,
+    /// Sends requests to this broker, without ACLs, and to the others.
+    pub router: Router,
+    /// The groups that this broker coordinates.
+    pub groups: Arc<GroupCoordinator>,
+    /// The transactions that this broker coordinates.
+    pub transactions: Arc<TransactionCoordinator>,
+    /// The share partitions that this broker leads, and the way to their stored states.
+    pub shares: Arc<SharePartitions>,
+    /// Permits to recompress batches on blocking threads.
+    pub recompression: BlockingPermits,
+    /// Permits to read from the disk on blocking threads.
+    pub cold_reads: BlockingPermits,
+    /// Whether appends are slow.
+    pub append_speed: AppendSpeed,
+    /// The quotas of clients, and what they have used.
+    pub quotas: Arc<ClientQuotas>,
+    /// The traffic of throttled replicas.
+    pub replication: Arc<ReplicationTraffic>,
+    /// Authorizes clients.
+    pub authorizer: Arc<Authorizer>,
+    /// Counts the errors in responses.
+    pub failures: Failures,
+    /// Errors and delays that tests of clients have injected.
+    pub faults: Faults,
+    /// The topics that [`reset`](Services::reset) creates again; set only for an ephemeral broker.
+    pub first_topics: OnceLock<Vec<NewTopic>>,
+    /// The role in which this node receives these requests.
+    pub role: NodeRole,
+    pub(super) sessions: FetchSessions,
+    pub(super) producer_ids: ProducerIds,
+    pub(super) observers: Observers,
+}
+
+impl Services {
+    /// Creates the coordinators, quotas and other services of a broker.
+    pub(super) fn with_router(
+        config: Arc<BrokerConfig>,
+        clock: Clock,
+        partitions: Arc<PartitionManager>,
+        access: ClusterAccess,
+        router: Router,
+    ) -> Services {
+        let ClusterAccess { role, membership, controller } = access;
+        let images = membership.published().images();
+        let sessions = FetchSessions::new(config.answers.fetch_sessions_max as usize);
+        let groups = GroupCoordinator::new(config.groups.clone(), clock.clone(), partitions.clone(), images.clone());
+        let groups = Arc::new(groups);
+        let transactions = TransactionCoordinator::new(
+            config.transactions.clone(),
+            clock.clone(),
+            partitions.clone(),
+            groups.clone(),
+            router.clone(),
+        );
+        let states =
+            ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), images.clone());
+        let states = StateStore::new(Arc::new(states), &router);
+        let shares = Arc::new(SharePartitions::new(
+            clock.clone(),
+            partitions.clone(),
+            membership.clone(),
+            router.clone(),
+            states,
+        ));
+        let authorizer = Authorizer::new(config.authorizer.as_ref(), images);
+        Services {
+            clock,
+            partitions,
+            membership,
+            controller,
+            router,
+            groups,
+            transactions: Arc::new(transactions),
+            shares,
+            recompression: recompression_permits(),
+            cold_reads: BlockingPermits::new(COLD_READS_AT_ONCE_MAX),
+            append_speed: AppendSpeed::new(),
+            quotas: Arc::new(client_quotas(&config.quotas)),
+            replication: Arc::new(ReplicationTraffic::new(replication_windows(&config))),
+            authorizer: Arc::new(authorizer),
+            failures: Failures::default(),
+            faults: Faults::default(),
+            first_topics: OnceLock::new(),
+            role,
+            sessions,
+            producer_ids: ProducerIds::default(),
+            observers: Observers::default(),
+            config,
+        }
+    }
+
+    /// Creates a topic on behalf of the broker itself. Returns once the topic accepts records.
+    ///
+    /// # Errors
+    /// Kafka's error message.
+    pub async fn create_topic(&self, topic: NewTopic) -> Result<(), String> {
+        let created = self.membership.create_topics(vec![topic]).await;
+        let created = created.map_err(|error| error.to_string())?;
+        self.partitions.wait_applied(created.end).await;
+        created.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
+    }
+
+    /// Deletes all topics, groups, offsets and open transactions, and creates the first topics again. Returns once these accept
+    /// records.
+    ///
+    /// Clients may stay connected: transactional ids keep their producer ids, and group members have to join again.
+    ///
+    /// # Errors
+    /// The reason why nothing was deleted.
+    pub async fn reset(&self) -> Result<(), String> {
+        let topics = self.first_topics.get().ok_or("only an ephemeral broker can be reset")?;
+        let controller = self.controller().map_err(|error| error.to_string())?;
+        self.faults.clear();
+        self.groups.let_unknown_members_rejoin();
+        let replaced = controller.replace_topics(topics, TRANSACTIONS_TOPIC).await;
+        let replaced = replaced.map_err(|error| error.to_string())?;
+        self.partitions.wait_applied(replaced.end).await;
+        self.transactions.remove_partitions();
+        // The coordinator removes its groups when their topic is deleted.
+        self.groups.wait_followed(replaced.end).await;
+        replaced.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
+    }
+
+    /// The controller that decides the requests of clients.
+    ///
+    /// # Errors
+    /// This broker forwards them.
+    pub fn controller(&self) -> Result<&Controller, controller::Error> {
+        self.controller.as_deref().ok_or(controller::Error::OnlyControllers)
+    }
+
+    /// The metadata quorum of the [controller](Services::controller).
+    pub(super) fn quorum(&self) -> Option<&Quorum> {
+        self.controller.as_deref().map(Controller::quorum)
+    }
+
+    /// Waits until a committed change is in effect on this node. A single broker waits however long that takes. For a controller, its own
+    /// broker is one of many, and a slow disk there must not make the requests of the whole cluster time out.
+    pub(super) async fn wait_for_effect(&self, end: Offset) {
+        let applied = self.partitions.wait_applied(end);
+        match self.role {
+            NodeRole::Broker => applied.await,
+            NodeRole::Controller => tokio::time::timeout(OWN_BROKER_WAIT_MAX, applied).await.unwrap_or_default(),
+        }
+    }
+
+    /// The absolute path of the data directory, which requests use.
+    pub(super) fn data_directory(&self) -> PathBuf {
+        std::path::absolute(&self.config.data_dir).unwrap_or_else(|_| self.config.data_dir.clone())
+    }
+
+    /// The current settings, including changes at run time.
+    pub(super) fn settings(&self) -> Arc<BrokerConfig> {
+        self.partitions.config()
+    }
+
+    /// The elections that the [image](Services::image) lacks; `None` if it is up to date, as far as this broker can tell.
+    pub fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
+        self.membership.newer_leaders()
+    }
+
+    /// Whether the controllers may have given this broker's partitions to others without its knowledge.
+    pub(super) fn may_be_replaced(&self) -> bool {
+        self.membership.may_be_replaced()
+    }
+
+    /// The current metadata of the cluster.
+    pub fn image(&self) -> Arc<ClusterImage> {
+        self.membership.image()
+    }
+}
+
+/// Why a resource name does not refer to this broker.
+pub(super) enum NotThisBroker {
+    /// The name is the id of another broker.
+    Other,
+    /// The name is not a number.
+    NoNumber,
+}
+
+/// Parses the name of a broker resource, which must be the id of this broker. Each API has its own message for the error.
+pub(super) fn this_broker(services: &Services, name: &str) -> Result<BrokerId, NotThisBroker> {
+    match name.parse::<i32>() {
+        Ok(id) if id == services.config.node_id.0 => Ok(services.config.node_id),
+        Ok(_) => Err(NotThisBroker::Other),
+        Err(_) => Err(NotThisBroker::NoNumber),
+    }
+}
+
+fn replication_windows(config: &BrokerConfig) -> Windows {
+    let given = config.cluster.as_ref().map(|cluster| cluster.replicas.quota_windows);
+    given.map_or_else(Windows::default, |(count, length)| Windows { count, length })
+}
+
+fn client_quotas(config: &QuotasConfig) -> ClientQuotas {
+    let windows = Windows { count: config.windows, length: config.window_length };
+    let of_changes = Windows { count: config.controller_windows, length: config.controller_window_length };
+    ClientQuotas::new(windows, of_changes)
+}
