@@ -9,7 +9,6 @@
 #![cfg_attr(not(all(feature = "cli", feature = "console")), allow(dead_code, unused_imports))]
 
 mod admin;
-mod balance;
 pub mod broker;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
@@ -19,7 +18,6 @@ pub mod client;
 #[doc(hidden)]
 pub mod config;
 mod coordinator;
-mod filter;
 mod kraft;
 #[doc(hidden)]
 pub mod metadata;
@@ -29,19 +27,17 @@ mod partition;
 pub mod quota;
 #[doc(hidden)]
 pub mod record;
-mod redrive;
 mod replication;
 #[doc(hidden)]
 pub mod runtime;
-#[cfg(feature = "schemas")]
-#[doc(hidden)]
-pub mod schema;
 #[doc(hidden)]
 pub mod security;
 mod server;
 mod share_partition;
 #[doc(hidden)]
 pub mod storage;
+#[doc(hidden)]
+pub mod tools;
 #[doc(hidden)]
 pub mod types;
 #[doc(hidden)]

@@ -33,7 +33,7 @@ use crate::server::api::Services;
 use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
 #[cfg(feature = "console")]
-use crate::schema::{self, Registry, RegistryConfig};
+use crate::tools::schema::{self, Registry, RegistryConfig};
 use crate::security::ListenerSecurity;
 use crate::server::Server;
 use access::{Access, guard, only_operators};

@@ -7,7 +7,7 @@ use super::problem::Problem;
 use super::table::{Column, first, table};
 use super::text::{bytes, count, counted, list};
 use super::visit::Visit;
-use crate::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
+use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::{BrokerId, PartitionIndex};

@@ -13,7 +13,7 @@ use super::subscription::{Subscription, Syntax};
 use super::{ConnectionOptions, Failure, Format, PrintedRecord, last_records, report_wait, usage, with_cluster};
 use crate::cli::FAILED;
 use crate::client::{Chunk, Cluster, Error, Member, MemberState, OffsetSpec, Partition, Reader, Settings, check};
-use crate::filter::Filter;
+use crate::tools::filter::Filter;
 use crate::wire::ErrorCode;
 use clap::Args;
 use std::collections::{BTreeMap, HashMap, HashSet};

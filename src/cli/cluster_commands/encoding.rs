@@ -5,7 +5,7 @@
 use super::json_input::Decoding;
 use super::{Failure, usage};
 use crate::client::Settings;
-use crate::schema::{Encoder, Part, Registry, RegistryConfig, SchemaId, Selector};
+use crate::tools::schema::{Encoder, Part, Registry, RegistryConfig, SchemaId, Selector};
 use clap::Args;
 use std::borrow::Cow;
 use std::sync::OnceLock;

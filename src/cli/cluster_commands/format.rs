@@ -2,7 +2,7 @@
 
 use crate::cli::terminal;
 use crate::record::{Headers, RecordView};
-use crate::schema::{Decoded, Supplement};
+use crate::tools::schema::{Decoded, Supplement};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value, json};

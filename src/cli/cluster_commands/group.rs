@@ -8,7 +8,7 @@ use super::{ClusterCommand, Confirmation, Failure, with_cluster};
 use crate::cli::printable;
 use crate::cli::units::plural;
 use crate::client::Cluster;
-use crate::redrive;
+use crate::tools::redrive;
 use clap::Subcommand;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -5,7 +5,7 @@
 //! * numbers keep their digits, and fields their order;
 //! * an unknown field is an error, because its name may be misspelt.
 
-use crate::schema::{Json, SchemaId, Supplement};
+use crate::tools::schema::{Json, SchemaId, Supplement};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value};

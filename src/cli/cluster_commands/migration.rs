@@ -72,7 +72,7 @@ pub(super) async fn take_over(cluster: &mut Cluster, arguments: &TakeOver) -> Re
 }
 
 fn check_caught_up(quorum: &PartitionData, replica: &ReplicaState) -> Result<(), Failure> {
-    match crate::balance::is_caught_up(quorum, replica) {
+    match crate::tools::balance::is_caught_up(quorum, replica) {
         true => Ok(()),
         false => Err(usage(format!("controller {} is down or behind; see its log", replica.replica_id.0))),
     }

@@ -65,7 +65,7 @@ pub(super) use produce::{Arguments as Produce, run as produce};
 
 use super::{FAILED, USAGE, printable};
 use crate::client::{Cluster, Error};
-use crate::schema;
+use crate::tools::schema;
 use clap::{Args, Subcommand};
 use output::Output;
 use std::io::{self, BufRead, ErrorKind, IsTerminal, Write};

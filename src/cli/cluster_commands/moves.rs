@@ -4,7 +4,7 @@ use super::elect::AFTER_LOSS;
 use super::nodes::{partition_states, topic_setting};
 use super::output::{Output, Table};
 use super::{Confirmation, Failure, throttle, usage};
-use crate::balance::{Move, PartitionState};
+use crate::tools::balance::{Move, PartitionState};
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
 use crate::wire::ErrorCode;

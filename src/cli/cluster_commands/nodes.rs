@@ -3,7 +3,7 @@
 use super::controllers::members;
 use super::output::{Output, Table};
 use super::{Failure, usage};
-use crate::balance::{BrokerState, Overview, PartitionState};
+use crate::tools::balance::{BrokerState, Overview, PartitionState};
 use crate::cli::FAILED;
 use crate::client::{Cluster, Destination, Error, Partition, check, text};
 use kafka_protocol::messages::DescribeConfigsRequest;

@@ -5,7 +5,7 @@
 use super::moves::{self, CHANGES_PER_REQUEST};
 use super::output::{Output, Table};
 use super::{Confirmation, Failure, nodes, throttle, usage};
-use crate::balance::{Goals, Move, Overview, plan};
+use crate::tools::balance::{Goals, Move, Overview, plan};
 use crate::cli::FAILED;
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};

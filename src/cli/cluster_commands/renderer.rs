@@ -7,9 +7,9 @@
 
 use super::format::{DecodedFields, Format, PrintedRecord};
 use super::{Failure, printable, usage};
-use crate::filter::Filter;
+use crate::tools::filter::Filter;
 use crate::record::RecordView;
-use crate::schema::{self, Decoded, Part, Registry, Supplement, Tag, Tagged, schema_id};
+use crate::tools::schema::{self, Decoded, Part, Registry, Supplement, Tag, Tagged, schema_id};
 use std::collections::HashSet;
 use std::io::Write;
 

@@ -2,7 +2,7 @@
 
 use crate::support::registry::FakeRegistry;
 use klamm::config::{Password, Store};
-use klamm::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
+use klamm::tools::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
 use serde_json::json;
 use std::net::TcpListener;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The fields of JSON values that get columns of their own, in the list of records and in CSV.
 
 use crate::admin::problem::Problem;
-use crate::filter::{Document, JsonPath, TooExpensive};
+use crate::tools::filter::{Document, JsonPath, TooExpensive};
 use serde_json::Value;
 
 /// Columns of fields, at most.

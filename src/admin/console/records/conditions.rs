@@ -2,7 +2,7 @@
 
 use crate::admin::console::address::Fields;
 use crate::admin::problem::Problem;
-use crate::filter::{Document, Filter, JsonPath, TooExpensive};
+use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive};
 use crate::record::RecordView;
 use memchr::memmem::Finder;
 

@@ -1,4 +1,4 @@
-//! Selects the dead letters of a topic for a redrive, by the rules of [`crate::redrive`], and stores which of them were sent.
+//! Selects the dead letters of a topic for a redrive, by the rules of [`crate::tools::redrive`], and stores which of them were sent.
 //!
 //! Invariant: conditions apply to the stored bytes, as in `klamm redrive`, so they are rejected where records are masked or hidden.
 
@@ -16,9 +16,9 @@ use crate::admin::console::topics::find;
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::client::admin::{Commits, partition_key};
-use crate::filter::Filter;
+use crate::tools::filter::Filter;
 use crate::record::{RecordView, partition_of};
-use crate::redrive::{self, ABORTED, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE, TOO_MANY_MISSING};
+use crate::tools::redrive::{self, ABORTED, GROUP, Origin, Progress, TOO_EXPENSIVE, TOO_LARGE, TOO_MANY_MISSING};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicName};
 use axum::http::StatusCode;

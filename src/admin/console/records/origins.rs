@@ -9,7 +9,7 @@ use crate::admin::console::partition::AnyPartition;
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::record::{BatchInfo, HEADER_BYTES, RecordView};
-use crate::redrive::Origin;
+use crate::tools::redrive::Origin;
 use crate::types::{Offset, PartitionIndex};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

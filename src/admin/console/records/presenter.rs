@@ -5,9 +5,9 @@
 use crate::admin::console::visit::Visit;
 use crate::admin::problem::Problem;
 use crate::config::MaskedField;
-use crate::filter::Document;
+use crate::tools::filter::Document;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
-use crate::schema::{self, Part, Registry, Supplement, Tag, Tagged};
+use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
 use serde_json::Value;
 use serde_json_path::JsonPath;

@@ -20,7 +20,7 @@ use crate::admin::console::topics;
 use crate::admin::console::visit::{Format, Visit};
 use crate::admin::problem::Problem;
 use crate::client::text;
-use crate::redrive::GROUP;
+use crate::tools::redrive::GROUP;
 use crate::security::{Operation, Resource};
 use axum::extract::Path;
 use axum::response::Response;

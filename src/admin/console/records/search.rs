@@ -11,7 +11,7 @@ use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
 use crate::admin::console::partition::AnyPartition;
 use crate::types::TimestampType;
-use crate::filter::{JsonPath, TooExpensive};
+use crate::tools::filter::{JsonPath, TooExpensive};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::types::{Offset, TimestampMs};
 use std::collections::{BTreeMap, VecDeque};

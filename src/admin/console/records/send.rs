@@ -16,7 +16,7 @@ use crate::admin::problem::Problem;
 use crate::config::LogConfig;
 use crate::server::api::produce_one;
 use crate::record::{BatchBuilder, partition_of};
-use crate::schema::{self, Part, SchemaId, Selector, Tagged};
+use crate::tools::schema::{self, Part, SchemaId, Selector, Tagged};
 use crate::security::Operation;
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 use axum::extract::Path;

@@ -6,7 +6,7 @@ mod survey;
 
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure};
-use crate::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumAnswer};
+use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumAnswer};
 use crate::cli::units::plural;
 use crate::cli::{FAILED, printable};
 use crate::client::{Error, Settings};

@@ -4,7 +4,7 @@
 //! * nodes are asked at the same time, and each question has a deadline, so that frozen nodes cost one timeout together;
 //! * partitions come from a broker that reaches the active controller, if any does.
 
-use crate::balance::{BrokerFault, PartitionState, QuorumAnswer, Survey};
+use crate::tools::balance::{BrokerFault, PartitionState, QuorumAnswer, Survey};
 use crate::cli::cluster_commands::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
 use crate::wire::{ErrorCode, founding, refused_leads};

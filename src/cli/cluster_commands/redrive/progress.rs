@@ -3,7 +3,7 @@
 use crate::cli::cluster_commands::Failure;
 use crate::client::admin::{Commits, Committer};
 use crate::client::{Cluster, Error, Isolation, Partition, Refused};
-use crate::redrive::{GROUP, Progress};
+use crate::tools::redrive::{GROUP, Progress};
 use std::collections::BTreeMap;
 
 const NOT_STORED: &str =

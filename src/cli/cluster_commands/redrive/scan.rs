@@ -6,7 +6,7 @@ use super::{Letter, Redrive};
 use crate::cli::cluster_commands::{Failure, report_wait};
 use crate::client::admin::Admin;
 use crate::client::{Chunk, Cluster, Error, Isolation, Partition, Reader};
-use crate::redrive::ABORTED;
+use crate::tools::redrive::ABORTED;
 use crate::wire::ErrorCode;
 
 impl Redrive<'_> {

@@ -4,7 +4,7 @@ use super::{Letter, Redrive, progress};
 use crate::cli::cluster_commands::position::now;
 use crate::cli::cluster_commands::{Failure, report_retries};
 use crate::client::{Cluster, Message, Partition, Producer};
-use crate::redrive::{self, Progress};
+use crate::tools::redrive::{self, Progress};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 

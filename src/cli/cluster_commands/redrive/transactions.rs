@@ -6,7 +6,7 @@
 
 use crate::client::admin::{Admin, LeaderIds};
 use crate::client::{Chunk, Cluster, Error, Isolation, OffsetSpec, Partition};
-use crate::redrive::Origin;
+use crate::tools::redrive::Origin;
 use crate::wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};

@@ -1,8 +1,8 @@
 //! Decodes records, and encodes their JSON with its supplement.
 
-use crate::schema::api::Source;
-use crate::schema::codec::Schema;
-use crate::schema::*;
+use crate::tools::schema::api::Source;
+use crate::tools::schema::codec::Schema;
+use crate::tools::schema::*;
 use crate::types::test_caps::Caps;
 use proptest::prelude::*;
 use std::sync::LazyLock;

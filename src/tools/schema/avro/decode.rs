@@ -5,20 +5,20 @@
 use super::encode::Trials;
 use super::logical::{Decimal, TimeUnit};
 use super::schema::{Named, Schema, Type};
-use crate::schema::json::{DEPTH_MAX, JsonText, too_deep};
+use crate::tools::schema::json::{DEPTH_MAX, JsonText, too_deep};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
 const TRUNCATED: &str = "it ends too early";
 
 /// A decoded record.
-pub(in crate::schema) struct Content {
-    pub(in crate::schema) json: String,
+pub(in crate::tools::schema) struct Content {
+    pub(in crate::tools::schema) json: String,
     /// The same without the names of branches, if it has any.
-    pub(in crate::schema) bare_json: Option<String>,
+    pub(in crate::tools::schema) bare_json: Option<String>,
 }
 
-pub(in crate::schema) fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
+pub(in crate::tools::schema) fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
     let mut decoder = Decoder::new(schema, data, Branches::NamedIfAmbiguous);
     decoder.root()?;
     let mut bare_json = None;

@@ -125,7 +125,7 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::SchemaId;
+    use crate::tools::schema::SchemaId;
 
     fn key(id: u32) -> Key {
         (Tag::Id(SchemaId(id)), None)

@@ -1,0 +1,8 @@
+//! What the command line and the console do with records and clusters. The broker itself needs none of it.
+
+pub(crate) mod balance;
+pub(crate) mod filter;
+pub(crate) mod redrive;
+#[cfg(feature = "schemas")]
+#[doc(hidden)]
+pub mod schema;
