@@ -8,7 +8,6 @@
 // The command line and the console are the only users of some items in lower modules.
 #![cfg_attr(not(all(feature = "cli", feature = "console")), allow(dead_code, unused_imports))]
 
-mod admin;
 pub mod broker;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
@@ -18,6 +17,7 @@ pub mod client;
 #[doc(hidden)]
 pub mod config;
 mod coordinator;
+mod http;
 mod kraft;
 #[doc(hidden)]
 pub mod metadata;

@@ -1,7 +1,7 @@
 //! The broker's listeners: opens them, and describes them to clients and to the cluster.
 
 use super::Error;
-use crate::admin::Admin;
+use crate::http::Admin;
 use crate::config::{self, ADMIN, BrokerConfig, HostPort, Protocol};
 use crate::kraft::controller::BrokerRegistration;
 use crate::metadata::{Endpoint, SecurityProtocol};

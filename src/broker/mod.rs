@@ -45,7 +45,7 @@ mod threads;
 mod unopened_controller;
 mod users;
 
-use crate::admin::{Admin, Parts};
+use crate::http::{Admin, Parts};
 use crate::config::{self, ClusterConfig};
 use crate::kraft::controller::{ConfigRules, Controller, Defaults, NewTopic};
 use crate::server::api::Services;

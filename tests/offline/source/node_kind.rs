@@ -27,9 +27,9 @@ const QUESTIONS: &[&[&str]] = &[
 /// The files that still ask.
 const EXCEPTIONS: &[&str] = &[
     // Pages and metrics that a single broker lacks.
-    "admin/console/brokers.rs",
-    "admin/console/page.rs",
-    "admin/metrics/broker.rs",
+    "http/console/brokers.rs",
+    "http/console/page.rs",
+    "http/metrics/broker.rs",
     // The feature levels of a single broker, and its larger limit on new topics.
     "kraft/controller/broker.rs",
     "kraft/controller/initial_metadata.rs",

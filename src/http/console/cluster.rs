@@ -1,0 +1,255 @@
+//! The nodes of the cluster: their roles, lag and disk use, whether each may restart, and what a rebalance would move.
+
+use super::overview::cluster_findings::min_isr;
+use super::html::layout::{Head, Section, Tone, badge, live};
+use super::page::{self, Page};
+use super::problem::Problem;
+use super::html::table::{Column, first, table};
+use super::html::text::{bytes, count, counted, list};
+use super::visit::Visit;
+use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
+use crate::metadata::ClusterImage;
+use crate::security::{Operation, Resource};
+use crate::types::{BrokerId, PartitionIndex};
+use crate::wire::api::NodeRole;
+use axum::http::StatusCode;
+use axum::response::Response;
+use futures_util::future::join;
+use maud::{Markup, html};
+use serde::Serialize;
+use std::time::Duration;
+
+/// A node that takes longer counts as down.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Serialize)]
+struct Cluster {
+    has_active_controller: bool,
+    nodes: Vec<Node>,
+    /// What a rebalance would move.
+    moves: Vec<Move>,
+    /// Why a rebalance cannot be planned.
+    plan_error: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Node {
+    id: i32,
+    roles: &'static str,
+    state: &'static str,
+    listeners: Vec<String>,
+    rack: Option<String>,
+    metadata_lag: Option<i64>,
+    replicas: usize,
+    leaders: usize,
+    out_of_sync: usize,
+    lag_bytes: Option<u64>,
+    data_bytes: Option<u64>,
+    free_bytes: Option<u64>,
+    /// The first thing that would stop working if the node stopped now.
+    restart_obstacle: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Move {
+    topic: String,
+    partition: i32,
+    from: Vec<i32>,
+    to: Vec<i32>,
+    bytes: u64,
+}
+
+pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
+    visit.authorize(Operation::Describe, Resource::Cluster)?;
+    let services = visit.services();
+    if services.role == NodeRole::Controller {
+        return Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            "This node is only a controller. Open this page on a broker.",
+        ));
+    }
+    let mut overview = visit.blocking(local_overview).await;
+    let others = Vec::from_iter(overview.brokers.keys().copied().filter(|id| *id != services.config.node_id.0));
+    let sizes = visit.admin.available_log_directories(others, RESPONSE_TIMEOUT);
+    let (sizes, quorum) = join(sizes, services.membership.describe_quorum(RESPONSE_TIMEOUT)).await;
+    for (id, response) in sizes {
+        overview.add_sizes(id, &response);
+    }
+    overview.quorum = quorum;
+    Ok(page::show(visit, move |visit| Ok(Cluster::new(&overview, &visit.services().image()))).await)
+}
+
+/// The metadata, and the sizes of this broker's replicas.
+fn local_overview(visit: &Visit) -> Overview {
+    let parts = &visit.running.parts;
+    let (image, hosted, mut overview) = (parts.services.image(), &parts.services.partitions, Overview::default());
+    let config = hosted.config();
+    for broker in image.brokers.values().filter(|broker| !broker.fenced) {
+        let space = (broker.id == config.node_id).then(|| hosted.space().ok()).flatten();
+        let state = BrokerState { rack: broker.rack.clone(), free_bytes: space.map(|space| space.free_bytes) };
+        overview.brokers.insert(broker.id.0, state);
+    }
+    let (replicas, mut partitions) = (hosted.hosted(), Vec::new());
+    for topic in image.topics() {
+        let min_isr = min_isr(visit, topic);
+        let here = replicas.topic(topic.name.as_str());
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let local = here.and_then(|here| here.partition(PartitionIndex(index)).ok());
+            let state = PartitionState {
+                leader: partition.leader.map_or(-1, |id| id.0),
+                replicas: partition.replicas.iter().map(|id| id.0).collect(),
+                isr: partition.isr.iter().map(|id| id.0).collect(),
+                min_isr,
+                sizes: local.map(|local| [(config.node_id.0, local.size_bytes())].into()).unwrap_or_default(),
+                bytes_per_second: 0,
+            };
+            partitions.push(((topic.name.as_str().to_owned(), index), state));
+        }
+    }
+    // A map is built much faster from sorted entries than by inserting them.
+    overview.partitions = partitions.into_iter().collect();
+    overview
+}
+
+impl Cluster {
+    fn new(overview: &Overview, image: &ClusterImage) -> Cluster {
+        let is_alone = image.brokers.len() == 1;
+        let node = |summary: NodeSummary| {
+            let NodeSummary {
+                id,
+                roles,
+                state,
+                metadata_lag,
+                replicas,
+                leaders,
+                out_of_sync,
+                lag_bytes,
+                data_bytes,
+                free_bytes,
+            } = summary;
+            let (broker, controller) = (image.brokers.get(&BrokerId(id)), image.controllers.get(&BrokerId(id)));
+            let of_controller = controller.iter().flat_map(|controller| &controller.endpoints);
+            let endpoints = broker.iter().flat_map(|broker| &broker.endpoints).chain(of_controller);
+            let listeners = endpoints.map(|at| format!("{}://{}:{}", at.name, at.host, at.port)).collect();
+            let rack = broker.and_then(|broker| broker.rack.clone());
+            let restart_obstacle = match is_alone && broker.is_some() {
+                true => Some("it is the only broker".to_owned()),
+                false => overview.restart_obstacles(id).into_iter().next(),
+            };
+            Node {
+                id,
+                roles,
+                state,
+                listeners,
+                rack,
+                metadata_lag,
+                replicas,
+                leaders,
+                out_of_sync,
+                lag_bytes,
+                data_bytes,
+                free_bytes,
+                restart_obstacle,
+            }
+        };
+
+        let planned = if is_alone { Ok(Vec::new()) } else { plan(overview, &Goals::default()) };
+        let plan_error = planned.as_ref().err().map(ToString::to_string);
+        let moves = planned.unwrap_or_default().into_iter().map(|one| Move {
+            topic: one.partition.0,
+            partition: one.partition.1,
+            from: one.from,
+            to: one.to,
+            bytes: one.bytes,
+        });
+        let nodes = overview.nodes().into_iter().map(node).collect();
+        Cluster { has_active_controller: overview.quorum.is_some(), nodes, moves: moves.collect(), plan_error }
+    }
+
+    fn render_nodes(&self) -> Markup {
+        const COLUMNS: [Column; 11] = [
+            Column::text("Node"),
+            Column::text("State"),
+            Column::text("Listeners"),
+            Column::number("Replicas"),
+            Column::number("Leaders"),
+            Column::number("Out of sync"),
+            Column::number("Lag"),
+            Column::number("Metadata lag"),
+            Column::number("Data"),
+            Column::number("Free"),
+            Column::text("May restart"),
+        ];
+        let size = |size: Option<u64>| size.map_or("–".into(), bytes);
+        table(
+            "Nodes",
+            &COLUMNS,
+            html! { @for node in &self.nodes { tr {
+                th scope="row" {
+                    (node.id)
+                    small { (node.roles.replace(',', ", ")) @if let Some(rack) = &node.rack { " in rack " (rack) } }
+                }
+                td { (badge(if node.state == "down" { Tone::Bad } else { Tone::Good }, node.state)) }
+                td { @for listener in &node.listeners { div { code { (listener) } } } }
+                @for number in [node.replicas, node.leaders, node.out_of_sync] { td.number { (count(number)) } }
+                td.number { (size(node.lag_bytes)) }
+                td.number { (node.metadata_lag.map_or("–".into(), count)) }
+                @for number in [node.data_bytes, node.free_bytes] { td.number { (size(number)) } }
+                td.name { @match &node.restart_obstacle {
+                    None => (badge(Tone::Good, "yes")),
+                    Some(obstacle) => { (badge(Tone::Warning, "no")) small { (obstacle) } }
+                } }
+            } } },
+        )
+    }
+
+    fn render_moves(&self) -> Markup {
+        const COLUMNS: [Column; 5] = [
+            Column::text("Topic"),
+            Column::number("Partition"),
+            Column::text("From"),
+            Column::text("To"),
+            Column::number("To copy"),
+        ];
+        let (moves, more) = first(&self.moves);
+        html! {
+            @if let Some(reason) = &self.plan_error {
+                p.empty { "No plan: " (reason) "." }
+            } @else if moves.is_empty() {
+                p.empty { "No move would spread disk use, leaders or racks more evenly." }
+            } @else {
+                p {
+                    "Balancing the cluster takes " (counted(self.moves.len(), "move")) ", with "
+                    (bytes(self.moves.iter().map(|one| one.bytes).sum())) " to copy. Run "
+                    code { "klamm cluster rebalance" } ", which also measures the load."
+                }
+                (table("Moves", &COLUMNS, html! { @for one in moves { tr {
+                    th scope="row" { a href=(format!("topics/{}", one.topic)) { (one.topic) } }
+                    td.number { (one.partition) }
+                    td { (list(&one.from)) }
+                    td { (list(&one.to)) }
+                    td.number { (bytes(one.bytes)) }
+                } } }))
+                (more)
+            }
+        }
+    }
+}
+
+impl Page for Cluster {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Brokers, "Brokers")
+    }
+
+    fn render(&self, _: &Visit) -> Markup {
+        live(
+            "nodes",
+            html! {
+                @if !self.has_active_controller { p.problem { "No controller is active. Start a majority of the controllers." } }
+                (self.render_nodes())
+                h2 { "Balance" }
+                (self.render_moves())
+            },
+        )
+    }
+}

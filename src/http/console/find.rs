@@ -1,0 +1,76 @@
+//! The search in the navigation bar: topics, groups, users and settings by a part of their name.
+
+use super::address::{encoded, of_group};
+use super::groups;
+use super::html::layout::{Head, Section};
+use super::page::Page;
+use super::problem::Problem;
+use super::html::text::name;
+use super::visit::Visit;
+use crate::config::broker_entries;
+use crate::security::{Operation, Resource};
+use maud::{Markup, html};
+use serde::Serialize;
+
+/// Results of each kind.
+const RESULTS_MAX: usize = 20;
+
+#[derive(Serialize)]
+pub(super) struct Results {
+    results: Vec<Found>,
+}
+
+#[derive(Serialize)]
+struct Found {
+    kind: &'static str,
+    name: String,
+    link: String,
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Results, Problem> {
+    let (services, is_wanted, mut results) = (visit.services(), visit.name_filter(), Vec::new());
+    let mut add = |kind, names: Vec<&str>, link: fn(&str) -> String| {
+        let mut names: Vec<&str> = names.into_iter().filter(|name| is_wanted(name)).collect();
+        // The shortest name is the closest match.
+        names.sort_unstable_by_key(|name| (name.len(), *name));
+        results.extend(names.into_iter().take(RESULTS_MAX).map(|name| Found {
+            kind,
+            name: name.into(),
+            link: link(name),
+        }));
+    };
+    let image = services.image();
+    let groups = groups::names(visit);
+    let topics = image.topics().map(|topic| topic.name.as_str()).filter(|name| visit.sees(Resource::Topic(name)));
+    add("topic", topics.collect(), |name| format!("topics/{name}"));
+    let groups = groups.iter().map(|id| id.as_str()).filter(|id| visit.sees(Resource::Group(id)));
+    add("group", groups.collect(), of_group);
+    if visit.sees(Resource::Cluster) {
+        add("user", image.scram_users.keys().map(String::as_str).collect(), |name| {
+            format!("users?q={}", encoded(name))
+        });
+    }
+    if visit.allows(Operation::DescribeConfigs, Resource::Cluster) {
+        let settings = broker_entries(&services.partitions.config());
+        add("setting", settings.iter().map(|entry| entry.name).collect(), |name| format!("settings?q={name}"));
+    }
+    Ok(Results { results })
+}
+
+impl Page for Results {
+    fn head(&self, visit: &Visit) -> Head {
+        Head::new(Section::None, format!("Search for “{}”", visit.param("q").trim()))
+    }
+
+    fn render(&self, _: &Visit) -> Markup {
+        html! {
+            div #found {
+                @if self.results.is_empty() { p.empty { "No topic, group, user or setting has such a name." } } @else {
+                    ul.found { @for found in &self.results {
+                        li { a href=(found.link) { span { (name(&found.name)) } small { (found.kind) } } }
+                    } }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! Handles the forms that reset a group's offsets, after a preview, or delete the group.
+//!
+//! The preview is editable, in the format of `kafka-consumer-groups --from-file`: TOPIC,PARTITION,OFFSET.
+
+use super::lookup::find;
+use super::{commit, group};
+use crate::http::console::address::{Address, of_group};
+use crate::http::console::brokers;
+use crate::http::console::html::form::{Form, hidden};
+use crate::http::console::html::layout::{Head, Section};
+use crate::http::console::page::{Page, show};
+use crate::http::console::partition::AnyPartition;
+use crate::http::console::posted::Posted;
+use crate::http::console::records::parse_time;
+use crate::http::console::html::table::{Column, first, table};
+use crate::http::console::html::text::{count, counted, name};
+use crate::http::console::visit::{Format, Visit};
+use crate::http::problem::Problem;
+use crate::client::admin::{Commits, Position, partition_key};
+use crate::client::{Destination, Isolation, OffsetSpec, Partition};
+use crate::security::{Operation, Resource};
+use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use tracing::info;
+
+/// Where a reset moves the offsets.
+fn parse_target(visit: &Visit) -> Result<Position, Problem> {
+    let number = || {
+        let number = visit.param("at").trim().replace('−', "-").parse::<i64>();
+        number.map_err(|_| Problem::bad("at", "Enter the offset or difference as a whole number."))
+    };
+    Ok(match visit.param("to") {
+        "earliest" => Position::Spec(OffsetSpec::Start),
+        "latest" => Position::Spec(OffsetSpec::End),
+        "offset" => Position::Offset(number()?),
+        "shift" => Position::Committed(number()?),
+        "time" => Position::Spec(OffsetSpec::At(parse_time(visit.param("at"), visit.now())?.0.max(0))),
+        "current" => Position::Committed(0),
+        _ => return Err(Problem::bad("to", "Choose where to reset the offsets to.")),
+    })
+}
+
+#[derive(Serialize)]
+struct Preview {
+    group: String,
+    members: usize,
+    offsets: Vec<Change>,
+    /// The partitions that keep their offsets, because they are offline.
+    left_out: usize,
+}
+
+#[derive(Serialize)]
+struct Change {
+    topic: String,
+    partition: i32,
+    from: i64,
+    to: i64,
+}
+
+pub(super) async fn preview(visit: Visit) -> Response {
+    match parse_target(&visit) {
+        Ok(target) => show(visit, move |visit| build_preview(visit, target)).await,
+        Err(problem) if visit.format == Format::Json => problem.into_response(),
+        Err(problem) => {
+            let (fields, address) = (visit.address.query.clone(), visit.address.at("group"));
+            show(Visit { address, ..visit }.rejected("reset", fields, problem), group::build).await
+        }
+    }
+}
+
+fn build_preview(visit: &Visit, target: Position) -> Result<Preview, Problem> {
+    let group = find(visit)?.lag;
+    let topic = visit.param("topic");
+    let mut current = BTreeMap::new();
+    let mut left_out = 0;
+    for lag in group.partitions.iter().filter(|_| group.kind != GroupKind::Share) {
+        let name = &lag.partition;
+        if !topic.is_empty() && name.topic.as_str() != topic {
+            continue;
+        }
+        if lag.end.is_some() && brokers::leader(visit, name.topic.as_str(), name.partition).is_some() {
+            current.insert(partition_key(name), lag.position().unwrap_or(Offset::ZERO).0);
+        } else {
+            left_out += 1;
+        }
+    }
+    let partitions: Vec<Partition> = current.keys().cloned().collect();
+    let targets = visit.wait(visit.admin.offsets_at(&partitions, target, &current, Isolation::ReadUncommitted));
+    let targets = targets
+        .map_err(|error| Problem::new(StatusCode::BAD_GATEWAY, format!("Could not find the new offsets: {error}.")))?;
+    let offsets = targets.into_iter().filter_map(|(name, to)| {
+        let from = *current.get(&name)?;
+        Some(Change { topic: name.0, partition: name.1, from, to })
+    });
+    Ok(Preview { group: group.id.to_string(), members: group.members, offsets: offsets.collect(), left_out })
+}
+
+impl Page for Preview {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Groups, format!("Reset offsets of group {}?", name(&self.group)))
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 5] = [
+            Column::text("Topic"),
+            Column::number("Partition"),
+            Column::number("Current offset"),
+            Column::number("New offset"),
+            Column::text("Effect"),
+        ];
+        let plan: String =
+            self.offsets.iter().map(|row| format!("{},{},{}\n", row.topic, row.partition, row.to)).collect();
+        let (form, (rows, more)) = (Form::new(visit, "plan"), first(&self.offsets));
+        html! {
+            @if self.members > 0 {
+                p.problem { "The group has " (counted(self.members, "member")) ". Stop its consumers first: only an empty group can be reset." }
+            }
+            @if self.left_out > 0 {
+                p.problem { "The reset leaves out " (counted(self.left_out, "offline partition")) "." }
+            }
+            @if !form.is_rejected() && !rows.is_empty() {
+                (table("New offsets", &COLUMNS, html! { @for row in rows { tr {
+                    th scope="row" { (row.topic) }
+                    td.number { (row.partition) }
+                    td.number { (count(row.from)) }
+                    td.number { (count(row.to)) }
+                    td { @match row.to.saturating_sub(row.from) {
+                        0 => "none",
+                        skipped @ 1.. => { "skips " (counted(skipped, "record")) }
+                        repeated => { "reads " (counted(repeated.unsigned_abs(), "record")) " again" }
+                    } }
+                } } }))
+                (more)
+            }
+            (form.post("group/reset", html! {
+                (hidden("id", &self.group))
+                (form.field("plan", "New offsets, one TOPIC,PARTITION,OFFSET per line. Edit them if needed.")
+                    .value(&plan).class("whole code").area(self.offsets.len().clamp(3, 20)))
+                button { "Reset offsets" }
+                a.cancel href=(of_group(&self.group)) { "Cancel" }
+            }))
+        }
+    }
+}
+
+/// The address of the group's page, with the query that its other pages need, too.
+fn group_address(posted: &Posted) -> Address {
+    let uri = format!("/{}", of_group(posted.fields.get("id")));
+    uri.parse().map_or_else(|_| Address::new("group"), |uri| Address::of(&uri))
+}
+
+pub(super) async fn reset(posted: Posted) -> Response {
+    let (changed, page) = (posted.blocking(try_reset).await, group_address(&posted));
+    posted.answer(changed, page, |visit| build_preview(visit, Position::Committed(0))).await
+}
+
+fn try_reset(posted: &Posted) -> Result<String, Problem> {
+    let visit = &posted.visit;
+    let id = posted.fields.get("id");
+    visit.authorize(Operation::Read, Resource::Group(id))?;
+    let mut commits = Commits::new();
+    for line in posted.text("plan").lines().map(str::trim).filter(|line| !line.is_empty()) {
+        let (partition, offset) = parse_position(visit, line).map_err(|problem| problem.in_field("plan"))?;
+        commits.insert(partition_key(&partition), (offset.0, String::new()));
+    }
+    commit(visit, id, &commits).map_err(|problem| {
+        let error = problem.cause();
+        Problem::refused(format!(
+            "Could not reset offsets: {error}. Stop the group's consumers, and wait until the group has no members."
+        ))
+    })?;
+    info!(group = %id, user = visit.viewer.user(), "offsets reset from the console");
+    Ok(of_group(id))
+}
+
+/// Parses and checks a line of the plan.
+fn parse_position(visit: &Visit, line: &str) -> Result<(TopicPartition, Offset), Problem> {
+    let parsed = parse_offset(line);
+    let (TopicPartition { topic, partition }, offset) =
+        parsed.ok_or_else(|| Problem::bad("plan", format!("Enter this line as TOPIC,PARTITION,OFFSET: {line}")))?;
+    visit.authorize(Operation::Read, Resource::Topic(topic.as_str()))?;
+    // The preview has the leader's offsets, which a replica on this broker may trail.
+    let found =
+        AnyPartition::find(visit, topic.as_str(), partition)?.reaching(visit, Offset(offset.0.saturating_sub(1)));
+    let Range { start, end } = found.offsets();
+    if !(start..=end).contains(&offset) {
+        let sentence = format!(
+            "Offset {offset} is out of range for partition {partition} of topic {topic}: enter {start} to {end}."
+        );
+        return Err(Problem::bad("plan", sentence));
+    }
+    Ok((TopicPartition { topic, partition }, offset))
+}
+
+fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
+    let mut fields = line.split(',').map(|field| field.trim().trim_matches('"'));
+    let (topic, partition, offset) = (fields.next()?, fields.next()?, fields.next()?);
+    let topic = TopicName::new(topic).ok()?;
+    let partition = PartitionIndex(partition.parse().ok()?);
+    fields.next().is_none().then_some((TopicPartition { topic, partition }, Offset(offset.parse().ok()?)))
+}
+
+pub(super) async fn delete(posted: Posted) -> Response {
+    let (deleted, page) = (posted.blocking(try_delete).await, group_address(&posted));
+    posted.answer(deleted, page, group::build).await
+}
+
+fn try_delete(posted: &Posted) -> Result<String, Problem> {
+    let (visit, id) = (&posted.visit, posted.fields.get("id"));
+    visit.authorize(Operation::Delete, Resource::Group(id))?;
+    posted.confirm(id)?;
+    brokers::change(visit, Destination::Group(id), async |admin| admin.delete_group(id).await)?;
+    info!(group = id, user = visit.viewer.user(), "group deleted from the console");
+    Ok("groups".to_owned())
+}

@@ -1,0 +1,350 @@
+//! The page of a group: its members, its lag and the likely cause.
+//!
+//! Each part of the page is a field of [`GroupPage`] with a function that renders it.
+
+use super::lookup::{FoundGroup, find};
+use super::row::{GroupRow, behind, rows, state};
+use super::share_group::{self, SharePage};
+use crate::http::console::brokers;
+use crate::http::console::html::chart::{Chart, Unit, charts};
+use crate::http::console::clients::software;
+use crate::http::console::html::form::{Form, hidden};
+use crate::http::console::html::layout::{Head, Section, live, tile};
+use crate::http::console::page::Page;
+use crate::http::console::html::table::{Column, first, paged, table};
+use crate::http::console::html::text::{count, counted, name};
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
+use crate::security::{Operation, Resource};
+use crate::types::{GroupKind, TopicPartition};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::collections::{BTreeSet, HashMap};
+
+/// The modes of a reset, which are those of `kafka-consumer-groups --reset-offsets`.
+const MODES: [(&str, &str); 6] = [
+    ("earliest", "the first offset"),
+    ("latest", "the end offset"),
+    ("time", "a time"),
+    ("offset", "an offset"),
+    ("shift", "the current offset plus a number"),
+    ("current", "the current offset"),
+];
+
+#[derive(Serialize)]
+pub(super) struct GroupPage {
+    group: GroupRow,
+    coordinator: i32,
+    assignor: String,
+    diagnosis: String,
+    /// Only the coordinator samples the lag.
+    charts: Vec<Chart>,
+    members: Vec<MemberRow>,
+    /// The largest lag first.
+    partitions: Vec<PartitionRow>,
+}
+
+#[derive(Serialize)]
+struct MemberRow {
+    id: String,
+    client_id: String,
+    instance_id: Option<String>,
+    address: String,
+    software: Option<String>,
+    partitions: usize,
+}
+
+#[derive(Serialize)]
+struct PartitionRow {
+    topic: String,
+    partition: i32,
+    /// `None` if the member has not committed. The lag then counts from the first offset.
+    committed_offset: Option<i64>,
+    /// `None`, like the lag, if the partition is offline.
+    end_offset: Option<i64>,
+    lag: Option<i64>,
+    lag_seconds: Option<f64>,
+    /// The client ID of the member to which the partition is assigned.
+    client_id: Option<String>,
+}
+
+/// The page of a group of any kind.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum AnyGroup {
+    Consumers(GroupPage),
+    Share(SharePage),
+}
+
+pub(super) fn build(visit: &Visit) -> Result<AnyGroup, Problem> {
+    let found = find(visit)?;
+    Ok(match found.group.kind {
+        GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(visit, found)),
+        GroupKind::Share => AnyGroup::Share(share_group::build(visit, &found.group, &found.lag)),
+    })
+}
+
+impl Page for AnyGroup {
+    fn head(&self, visit: &Visit) -> Head {
+        match self {
+            AnyGroup::Consumers(page) => page.head(visit),
+            AnyGroup::Share(page) => page.head(visit),
+        }
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        let (content, id) = match self {
+            AnyGroup::Consumers(page) => (page.render(visit), &page.group.id),
+            AnyGroup::Share(page) => (page.render(visit), &page.group.id),
+        };
+        html! { (content) (delete_form(visit, id)) }
+    }
+}
+
+fn build_for_consumers(visit: &Visit, found: FoundGroup) -> GroupPage {
+    let FoundGroup { group: described, lag, coordinator } = found;
+    let id = &lag.id;
+    let (course, end): (Vec<i64>, _) = {
+        let history = visit.running.history.lock();
+        (history.lags_of(id).into_iter().flatten().copied().collect(), history.sampled_at())
+    };
+    let is_sampled = coordinator == visit.services().config.node_id.0;
+    let chart = || Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64));
+    GroupPage {
+        coordinator,
+        group: rows(visit, std::slice::from_ref(&lag)).remove(0),
+        diagnosis: beyond_end(visit, &lag).unwrap_or_else(|| diagnosis(&described, &lag, &course)),
+        charts: is_sampled.then(chart).into_iter().collect(),
+        members: members(visit, &described.members),
+        partitions: partitions(visit, &lag.partitions, &owners(&described.members)),
+        assignor: described.assignor,
+    }
+}
+
+/// The likely cause of the group's lag.
+fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
+    let unread = lag.records(None);
+    if let unknown @ 1.. = lag.unknown_partitions() {
+        return format!(
+            "The lag in {} is unknown, because no leader responds. See Overview.",
+            counted(unknown, "partition")
+        );
+    }
+    if unread == 0 && !lag.is_rebalancing() {
+        return "The group has read all records.".into();
+    }
+    if group.members.is_empty() {
+        return "The group has no members, so nothing is being read. Start its consumers.".into();
+    }
+    let owned = owners(&group.members);
+    let orphans =
+        lag.partitions.iter().filter(|lag| lag.records().is_some_and(|n| n > 0) && !owned.contains_key(&lag.partition));
+    let orphans = orphans.count();
+    if group.state != "Stable" {
+        return "The group is rebalancing, and reads nothing until that is complete. If this continues, look for members that \
+                join and leave in the broker's log."
+            .into();
+    }
+    if orphans > 0 {
+        return format!(
+            "{orphans} partitions with unread records are not assigned to any member. The members may have changed their subscriptions."
+        );
+    }
+    if let uncommitted @ 1.. = lag.uncommitted_partitions() {
+        return format!(
+            "The group has not committed in {}, whose records all count as unread. A consumer may be stuck at its first record, \
+             may have started at the end, or may never commit.",
+            counted(uncommitted, "partition")
+        );
+    }
+    let worst = lag.partitions.iter().max_by_key(|lag| lag.records());
+    let is_uneven = worst.is_some_and(|worst| {
+        let topic = &worst.partition.topic;
+        let others = lag.partitions.iter().filter(|lag| lag.partition.topic == *topic).count() - 1;
+        others > 0 && worst.records().unwrap_or(0) * 10 > lag.records(Some(topic)) * 9
+    });
+    if is_uneven {
+        return "Nearly all unread records are in one partition. Its consumer may be slow or stuck at a record, or most records have the \
+                same key."
+            .into();
+    }
+    match course.get(course.len().saturating_sub(30)) {
+        Some(before) if unread < *before => "The group is catching up: it reads faster than producers write.".into(),
+        Some(before) if unread > *before => {
+            "The group reads more slowly than producers write. Start more consumers, up to the number of partitions."
+                .into()
+        }
+        Some(_) => "The lag is stable: the group reads as fast as producers write.".into(),
+        None => "All partitions with unread records are assigned to members.".into(),
+    }
+}
+
+/// The diagnosis of a group that seems to have no lag, but has committed offsets beyond the end of partitions.
+fn beyond_end(visit: &Visit, group: &GroupLag) -> Option<String> {
+    // The end of a follower on this broker may trail that of the leader.
+    let is_follower = |name: &TopicPartition| {
+        visit.services().partitions.find(name.topic.as_str(), name.partition).is_ok()
+            && brokers::leader(visit, name.topic.as_str(), name.partition) != Some(visit.services().config.node_id.0)
+    };
+    let beyond = group.partitions.iter().filter(|lag| lag.committed > lag.end && !is_follower(&lag.partition)).count();
+    (beyond > 0 && group.unknown_partitions() == 0 && group.records(None) == 0).then(|| {
+        format!(
+            "The group is beyond the end of {}, as after a loss of records. The lag there omits new records.",
+            counted(beyond, "partition")
+        )
+    })
+}
+
+/// The member to which each partition is assigned.
+fn owners(members: &[Member]) -> HashMap<&TopicPartition, &Member> {
+    members.iter().flat_map(|member| member.partitions.iter().map(move |partition| (partition, member))).collect()
+}
+
+fn members(visit: &Visit, members: &[Member]) -> Vec<MemberRow> {
+    // A member has no link to its connection, so its software is only known if all clients at its address use the same.
+    let mut used = HashMap::<String, BTreeSet<String>>::new();
+    for client in visit.running.parts.server.clients() {
+        used.entry(client.host().to_string()).or_default().extend(software(&client));
+    }
+    let row = |member: &Member| MemberRow {
+        id: member.id.clone(),
+        client_id: member.client_id.clone(),
+        instance_id: member.instance_id.clone(),
+        address: member.address.clone(),
+        software: used.get(&member.address).filter(|used| used.len() == 1).and_then(|used| used.first().cloned()),
+        partitions: member.partitions.len(),
+    };
+    members.iter().map(row).collect()
+}
+
+fn partitions(visit: &Visit, lags: &[PartitionLag], owners: &HashMap<&TopicPartition, &Member>) -> Vec<PartitionRow> {
+    let now = visit.now();
+    let row = |lag: &PartitionLag| PartitionRow {
+        topic: lag.partition.topic.to_string(),
+        partition: lag.partition.partition.0,
+        committed_offset: lag.committed.map(|offset| offset.0),
+        end_offset: lag.end.map(|end| end.0),
+        lag: lag.records(),
+        lag_seconds: lag.time(now).map(|time| time.as_secs_f64()),
+        client_id: owners.get(&lag.partition).map(|member| member.client_id.to_string()),
+    };
+    let mut rows: Vec<PartitionRow> = lags.iter().map(row).collect();
+    rows.sort_by_key(|row| std::cmp::Reverse(row.lag));
+    rows
+}
+
+impl Page for GroupPage {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Groups, name(&self.group.id))
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        html! {
+            (live("figures", html! {
+                p.diagnosis { (self.diagnosis) }
+                dl.tiles {
+                    (tile("State", state(&self.group.state)))
+                    (tile("Members", count(self.group.members)))
+                    (tile("Unread records", self.group.unread()))
+                    (tile("Behind", behind(self.group.lag_seconds)))
+                    (tile("Assignor", if self.assignor.is_empty() { "–" } else { self.assignor.as_str() }))
+                }
+            }))
+            @if self.charts.is_empty() {
+                p.note { "Broker " (self.coordinator) " coordinates this group. Its console also shows the lag over time." }
+            } @else { (live("charts", charts(&visit.address, "Lag", &self.charts))) }
+            (live("partitions", self.render_partitions(visit)))
+            (live("members", self.render_members()))
+            (self.reset_form(visit))
+        }
+    }
+}
+
+impl GroupPage {
+    fn render_partitions(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 7] = [
+            Column::text("Topic"),
+            Column::number("Partition"),
+            Column::number("Committed offset"),
+            Column::number("End offset"),
+            Column::number("Unread records"),
+            Column::number("Behind"),
+            Column::text("Assigned to"),
+        ];
+        let (rows, links) = paged(&visit.address, &self.partitions);
+        html! {
+            h2 { "Partitions" }
+            @if rows.is_empty() { p.empty { "The group has not committed any offset." } } @else {
+                (table("Partitions", &COLUMNS, html! { @for row in rows { tr {
+                    th scope="row" { a href=(format!("topics/{}", row.topic)) { (row.topic) } }
+                    td.number { (row.partition) }
+                    td.number {
+                        @if let Some(committed) = row.committed_offset {
+                            @if row.lag > Some(0) && visit.allows(Operation::Read, Resource::Topic(&row.topic)) {
+                                a href=(format!("topics/{}/{}/{}", row.topic, row.partition, committed))
+                                    title="Open the first unread record" { (count(committed)) }
+                            } @else { (count(committed)) }
+                        } @else { span title="The lag counts from the first offset" { "no commit" } }
+                    }
+                    @for number in [row.end_offset, row.lag] { td.number { (number.map_or("–".into(), count)) } }
+                    td.number { (behind(row.lag_seconds)) }
+                    td.name { (row.client_id.as_deref().map_or("–".into(), name)) }
+                } } }))
+                (links)
+            }
+        }
+    }
+
+    fn render_members(&self) -> Markup {
+        const COLUMNS: [Column; 4] = [
+            Column::text("Client ID"),
+            Column::text("Address"),
+            Column::text("Software"),
+            Column::number("Partitions"),
+        ];
+        let (rows, more) = first(&self.members);
+        html! {
+            h2 { "Members" }
+            @if rows.is_empty() { p.empty { "This group has no members. Start a consumer with this group.id to add one." } } @else {
+                (table("Members", &COLUMNS, html! { @for row in rows { tr {
+                    th scope="row" { (name(&row.client_id)) small { (name(row.instance_id.as_ref().unwrap_or(&row.id))) } }
+                    td { (row.address) }
+                    td.name { (row.software.as_deref().unwrap_or("–")) }
+                    td.number { (count(row.partitions)) }
+                } } }))
+                (more)
+            }
+        }
+    }
+
+    fn reset_form(&self, visit: &Visit) -> Markup {
+        let (id, reset) = (&self.group.id, Form::new(visit, "reset"));
+        let topics: BTreeSet<&str> = self.partitions.iter().map(|row| row.topic.as_str()).collect();
+        html! {
+            @if visit.may_change(Operation::Read, Resource::Group(id)) {
+                (reset.panel("Reset offsets", reset.get("group/reset", html! {
+                    (hidden("id", id))
+                    (reset.field("to", "Reset offsets to").class("wide").select(MODES))
+                    (reset.field("at", "Time, offset or number").hint("2026-12-24 18:30, 15min, 42, -10").class("wide time").text())
+                    (reset.field("topic", "Topic").select([("", "all")].into_iter().chain(topics.iter().map(|topic| (*topic, *topic)))))
+                    button { "Preview reset" }
+                })))
+            }
+        }
+    }
+}
+
+fn delete_form(visit: &Visit, id: &str) -> Markup {
+    let delete = Form::new(visit, "delete");
+    html! {
+        @if visit.may_change(Operation::Delete, Resource::Group(id)) {
+            (delete.panel("Delete group", delete.post("group/delete", html! {
+                (hidden("id", id))
+                p.whole { "This deletes the group and its offsets. It cannot be undone." }
+                (delete.field("name", "Type the group's name to confirm").class("wide").text())
+                button.danger { "Delete group" }
+            })))
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! The list of groups with their lag.
+
+use super::row::{GroupRow, rows, table};
+use super::{all, share_group};
+use crate::http::console::html::layout::{Head, Section, empty, live, name_filter};
+use crate::http::console::page::Page;
+use crate::http::console::html::table::{Sort, paged};
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::http::snapshot;
+use maud::{Markup, html};
+use serde::Serialize;
+
+/// The group with the largest lag needs attention first.
+const ORDER: &str = "-lag";
+
+#[derive(Serialize)]
+pub(super) struct Groups {
+    groups: Vec<GroupRow>,
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Groups, Problem> {
+    let found = all(visit, snapshot::groups(&visit.running), visit.name_filter());
+    let (mut groups, sort) = (rows(visit, &found.consumers), Sort::new(&visit.address, ORDER));
+    groups.extend(share_group::rows(visit, &found.shared));
+    sort.apply(&mut groups, |a, b| match sort.key {
+        "state" => a.state.cmp(&b.state),
+        "members" => a.members.cmp(&b.members),
+        "lag" => a.lag.cmp(&b.lag),
+        "behind" => a.lag_seconds.unwrap_or(0.0).total_cmp(&b.lag_seconds.unwrap_or(0.0)),
+        _ => a.id.cmp(&b.id),
+    });
+    Ok(Groups { groups })
+}
+
+impl Page for Groups {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Groups, "Groups")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        let (rows, links) = paged(&visit.address, &self.groups);
+        let hint = html! {
+            @if visit.viewer.is_limited() { "There are no groups that your ACLs let you describe." }
+            @else { "There are no groups yet. Start a consumer with a group.id, and its group appears here." }
+        };
+        html! {
+            (name_filter(&visit.address, "groups", html! {}))
+            (live("list", html! {
+                @if rows.is_empty() { (empty(&visit.address, "group name", hint)) }
+                @else { (table(rows, Some(Sort::new(&visit.address, ORDER)))) }
+                (links)
+            }))
+        }
+    }
+}

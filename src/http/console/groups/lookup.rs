@@ -1,0 +1,176 @@
+//! Finds the groups of the whole cluster, with their lag, as far as the viewer may see them. All functions block the calling thread.
+//!
+//! Lists take this broker's consumer groups from its snapshot, which the metrics need anyway and which caches timestamps. All other
+//! groups come from the admin client. Offsets and timestamps come from a replica on this broker, if there is one.
+
+use super::offsets::coordinator;
+use crate::http::console::brokers;
+use crate::http::console::partition::AnyPartition;
+use crate::http::console::visit::Visit;
+use crate::http::lag::{add_offsets, first_unread_time, time_of};
+use crate::http::problem::Problem;
+use crate::http::snapshot;
+use crate::client::admin::{Group, GroupLag, PartitionLag};
+use crate::coordinator::OFFSETS_TOPIC;
+use crate::security::{Operation, Resource};
+use crate::types::{GroupId, GroupKind, TopicName, TopicPartition};
+use crate::wire::{ErrorCode, name_of};
+use axum::http::StatusCode;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// A lag in time takes a request if the partition is on another broker. A page asks for this many, the largest lags first.
+const REMOTE_TIMES_MAX: usize = 32;
+
+/// The groups of the cluster.
+pub(in crate::http::console) struct Groups {
+    /// Classic and consumer groups.
+    pub consumers: Vec<GroupLag>,
+    pub shared: Vec<GroupLag>,
+}
+
+/// One group, with its members and its lag.
+pub(super) struct FoundGroup {
+    pub(super) group: Group,
+    pub(super) lag: GroupLag,
+    pub(super) coordinator: i32,
+}
+
+/// The names of all groups, also of those that the viewer may not see.
+pub(in crate::http::console) fn names(visit: &Visit) -> Vec<GroupId> {
+    brokers::ask_coordinators(visit, OFFSETS_TOPIC, async |broker| {
+        if visit.services().authorizer.is_on() {
+            visit.admin.check_group_access(broker).await?;
+        }
+        Ok(visit.admin.list_groups(broker).await?.into_iter().map(|group| group.id).collect())
+    })
+}
+
+/// Adds all other groups to the snapshot of this broker, and keeps those with a wanted name.
+pub(in crate::http::console) fn all(visit: &Visit, local: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Groups {
+    complete(visit, collect(visit, local, is_wanted))
+}
+
+/// The groups with offsets in a topic, without their other topics.
+pub(in crate::http::console) fn of_topic(visit: &Visit, topic: &TopicName) -> Groups {
+    let mut groups = collect(visit, snapshot::groups(&visit.running), |_| true);
+    groups.retain_mut(|group| {
+        group.partitions.retain(|lag| lag.partition.topic == *topic);
+        !group.partitions.is_empty()
+    });
+    complete(visit, groups)
+}
+
+/// The group in the field `id` of the query.
+pub(super) fn find(visit: &Visit) -> Result<FoundGroup, Problem> {
+    if !visit.address.query.has("id") {
+        return Err(Problem::bad("id", "The address names no group. Choose one from the list of groups."));
+    }
+    let id = visit.param("id");
+    visit.authorize(Operation::Describe, Resource::Group(id))?;
+    let unknown = || Problem::unknown(&format!("group {id}"));
+    let coordinator = coordinator(visit, id)?.ok_or_else(unknown)?;
+    let group = match visit.wait(visit.admin.describe_group(id)) {
+        Ok(group) if group.is_dead() => return Err(unknown()),
+        Ok(group) => group,
+        Err(error) => {
+            return Err(match error.error_code() {
+                Some(ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId) => unknown(),
+                Some(code) if code.is_retriable() => {
+                    let sentence =
+                        format!("Could not describe group {id}: {}. Try again in a moment.", name_of(code.code()));
+                    Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+                }
+                _ => brokers::problem(coordinator, &error),
+            });
+        }
+    };
+    let positions = visit.admin.positions_at(coordinator, std::slice::from_ref(&group));
+    let mut lags = brokers::ask(visit, coordinator, positions)?;
+    lags.iter_mut().for_each(|lag| add_local_state(visit, lag));
+    let Groups { consumers, shared } = complete(visit, lags);
+    let lag = consumers.into_iter().chain(shared).next().expect("there is a lag for each group");
+    Ok(FoundGroup { group, lag, coordinator })
+}
+
+/// The wanted groups that the viewer may see, without the lag in partitions on other brokers.
+fn collect(visit: &Visit, mut groups: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Vec<GroupLag> {
+    brokers::note_missing_coordinators(visit, OFFSETS_TOPIC, "Groups");
+    let is_wanted = |id: &str| is_wanted(id) && visit.sees(Resource::Group(id));
+    groups.retain(|group| group.kind != GroupKind::Share && is_wanted(group.id.as_str()));
+    let known: BTreeSet<&str> = groups.iter().map(|group| group.id.as_str()).collect();
+    let is_missing = |id: &str| !known.contains(id) && is_wanted(id);
+    let others = brokers::ask_coordinators(visit, OFFSETS_TOPIC, async |broker| {
+        if visit.services().authorizer.is_on() {
+            visit.admin.check_group_access(broker).await?;
+        }
+        visit.admin.all_positions_at(broker, &is_missing).await
+    });
+    // While a coordinator moves, two brokers may report the same group.
+    let others: BTreeMap<GroupId, GroupLag> = others.into_iter().map(|group| (group.id.clone(), group)).collect();
+    for mut group in others.into_values() {
+        add_local_state(visit, &mut group);
+        groups.push(group);
+    }
+    groups
+}
+
+/// Adds what this broker has of a group from the admin client.
+fn add_local_state(visit: &Visit, group: &mut GroupLag) {
+    match group.kind {
+        GroupKind::Classic | GroupKind::Consumer => {
+            for lag in &mut group.partitions {
+                let found = visit.services().partitions.find(lag.partition.topic.as_str(), lag.partition.partition);
+                let Ok(replica) = found else { continue };
+                add_offsets(lag, &replica, visit.services().config.node_id);
+                lag.unread_since = lag.unread().and_then(|unread| time_of(&replica, unread.start));
+            }
+        }
+        // If a share coordinator is down, the positions are missing. The lag is then unknown, and not 0.
+        GroupKind::Share if group.partitions.is_empty() => {
+            let image = visit.services().image();
+            let Ok(described) = visit.services().groups.describe_share_group(&group.id) else { return };
+            for (topic, indexes) in described.partitions {
+                let Some(topic) = image.topic_by_id(topic) else { continue };
+                let names =
+                    indexes.into_iter().map(|partition| TopicPartition { topic: topic.name.clone(), partition });
+                group.partitions.extend(names.map(|name| PartitionLag::new(name, None)));
+            }
+        }
+        GroupKind::Share => {}
+    }
+}
+
+/// Removes deleted partitions and the topics that the viewer may not see, and adds the lag of consumers in partitions on other brokers.
+fn complete(visit: &Visit, mut groups: Vec<GroupLag>) -> Groups {
+    for group in groups.iter_mut().filter(|_| visit.viewer.is_limited()) {
+        group.partitions.retain(|lag| visit.sees(Resource::Topic(lag.partition.topic.as_str())));
+    }
+    let (shared, mut consumers): (Vec<_>, Vec<_>) =
+        groups.into_iter().partition(|group| group.kind == GroupKind::Share);
+    // A member of a classic group keeps a deleted partition until its next rebalance.
+    let image = visit.services().image();
+    let exists = |name: &TopicPartition| {
+        image.topic(name.topic.as_str()).is_some_and(|topic| topic.partition(name.partition).is_some())
+    };
+    for group in &mut consumers {
+        group.partitions.retain(|lag| lag.committed.is_some() || exists(&lag.partition));
+    }
+    let mut unknown: Vec<&mut PartitionLag> =
+        consumers.iter_mut().flat_map(|group| &mut group.partitions).filter(|lag| lag.end.is_none()).collect();
+    let names: BTreeSet<TopicPartition> = unknown.iter().map(|lag| lag.partition.clone()).collect();
+    let found = AnyPartition::available(visit, names.into_iter().collect());
+    let found: HashMap<&TopicPartition, &AnyPartition> =
+        found.iter().filter(|one| one.check_end().is_ok()).map(|one| (&one.name, one)).collect();
+    for lag in &mut unknown {
+        let offsets = found.get(&lag.partition).map(|found| found.offsets());
+        lag.start = offsets.as_ref().map(|offsets| offsets.start);
+        lag.end = offsets.map(|offsets| offsets.end);
+    }
+    unknown.sort_by_key(|lag| Reverse(lag.records()));
+    for lag in unknown.into_iter().take(REMOTE_TIMES_MAX).filter(|lag| lag.records() > Some(0)) {
+        let found = found[&lag.partition];
+        lag.unread_since = lag.unread().and_then(|unread| first_unread_time(unread, |offset| found.header_at(offset)));
+    }
+    Groups { consumers, shared }
+}

@@ -1,0 +1,27 @@
+//! The pages of groups: their list, one group, and the forms that reset its offsets or delete it.
+
+mod changes;
+mod group;
+mod list;
+mod lookup;
+mod offsets;
+mod row;
+mod share_group;
+
+use super::page::page;
+use crate::http::AdminState;
+use axum::Router;
+use axum::routing::{get, post};
+pub(super) use lookup::{Groups, all, names, of_topic};
+pub(super) use offsets::{commit, committed};
+pub(super) use row::{GroupRow, rows, table};
+pub(super) use share_group::rows as share_rows;
+use std::sync::Arc;
+
+pub(super) fn routes() -> Router<Arc<AdminState>> {
+    Router::new()
+        .route("/groups", page(list::build))
+        .route("/group", page(group::build))
+        .route("/group/reset", get(changes::preview).post(changes::reset))
+        .route("/group/delete", post(changes::delete))
+}

@@ -1,0 +1,93 @@
+//! A group's row in a table.
+
+use crate::http::console::address::of_group;
+use crate::http::console::html::layout::{Tone, badge};
+use crate::http::console::html::table::{Column, Sort, sorted_table};
+use crate::http::console::html::text::{count, duration, name};
+use crate::http::console::visit::Visit;
+use crate::http::history::grows;
+use crate::client::admin::GroupLag;
+use crate::types::GroupKind;
+use maud::{Markup, html};
+use serde::Serialize;
+use std::time::Duration;
+
+/// The key figures of a group.
+#[derive(Serialize)]
+pub(in crate::http::console) struct GroupRow {
+    pub(super) id: String,
+    pub(super) kind: &'static str,
+    pub(super) state: String,
+    pub(super) members: usize,
+    /// Unread records.
+    pub(in crate::http::console) lag: i64,
+    /// The partitions that `lag` lacks, because they are unavailable.
+    pub(super) unknown_partitions: usize,
+    /// The age of the oldest unread record.
+    pub(super) lag_seconds: Option<f64>,
+    /// Whether the lag in all topics has grown in the last five minutes.
+    pub(super) is_growing: bool,
+}
+
+impl GroupRow {
+    /// The lag in records, as far as it is known.
+    pub(super) fn unread(&self) -> String {
+        match (self.unknown_partitions, self.lag) {
+            (0, lag) => count(lag),
+            (_, 0) => "unknown".into(),
+            (_, lag) => format!("at least {}", count(lag)),
+        }
+    }
+}
+
+/// The rows of classic and consumer groups.
+pub(in crate::http::console) fn rows(visit: &Visit, groups: &[GroupLag]) -> Vec<GroupRow> {
+    let (history, now) = (visit.running.history.lock(), visit.now());
+    let row = |group: &GroupLag| GroupRow {
+        id: group.id.to_string(),
+        kind: group.kind.name(),
+        state: group.state.clone(),
+        members: group.members,
+        lag: group.records(None),
+        unknown_partitions: group.unknown_partitions(),
+        lag_seconds: group.time(now).map(|time| time.as_secs_f64()),
+        is_growing: history.lags_of(&group.id).is_some_and(grows),
+    };
+    groups.iter().map(row).collect()
+}
+
+pub(in crate::http::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> Markup {
+    const COLUMNS: [Column; 5] = [
+        Column::text("Group").sorted_by("name"),
+        Column::text("State").sorted_by("state"),
+        Column::number("Members").sorted_by("members"),
+        Column::number("Unread records").sorted_by("lag"),
+        Column::number("Behind").sorted_by("behind"),
+    ];
+    sorted_table(
+        "Groups",
+        &COLUMNS,
+        sort,
+        html! { @for group in groups { tr {
+            th scope="row" { a href=(of_group(&group.id)) { (name(&group.id)) } @if group.kind == GroupKind::Share.name() { " " (badge(Tone::Neutral, "share group")) } }
+            td { (state(&group.state)) }
+            td.number { (count(group.members)) }
+            td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }
+            td.number { (behind(group.lag_seconds)) }
+        } } },
+    )
+}
+
+pub(super) fn state(state: &str) -> Markup {
+    let tone = match state {
+        "Stable" => Tone::Good,
+        "Empty" | "Dead" => Tone::Neutral,
+        _ => Tone::Warning,
+    };
+    badge(tone, state)
+}
+
+/// A lag in time.
+pub(super) fn behind(seconds: Option<f64>) -> String {
+    seconds.filter(|seconds| *seconds > 0.0).map_or("–".into(), |seconds| duration(Duration::from_secs_f64(seconds)))
+}

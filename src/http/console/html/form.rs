@@ -1,0 +1,175 @@
+//! Renders forms. A form that was rejected keeps its input, and shows the error beside the field that is wrong.
+
+use crate::http::console::visit::{Rejection, Visit};
+use maud::{Markup, html};
+use std::sync::atomic::Ordering;
+
+/// A form on a page.
+pub(in crate::http::console) struct Form<'a> {
+    visit: &'a Visit,
+    /// Identifies the form among those of its page.
+    id: &'a str,
+}
+
+impl<'a> Form<'a> {
+    pub(in crate::http::console) fn new(visit: &'a Visit, id: &'a str) -> Form<'a> {
+        Form { visit, id }
+    }
+
+    pub(in crate::http::console) fn field(&'a self, name: &'static str, label: &'a str) -> Field<'a> {
+        Field { form: self, name, label, value: "", hint: "", is_required: false, is_repeated: false, class: "field" }
+    }
+
+    /// The form element around the fields of a change.
+    pub(in crate::http::console) fn post(&self, action: &str, fields: Markup) -> Markup {
+        html! {
+            form.fields method="post" action=(action) data-form=(self.id) {
+                input type="hidden" name="token" value=(self.visit.state.access.token(&self.visit.viewer));
+                input type="hidden" name="form" value=(self.id);
+                (fields)
+                (self.error())
+            }
+        }
+    }
+
+    /// The form element around fields that ask for another page.
+    pub(in crate::http::console) fn get(&self, action: &str, fields: Markup) -> Markup {
+        html! { form.fields action=(action) data-form=(self.id) { (fields) (self.error()) } }
+    }
+
+    /// A box that opens to show the form.
+    pub(in crate::http::console) fn panel(&self, title: &str, form: Markup) -> Markup {
+        html! { details.panel open[self.is_rejected()] { summary { (title) } (form) } }
+    }
+
+    /// A link in a row of a table that opens to show the form, so that a change takes two clicks.
+    pub(in crate::http::console) fn confirm(&self, title: &str, action: &str, fields: Markup) -> Markup {
+        html! { details.confirm open[self.is_rejected()] { summary { (title) } (self.post(action, fields)) } }
+    }
+
+    pub(in crate::http::console) fn is_rejected(&self) -> bool {
+        self.rejection().is_some()
+    }
+
+    fn rejection(&self) -> Option<&Rejection> {
+        self.visit.rejection.as_deref().filter(|rejection| rejection.form == self.id)
+    }
+
+    /// The error, unless it has been rendered.
+    fn error(&self) -> Markup {
+        let unshown = self.rejection().filter(|rejection| !rejection.is_shown.swap(true, Ordering::Relaxed));
+        html! { @if let Some(rejection) = unshown { p.error #error role="alert" { (rejection.problem.sentence) } } }
+    }
+}
+
+/// A hidden field.
+pub(in crate::http::console) fn hidden(name: &str, value: impl maud::Render) -> Markup {
+    html! { input type="hidden" name=(name) value=(value); }
+}
+
+/// A field of a form, which one of its last methods renders.
+pub(in crate::http::console) struct Field<'a> {
+    form: &'a Form<'a>,
+    name: &'static str,
+    label: &'a str,
+    value: &'a str,
+    hint: &'a str,
+    is_required: bool,
+    is_repeated: bool,
+    class: &'static str,
+}
+
+impl<'a> Field<'a> {
+    /// Sets the value that the field has at first.
+    pub(in crate::http::console) fn value(self, value: &'a str) -> Field<'a> {
+        Field { value, ..self }
+    }
+
+    /// Sets the value of one of several fields with this name, also in a rejected form.
+    pub(in crate::http::console) fn repeated(self, value: &'a str) -> Field<'a> {
+        Field { value, is_repeated: true, ..self }
+    }
+
+    pub(in crate::http::console) fn hint(self, hint: &'a str) -> Field<'a> {
+        Field { hint, ..self }
+    }
+
+    pub(in crate::http::console) fn required(self) -> Field<'a> {
+        Field { is_required: true, ..self }
+    }
+
+    /// Adds classes of the style sheet: `whole`, `widest`, `wide`, `narrow`, `code`, `unlabelled`; or `time`, for which the script converts times.
+    pub(in crate::http::console) fn class(self, class: &'static str) -> Field<'a> {
+        Field { class, ..self }
+    }
+
+    pub(in crate::http::console) fn text(&self) -> Markup {
+        self.input("text", self.current())
+    }
+
+    /// A password is never sent back to the browser.
+    pub(in crate::http::console) fn password(&self) -> Markup {
+        self.input("password", "")
+    }
+
+    pub(in crate::http::console) fn area(&self, rows: usize) -> Markup {
+        let wrong = self.is_wrong();
+        // Browsers drop a line break at the start of the text.
+        self.labelled(html! {
+            textarea name=(self.name) rows=(rows) placeholder=(self.hint) spellcheck="false" autofocus[wrong]
+                aria-invalid=[wrong.then_some("true")] aria-describedby=[wrong.then_some("error")] { "\n" (self.current()) }
+        })
+    }
+
+    /// A choice between options, each with its value and its text.
+    pub(in crate::http::console) fn select(&self, options: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>) -> Markup {
+        let wrong = self.is_wrong();
+        self.labelled(html! {
+            select name=(self.name) autofocus[wrong] aria-invalid=[wrong.then_some("true")]
+                aria-describedby=[wrong.then_some("error")] {
+                @for (value, text) in options {
+                    option value=(value.as_ref()) selected[value.as_ref() == self.current()] { (text.as_ref()) }
+                }
+            }
+        })
+    }
+
+    /// A checkbox, which is ticked if the value is not empty.
+    pub(in crate::http::console) fn checkbox(&self) -> Markup {
+        html! {
+            label.check.whole {
+                input type="checkbox" name=(self.name) value="1" checked[!self.current().is_empty()]; (self.label)
+            }
+        }
+    }
+
+    fn input(&self, kind: &str, value: &str) -> Markup {
+        let wrong = self.is_wrong();
+        self.labelled(html! {
+            input type=(kind) name=(self.name) value=(value) placeholder=(self.hint) required[self.is_required]
+                autocomplete=(if kind == "password" { "new-password" } else { "off" }) spellcheck="false" autofocus[wrong]
+                aria-invalid=[wrong.then_some("true")] aria-describedby=[wrong.then_some("error")];
+        })
+    }
+
+    fn labelled(&self, control: Markup) -> Markup {
+        html! {
+            div class=(self.class) {
+                label { span { (self.label) } (control) }
+                @if self.is_wrong() { (self.form.error()) }
+            }
+        }
+    }
+
+    fn current(&self) -> &str {
+        self.form
+            .rejection()
+            .filter(|_| !self.is_repeated)
+            .map_or(self.value, |rejection| rejection.fields.get(self.name))
+    }
+
+    fn is_wrong(&self) -> bool {
+        let is_unused = self.is_repeated && self.value.is_empty();
+        !is_unused && self.form.rejection().is_some_and(|rejection| rejection.problem.field == Some(self.name))
+    }
+}

@@ -1,0 +1,241 @@
+//! The frame of all pages, and small elements that they share.
+
+use crate::http::console::address::Address;
+use crate::http::console::assets;
+use super::text::{iso_time, time};
+use crate::http::RunningBroker;
+use crate::http::viewer::Viewer;
+use crate::security::{Operation, Resource};
+use crate::types::TimestampMs;
+use maud::{DOCTYPE, Markup, html};
+
+/// The sections in the navigation bar.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http::console) enum Section {
+    None,
+    Overview,
+    Topics,
+    Groups,
+    Transactions,
+    Clients,
+    Brokers,
+    Security,
+    Settings,
+}
+
+/// The address and name of each section, and the permission on the cluster that it needs.
+const SECTIONS: [(Section, &str, &str, Option<Operation>); 8] = [
+    (Section::Overview, "./", "Overview", None),
+    (Section::Topics, "topics", "Topics", None),
+    (Section::Groups, "groups", "Groups", None),
+    (Section::Transactions, "transactions", "Transactions", None),
+    (Section::Clients, "clients", "Clients", Some(Operation::Describe)),
+    (Section::Brokers, "cluster", "Brokers", Some(Operation::Describe)),
+    (Section::Security, "acls", "Security", Some(Operation::Describe)),
+    (Section::Settings, "settings", "Settings", Some(Operation::DescribeConfigs)),
+];
+
+/// The top of a page.
+pub(in crate::http::console) struct Head {
+    section: Section,
+    heading: String,
+    /// The addresses and names of related pages, and the name of this one.
+    tabs: (Vec<(String, &'static str)>, &'static str),
+}
+
+impl Head {
+    pub(in crate::http::console) fn new(section: Section, heading: impl Into<String>) -> Head {
+        Head { section, heading: heading.into(), tabs: (Vec::new(), "") }
+    }
+
+    pub(in crate::http::console) fn with_tabs(self, tabs: Vec<(String, &'static str)>, current: &'static str) -> Head {
+        Head { tabs: (tabs, current), ..self }
+    }
+}
+
+/// What the frame of a page depends on.
+pub(in crate::http::console) struct Frame<'a> {
+    pub(in crate::http::console) address: &'a Address,
+    /// The relative path to the start page.
+    pub(in crate::http::console) root: &'a str,
+    /// `None` if the broker is starting or the viewer has no access.
+    pub(in crate::http::console) access: Option<(&'a RunningBroker, &'a Viewer)>,
+}
+
+impl Frame<'_> {
+    /// A complete HTML page.
+    pub(in crate::http::console) fn render(&self, head: &Head, content: &Markup) -> Markup {
+        let (tabs, current) = &head.tabs;
+        let node = self.access.map(|(running, _)| {
+            (running.parts.services.config.node_id, running.parts.services.image().cluster_id.to_string())
+        });
+        html! {
+            (DOCTYPE)
+            html lang="en" {
+                head {
+                    meta charset="utf-8";
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    meta name="color-scheme" content="light dark";
+                    title {
+                        (head.heading) @if !current.is_empty() { ": " (current) } " · "
+                        @if let Some((node, cluster)) = &node { "node " (node) " of " (cluster) " · " } "Klamm"
+                    }
+                    base href=(self.root);
+                    link rel="icon" href=(assets::address("icon.svg"));
+                    link rel="stylesheet" href=(assets::address("style.css"));
+                    // Not deferred, because the page of a running search does not end.
+                    script type="module" async src=(assets::address("console.js")) {}
+                }
+                body data-address=(self.address) {
+                    header {
+                        a.skip href=(format!("{}#content", self.address)) { "Skip to content" }
+                        a.brand href="./" { img src=(assets::address("icon.svg")) alt="" width="22" height="22"; "Klamm" }
+                        (self.navigation(head.section))
+                        form.find role="search" aria-label="Console" action="search" {
+                            input type="search" name="q" aria-label="Search topics, groups and settings"
+                                placeholder="Search" autocomplete="off";
+                            kbd aria-hidden="true" { "/" }
+                            div.suggestions hidden {}
+                        }
+                        @if let Some((node, cluster)) = &node {
+                            p.node {
+                                span { "Node " (node) @if let Some(user) = self.user() { " · " bdi { (user) } } }
+                                span title="Cluster ID" { (cluster) }
+                            }
+                        }
+                    }
+                    main #content {
+                        h1 { (head.heading) }
+                        @if !tabs.is_empty() {
+                            nav.tabs aria-label="Related pages" { @for (address, name) in tabs {
+                                a href=(address) aria-current=[(name == current).then_some("page")] { (name) }
+                            } }
+                        }
+                        (content)
+                    }
+                    footer {
+                        span { "Klamm " (env!("CARGO_PKG_VERSION")) }
+                        a href="metrics" { "Metrics" }
+                        span.zone { "Times are in UTC" }
+                        button.plain #switch-zone type="button" hidden { "Use UTC" }
+                        button.plain #pause type="button" hidden { "Pause refreshing" }
+                        span #stale role="status" {}
+                        @if is_live(content) {
+                            noscript { a href=(self.address.with("refresh", "10")) { "Refresh every 10 seconds" } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn user(&self) -> Option<&str> {
+        self.access?.1.user()
+    }
+
+    fn navigation(&self, current: Section) -> Markup {
+        let allows = |operation| {
+            self.access.is_none_or(|(running, viewer)| {
+                viewer.allows(&running.parts.services.authorizer, operation, Resource::Cluster)
+            })
+        };
+        html! {
+            nav aria-label="Sections" {
+                @for (section, address, name, needed) in SECTIONS {
+                    @if needed.is_none_or(allows) {
+                        a href=(address) aria-current=[(section == current).then_some("page")] { (name) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// A part of a page that the script replaces every few seconds. Its name must be unique on the page.
+pub(in crate::http::console) fn live(name: &str, content: Markup) -> Markup {
+    html! { div data-live=(name) { (content) } }
+}
+
+/// Whether the script refreshes a page with this content.
+pub(in crate::http::console) fn is_live(content: &Markup) -> bool {
+    content.0.contains(" data-live=\"")
+}
+
+/// A labelled value, in a `dl.tiles`.
+pub(in crate::http::console) fn tile(name: &str, value: impl maud::Render) -> Markup {
+    html! { div.tile { dt { (name) } dd { (value) } } }
+}
+
+/// How good a state is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http::console) enum Tone {
+    Good,
+    Neutral,
+    Warning,
+    Bad,
+}
+
+/// A state as a coloured label.
+pub(in crate::http::console) fn badge(tone: Tone, text: &str) -> Markup {
+    let class = match tone {
+        Tone::Good => "badge good",
+        Tone::Neutral => "badge",
+        Tone::Warning => "badge warning",
+        Tone::Bad => "badge bad",
+    };
+    html! { span class=(class) { (text) } }
+}
+
+/// How exactly a time is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http::console) enum Precision {
+    /// `18:30`.
+    Clock,
+    /// `2026-12-24 18:30`.
+    Minute,
+    /// `2026-12-24 18:30:15`.
+    Second,
+    /// `2026-12-24 18:30:15.250`.
+    Millisecond,
+}
+
+/// A time in UTC, which the script converts to the viewer's time zone.
+pub(in crate::http::console) fn moment(at: TimestampMs, precision: Precision) -> Markup {
+    let (from, to) = match precision {
+        Precision::Clock => (11, 16),
+        Precision::Minute => (0, 16),
+        Precision::Second => (0, 19),
+        Precision::Millisecond => (0, 23),
+    };
+    html! {
+        @match iso_time(at) {
+            Some(iso) => time datetime=(iso) data-from=(from) data-to=(to) { (time(at)[from..to]) },
+            None => (time(at)),
+        }
+    }
+}
+
+/// A field that filters a list by name, with more fields in `more`.
+pub(in crate::http::console) fn name_filter(address: &Address, action: &str, more: Markup) -> Markup {
+    html! {
+        form.filter action=(action) {
+            input type="search" name="q" value=(address.query.get("q")) aria-label="Filter by name"
+                placeholder="Filter by name" autocomplete="off";
+            @if address.query.has("sort") { input type="hidden" name="sort" value=(address.query.get("sort")); }
+            (more)
+            button.secondary { "Filter" }
+        }
+    }
+}
+
+/// The text in place of an empty list: `hint`, unless a filter is the reason.
+pub(in crate::http::console) fn empty(address: &Address, what: &str, hint: Markup) -> Markup {
+    html! {
+        p.empty {
+            @match address.query.get("q").trim() {
+                "" => (hint),
+                wanted => { "No " (what) " contains “" (wanted) "”. Clear the filter to list all." }
+            }
+        }
+    }
+}

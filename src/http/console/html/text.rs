@@ -1,0 +1,232 @@
+//! Formats numbers, times and record data for people.
+
+use crate::types::{IsoTime, TimestampMs};
+use bytesize::ByteSize;
+use serde::de::IgnoredAny;
+use std::fmt::Write;
+use std::time::Duration;
+
+/// The bytes in a hex dump, at most.
+const DUMPED_BYTES: usize = 4096;
+
+/// A number with thousands separators: `12,345`.
+pub(in crate::http::console) fn count(number: impl TryInto<i64>) -> String {
+    let number = number.try_into().unwrap_or(i64::MAX);
+    let digits = number.unsigned_abs().to_string();
+    let groups: Vec<&str> =
+        digits.as_bytes().rchunks(3).rev().map(|group| std::str::from_utf8(group).unwrap_or("")).collect();
+    let sign = if number < 0 { "−" } else { "" };
+    format!("{sign}{}", groups.join(","))
+}
+
+/// A number with one decimal if it is small, and none otherwise.
+pub(super) fn rounded(number: f64) -> String {
+    if number < 10.0 && number.fract() != 0.0 { format!("{number:.1}") } else { count(number.round() as i64) }
+}
+
+/// A number with its noun: `1 partition`, `2 partitions`.
+pub(in crate::http::console) fn counted(number: impl TryInto<i64>, noun: &str) -> String {
+    let number = count(number);
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
+/// A name that a client chose. It may be empty, or contain invisible characters.
+pub(in crate::http::console) fn name(name: &str) -> String {
+    if name.trim().is_empty() { "(empty name)".into() } else { visible(name) }
+}
+
+/// A size in binary units: `1.2 MiB`.
+pub(in crate::http::console) fn bytes(number: u64) -> String {
+    ByteSize(number).display().iec().to_string()
+}
+
+/// A duration in its largest suitable unit: `5 min`.
+pub(in crate::http::console) fn duration(time: Duration) -> String {
+    const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
+    if (1..10).contains(&time.as_secs()) {
+        return format!("{:.1} s", time.as_secs_f64());
+    }
+    match UNITS.iter().find(|(seconds, _)| time.as_secs() >= 2 * seconds) {
+        Some((seconds, unit)) => format!("{} {unit}", time.as_secs() / seconds),
+        None if time.as_millis() >= 10 => format!("{} ms", time.as_millis()),
+        None => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
+    }
+}
+
+/// A time in UTC: `2026-12-21 08:15:30.250`.
+pub(in crate::http::console) fn time(at: TimestampMs) -> String {
+    match iso_time(at) {
+        Some(iso) => iso.replace('T', " ").replace('Z', ""),
+        None if at.0 < 0 => "no time".into(),
+        None => format!("{} ms", at.0),
+    }
+}
+
+/// A time as `2026-12-21T08:15:30.250Z`; `None` for negative timestamps, which mean no time, and after 9999.
+pub(in crate::http::console) fn iso_time(at: TimestampMs) -> Option<String> {
+    let milliseconds = u64::try_from(at.0).ok()?;
+    IsoTime::format(i128::from(milliseconds) * 1_000_000, 3).map(|time| time + "Z")
+}
+
+/// The items of a list, separated by commas.
+pub(in crate::http::console) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// Record data, formatted by what it contains.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::http::console) enum FormattedBytes {
+    /// Valid JSON, indented.
+    Json(String),
+    Text(String),
+    /// A hex dump: offset, hexadecimal digits and ASCII characters.
+    Binary(String),
+}
+
+impl FormattedBytes {
+    pub(in crate::http::console) fn of(bytes: &[u8]) -> FormattedBytes {
+        match std::str::from_utf8(bytes) {
+            Ok(json) if json.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(json).is_ok() => {
+                FormattedBytes::Json(visible(&indented(json)))
+            }
+            Ok(text) => FormattedBytes::Text(visible(text)),
+            Err(_) => FormattedBytes::binary(bytes),
+        }
+    }
+
+    /// A hex dump of the first bytes, whatever they contain.
+    pub(in crate::http::console) fn binary(bytes: &[u8]) -> FormattedBytes {
+        let rest = if bytes.len() > DUMPED_BYTES { "\n…" } else { "" };
+        FormattedBytes::Binary(hexadecimal(&bytes[..bytes.len().min(DUMPED_BYTES)]) + rest)
+    }
+
+    pub(in crate::http::console) fn text(&self) -> &str {
+        match self {
+            FormattedBytes::Json(text) | FormattedBytes::Text(text) | FormattedBytes::Binary(text) => text,
+        }
+    }
+}
+
+/// The beginning of the data on a single line.
+pub(in crate::http::console) fn line(bytes: &[u8], letters_max: usize) -> String {
+    let cut = &bytes[..bytes.len().min(4 * letters_max)];
+    let text = match std::str::from_utf8(cut) {
+        Ok(text) => visible(text),
+        Err(error) if error.error_len().is_none() => visible(&String::from_utf8_lossy(&cut[..error.valid_up_to()])),
+        Err(_) => cut.iter().take(letters_max / 3).map(|byte| format!("{byte:02x} ")).collect(),
+    };
+    let mut letters = text.chars().map(|letter| if letter.is_whitespace() { ' ' } else { letter });
+    let mut line: String = letters.by_ref().take(letters_max).collect();
+    if letters.next().is_some() || cut.len() < bytes.len() {
+        line.push('…');
+    }
+    line
+}
+
+/// Indents JSON. Keeps the order of names and the notation of numbers, which a parser would not.
+fn indented(json: &str) -> String {
+    let (mut written, mut depth) = (String::with_capacity(2 * json.len()), 0_usize);
+    let mut letters = json.chars().peekable();
+    // With very deep nesting, the indentation would otherwise dwarf the text.
+    let line = |written: &mut String, depth: usize| {
+        written.push('\n');
+        (0..depth.min(64)).for_each(|_| written.push_str("  "));
+    };
+    while let Some(letter) = letters.next() {
+        match letter {
+            '"' => {
+                written.push(letter);
+                while let Some(letter) = letters.next() {
+                    written.push(letter);
+                    match letter {
+                        '\\' => written.extend(letters.next()),
+                        '"' => break,
+                        _ => {}
+                    }
+                }
+            }
+            '{' | '[' => {
+                written.push(letter);
+                while letters.next_if(char::is_ascii_whitespace).is_some() {}
+                match letters.next_if(|next| matches!(next, '}' | ']')) {
+                    Some(end) => written.push(end),
+                    None => {
+                        depth += 1;
+                        line(&mut written, depth);
+                    }
+                }
+            }
+            '}' | ']' => {
+                depth = depth.saturating_sub(1);
+                line(&mut written, depth);
+                written.push(letter);
+            }
+            ',' => {
+                written.push(letter);
+                line(&mut written, depth);
+            }
+            ':' => written.push_str(": "),
+            letter if letter.is_ascii_whitespace() => {}
+            letter => written.push(letter),
+        }
+    }
+    written
+}
+
+/// Escapes invisible characters and those that change the direction of text.
+fn visible(text: &str) -> String {
+    let is_hidden = |letter: char| {
+        (letter.is_control() && !matches!(letter, '\n' | '\t'))
+            || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+    };
+    let mut written = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match is_hidden(letter) {
+            true => written.extend(letter.escape_unicode()),
+            false => written.push(letter),
+        }
+    }
+    written
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    let mut lines = String::new();
+    for (at, row) in bytes.chunks(16).enumerate() {
+        let digits: Vec<String> = row.iter().map(|byte| format!("{byte:02x}")).collect();
+        let letters: String = row
+            .iter()
+            .map(|byte| if byte.is_ascii_graphic() || *byte == b' ' { char::from(*byte) } else { '.' })
+            .collect();
+        writeln!(lines, "{:06x}  {:47}  {letters}", at * 16, digits.join(" "))
+            .expect("writing to a String cannot fail");
+    }
+    lines.trim_end().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_times_are_formatted_for_people() {
+        assert_eq!((count(0), count(-1_234_567), count(999)), ("0".into(), "−1,234,567".into(), "999".into()));
+        assert_eq!(duration(Duration::from_secs(119)), "119 s");
+        assert_eq!(duration(Duration::from_secs(7300)), "2 h");
+        assert_eq!(duration(Duration::from_micros(1540)), "1.5 ms");
+        assert_eq!(time(TimestampMs(1_766_300_000_123)), "2025-12-21 06:53:20.123");
+        assert_eq!(time(TimestampMs(-1)), "no time");
+        assert_eq!(time(TimestampMs(i64::MAX)), format!("{} ms", i64::MAX));
+    }
+
+    #[test]
+    fn bytes_are_formatted_by_their_content() {
+        let json = br#"{"b" :[1.10, {} ,[ ]], "a": "x,\"{y"}"#;
+        let shown = "{\n  \"b\": [\n    1.10,\n    {},\n    []\n  ],\n  \"a\": \"x,\\\"{y\"\n}";
+        assert_eq!(FormattedBytes::of(json), FormattedBytes::Json(shown.into()));
+        assert_eq!(FormattedBytes::of(b"[1"), FormattedBytes::Text("[1".into()));
+        assert_eq!(FormattedBytes::of("a\u{202e}b\0".as_bytes()), FormattedBytes::Text("a\\u{202e}b\\u{0}".into()));
+        assert!(matches!(FormattedBytes::of(&[0xff, b'a']), FormattedBytes::Binary(text) if text.ends_with(".a")));
+        assert_eq!(line(b"a\nb", 9), "a b");
+        assert_eq!(line("äöü".as_bytes(), 2), "äö…");
+    }
+}

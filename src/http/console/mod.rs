@@ -1,0 +1,54 @@
+//! The web console: pages that the broker renders as HTML or JSON.
+//!
+//! Invariants:
+//! * user data is always shown as text: maud escapes it, and a page can only load the console's own style sheet and script;
+//! * every page and form works without the script;
+//! * each page is one [`page::Page`], built on a thread that may block. HTML and JSON are rendered from it, so they contain the same data;
+//! * a page checks the viewer's permissions while it is built.
+
+mod address;
+mod assets;
+mod brokers;
+mod clients;
+mod cluster;
+mod find;
+mod groups;
+mod html;
+mod overview;
+mod page;
+mod partition;
+mod posted;
+mod records;
+mod requests;
+mod security;
+mod settings;
+mod topics;
+mod transactions;
+mod visit;
+
+use super::AdminState;
+use super::problem::{self, Problem};
+use axum::Router;
+use axum::routing::{get, post};
+pub(super) use page::finish;
+use page::page;
+pub(super) use records::Searches;
+use std::sync::Arc;
+
+/// The routes of all pages.
+pub(super) fn routes() -> Router<Arc<AdminState>> {
+    Router::new()
+        .route("/", page(overview::build))
+        .route("/search", page(find::build))
+        .merge(topics::routes())
+        .merge(records::routes())
+        .merge(groups::routes())
+        .merge(security::routes())
+        .route("/clients", page(clients::build))
+        .route("/transactions", page(transactions::build))
+        .route("/transactions/abort", post(transactions::abort))
+        .route("/cluster", get(cluster::show))
+        .route("/settings", page(settings::build))
+        .merge(assets::routes())
+        .fallback(async || Problem::unknown("page at this address"))
+}

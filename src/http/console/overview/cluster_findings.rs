@@ -1,0 +1,79 @@
+//! The findings about the controllers, brokers and partitions of the whole cluster, from its metadata.
+
+use super::finding::{Finding, Harm};
+use crate::http::console::html::text::{counted, list};
+use crate::http::console::visit::Visit;
+use crate::http::snapshot::Snapshot;
+use crate::metadata::Topic;
+use crate::types::{PartitionIndex, TopicPartition};
+use crate::wire::api::NodeRole;
+use std::collections::BTreeSet;
+
+pub(super) fn check_nodes(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+    let services = visit.services();
+    if services.role == NodeRole::Controller {
+        return Vec::new();
+    }
+    let mut findings = Vec::new();
+    if services.membership.quorum_state().leader.is_none() {
+        let problem = "No controller is active, so no leader can be elected, and topics cannot change.";
+        findings.push(Harm::Outage.finding("no_controller", problem, "Start a majority of the controllers."));
+    }
+    // A broker that was removed permanently stays registered, but has no replicas.
+    let replicas = snapshot.image.topics().flat_map(|topic| &topic.partitions).flat_map(|of| of.replicas.iter());
+    let is_down = |id| snapshot.image.brokers.get(id).is_none_or(|broker| broker.fenced);
+    let down: BTreeSet<i32> = replicas.filter(|id| **id != snapshot.node_id && is_down(*id)).map(|id| id.0).collect();
+    if !down.is_empty() {
+        let (problem, next_step) = match down.len() {
+            1 => (format!("Broker {} is down.", list(&down)), "Start it, or move its replicas to other brokers."),
+            _ => (format!("Brokers {} are down.", list(&down)), "Start them, or move their replicas to other brokers."),
+        };
+        findings.push(Harm::Risk.finding("brokers_down", problem, next_step));
+    }
+    findings.into_iter().map(|finding| finding.at("cluster")).collect()
+}
+
+pub(super) fn check_partitions(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+    let (mut findings, leaderless) = (Vec::new(), snapshot.leaderless());
+    if let Some(first) = snapshot.offline.first() {
+        let problem = format!("This broker cannot open {}.", partitions(snapshot.offline.len(), first));
+        let next_step =
+            "Find the failed disk or damaged file in the broker's log, and check the logs with klamm log verify.";
+        let link = format!("topics/{}", first.topic);
+        findings.push(Harm::Outage.finding("offline_partitions", problem, next_step).at(link));
+    } else if leaderless > 0 {
+        let problem = format!("There is no leader for {}.", counted(leaderless, "partition"));
+        let next_step = "Start the brokers that hold their replicas.";
+        findings.push(Harm::Outage.finding("no_leader", problem, next_step).at("cluster"));
+    }
+    let (mut too_few, mut enough) = (Vec::new(), Vec::new());
+    for topic in snapshot.image.topics() {
+        let led = (0..).zip(&topic.partitions).filter(|(_, of)| of.leader.is_some());
+        for (index, of) in led.filter(|(_, of)| of.isr.len() + of.placement.adding.len() < of.replicas.len()) {
+            let found = if of.isr.len() < min_isr(visit, topic) { &mut too_few } else { &mut enough };
+            found.push(TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) });
+        }
+    }
+    let next_step = "Start the brokers that are down, or check the disks and network of those that lag.";
+    if let Some(first) = too_few.first() {
+        let partitions = partitions(too_few.len(), first);
+        let problem = format!("Writes with acks=all fail in {partitions}: fewer than min.insync.replicas are in sync.");
+        findings.push(Harm::Outage.finding("under_min_isr", problem, next_step).at("cluster"));
+    }
+    if let Some(first) = enough.first() {
+        let problem = format!("Replicas are out of sync in {}.", partitions(enough.len(), first));
+        findings.push(Harm::Risk.finding("under_replicated", problem, next_step).at("cluster"));
+    }
+    findings
+}
+
+/// A topic's `min.insync.replicas`.
+pub(in crate::http::console) fn min_isr(visit: &Visit, topic: &Topic) -> usize {
+    let own = topic.configs.get("min.insync.replicas").and_then(|count| count.trim().parse().ok());
+    own.unwrap_or_else(|| visit.services().partitions.config().log.insync_replicas_min as usize)
+}
+
+/// A number of partitions and the name of the first.
+fn partitions(number: usize, first: &TopicPartition) -> String {
+    format!("{} ({first}{})", counted(number, "partition"), if number > 1 { ", …" } else { "" })
+}

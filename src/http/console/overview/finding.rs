@@ -1,0 +1,46 @@
+//! An entry in the first page's list of what needs attention.
+
+use serde::Serialize;
+
+/// How much harm a finding does, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(in crate::http::console) enum Harm {
+    /// Clients fail now.
+    Outage,
+    /// Clients will fail, or records can be lost, unless somebody acts.
+    Risk,
+    /// Records are processed late.
+    Delay,
+    /// Nothing fails.
+    Notice,
+}
+
+/// Something that needs attention.
+#[derive(Debug, Serialize)]
+pub(in crate::http::console) struct Finding {
+    pub(super) harm: Harm,
+    /// The name by which programs recognize it.
+    kind: &'static str,
+    pub(in crate::http::console) problem: String,
+    pub(super) next_step: String,
+    /// The page with the details.
+    pub(in crate::http::console) link: Option<String>,
+}
+
+impl Harm {
+    pub(in crate::http::console) fn finding(
+        self,
+        kind: &'static str,
+        problem: impl Into<String>,
+        next_step: impl Into<String>,
+    ) -> Finding {
+        Finding { harm: self, kind, problem: problem.into(), next_step: next_step.into(), link: None }
+    }
+}
+
+impl Finding {
+    pub(in crate::http::console) fn at(self, link: impl Into<String>) -> Finding {
+        Finding { link: Some(link.into()), ..self }
+    }
+}

@@ -1,0 +1,131 @@
+//! Turns pages and errors into responses, as HTML or JSON.
+
+use super::address::Address;
+use super::html::layout::{Frame, Head, Section, is_live, live};
+use super::problem::Problem;
+use super::visit::{Format, Visit};
+use crate::http::AdminState;
+use crate::http::viewer::Viewer;
+use axum::extract::{Path, Request, State};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, REFRESH, VARY, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderName, HeaderValue, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The headers of every response. The policy forbids inline scripts and styles, other origins, framing, and scripts that create markup
+/// from text.
+const HEADERS: [(HeaderName, &str); 5] = [
+    (
+        CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; frame-src 'self'; \
+         form-action 'self'; frame-ancestors 'none'; base-uri 'self'; require-trusted-types-for 'script'; trusted-types 'none'",
+    ),
+    (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (REFERRER_POLICY, "same-origin"),
+    (CACHE_CONTROL, "no-store"),
+    (VARY, "Accept"),
+];
+
+/// The data of a page. Its serialized form is the page's JSON, which is an interface: see `docs/reference/console-json.md`.
+pub(super) trait Page: Serialize + 'static {
+    fn head(&self, visit: &Visit) -> Head;
+
+    /// The content below the head.
+    fn render(&self, visit: &Visit) -> Markup;
+}
+
+/// The JSON of a page, with the reasons why it may be incomplete.
+#[derive(Serialize)]
+struct Partial<P> {
+    #[serde(flatten)]
+    page: P,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    errors: Vec<String>,
+}
+
+/// The route of a page.
+pub(super) fn page<P: Page>(build: fn(&Visit) -> Result<P, Problem>) -> MethodRouter<Arc<AdminState>> {
+    get(move |visit: Visit| show(visit, build))
+}
+
+/// The route of a page with a name in its path.
+pub(super) fn page_of<P: Page>(build: fn(&Visit, &str) -> Result<P, Problem>) -> MethodRouter<Arc<AdminState>> {
+    get(move |visit: Visit, Path(name): Path<String>| show(visit, move |visit| build(visit, &name)))
+}
+
+/// Builds and renders a page on a thread that may block.
+pub(super) async fn show<P: Page>(
+    visit: Visit,
+    build: impl FnOnce(&Visit) -> Result<P, Problem> + Send + 'static,
+) -> Response {
+    let respond = |visit: &Visit| match (build(visit), visit.format) {
+        (Ok(page), Format::Html) => {
+            let content = page.render(visit);
+            (status(visit), whole(visit, &page.head(visit), &content)).into_response()
+        }
+        (Ok(page), Format::Json) => json(&Partial { page, errors: errors(visit) }),
+        // If the page of a rejected form is not available, the form's error is the more useful one.
+        (Err(problem), _) => visit.rejection.as_ref().map_or(problem, |of| of.problem.clone()).into_response(),
+    };
+    visit.blocking(respond).await
+}
+
+/// The status of a page: that of its rejected form, if it has one.
+pub(super) fn status(visit: &Visit) -> StatusCode {
+    visit.rejection.as_ref().map_or(StatusCode::OK, |rejection| rejection.problem.status)
+}
+
+/// A complete HTML page.
+pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
+    let frame = Frame { address: &visit.address, root: &visit.root, access: Some((&visit.running, &visit.viewer)) };
+    let rejection = visit.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));
+    let notes = html! { @for error in errors(visit) { p.problem { (error) " This page may be incomplete." } } };
+    let content = html! {
+        @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.problem.sentence) } }
+        @if is_live(content) && visit.services().router.has_remote_nodes() { (live("errors", notes)) } @else { (notes) }
+        (content)
+    };
+    frame.render(head, &content)
+}
+
+fn errors(visit: &Visit) -> Vec<String> {
+    visit.failed_brokers.lock().values().map(|problem| problem.sentence.clone()).collect()
+}
+
+fn json(value: &impl Serialize) -> Response {
+    let text = serde_json::to_string(value).expect("pages have only text as keys");
+    ([(CONTENT_TYPE, "application/json")], text + "\n").into_response()
+}
+
+/// Middleware that renders a [`Problem`] and adds the headers of all responses.
+pub(in crate::http) async fn finish(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
+    let (address, format) = (Address::of(request.uri()), Format::accepted(request.headers()));
+    let mut response = next.run(request).await;
+    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+        let access = state.running.get().map(|running| &**running).zip(response.extensions().get::<Viewer>());
+        response = match format {
+            Format::Json => json(&problem),
+            Format::Html => {
+                let head = Head::new(Section::None, problem.status.canonical_reason().unwrap_or("Error"));
+                let frame = Frame { address: &address, root: &address.root(), access };
+                frame.render(&head, &html! { p.problem { (problem.sentence) } }).into_response()
+            }
+        };
+        *response.status_mut() = problem.status;
+    }
+    let login = (response.status() == StatusCode::UNAUTHORIZED)
+        .then_some((WWW_AUTHENTICATE, "Basic realm=\"Klamm\", charset=\"UTF-8\""));
+    let refresh = (login.is_none() && address.query.get("refresh") == "10").then_some((REFRESH, "10"));
+    for (name, value) in HEADERS.into_iter().chain(login).chain(refresh) {
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+    }
+    response
+}

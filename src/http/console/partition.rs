@@ -1,0 +1,262 @@
+//! A partition as the console reads it: from the replica on this broker if that is in sync, and otherwise from its leader.
+//!
+//! All functions block the calling thread.
+
+use super::brokers;
+use super::problem::Problem;
+use super::visit::Visit;
+use crate::http::lag;
+use crate::client::admin::{BatchRead, partition_key};
+use crate::client::{Isolation, OffsetSpec};
+use crate::metadata::Topic;
+use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};
+use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::types::{BrokerId, Offset, PartitionIndex, ProducerId, TimestampMs, TopicPartition};
+use axum::http::StatusCode;
+use parking_lot::Mutex;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A partition on any broker.
+pub(super) struct AnyPartition {
+    pub(super) name: TopicPartition,
+    location: Location,
+}
+
+enum Location {
+    Local(Arc<Partition>),
+    /// With the offsets that the leader reported last.
+    Remote(Box<Visit>, Mutex<Range<Offset>>),
+}
+
+/// The result of a read.
+#[derive(Default)]
+pub(super) struct Batches {
+    pub(super) bytes: Vec<u8>,
+    /// The producer and first offset of each aborted transaction in them, if the read ended at the last stable offset.
+    pub(super) aborted: Vec<(ProducerId, Offset)>,
+}
+
+/// Why records could not be read.
+pub(super) enum ReadFailure {
+    Damaged(String),
+    Unavailable(String),
+}
+
+impl AnyPartition {
+    /// Those of these partitions that can be read, in the same order.
+    pub(super) fn available(visit: &Visit, names: Vec<TopicPartition>) -> Vec<AnyPartition> {
+        let found: Vec<_> = names.into_iter().map(|name| (local_replica(visit, &name), name)).collect();
+        let elsewhere = found.iter().filter(|(local, _)| local.is_none()).map(|(_, name)| name);
+        let offsets = brokers::remote_offsets(visit, elsewhere);
+        let located = found.into_iter().filter_map(|(local, name)| {
+            let remote = || Some(Location::Remote(Box::new(visit.clone()), Mutex::new(offsets.get(&name)?.clone())));
+            Some(AnyPartition { location: local.map(Location::Local).or_else(remote)?, name })
+        });
+        located.collect()
+    }
+
+    /// The partitions of a topic that can be read.
+    pub(super) fn of_topic(visit: &Visit, topic: &Topic) -> Vec<AnyPartition> {
+        let name = |index| TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) };
+        AnyPartition::available(visit, (0..).take(topic.partitions.len()).map(name).collect())
+    }
+
+    /// One partition.
+    ///
+    /// # Errors
+    /// It does not exist, or cannot be read.
+    pub(super) fn find(visit: &Visit, topic: &str, partition: PartitionIndex) -> Result<AnyPartition, Problem> {
+        let (image, what) = (visit.services().image(), format!("partition {partition} of topic {topic}"));
+        let found = image.topic(topic).filter(|found| found.partition(partition).is_some());
+        let name = TopicPartition { topic: found.ok_or_else(|| Problem::unknown(&what))?.name.clone(), partition };
+        AnyPartition::available(visit, vec![name]).pop().ok_or_else(|| {
+            let leader = brokers::remote_leader(visit, topic, partition);
+            let failure = leader.and_then(|id| visit.failed_brokers.lock().get(&BrokerId(id)).cloned());
+            let sentence = format!("Cannot read {what}: it is offline. See Overview for what to do.");
+            failure.unwrap_or_else(|| Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
+        })
+    }
+
+    /// The same partition at its leader, if the replica here does not show this offset yet. A follower's high watermark trails the leader's.
+    pub(super) fn reaching(self, visit: &Visit, offset: Offset) -> AnyPartition {
+        if offset < self.offsets().end || matches!(self.location, Location::Remote(..)) {
+            return self;
+        }
+        match brokers::remote_offsets(visit, [&self.name]).remove(&self.name) {
+            Some(offsets) => {
+                AnyPartition { location: Location::Remote(Box::new(visit.clone()), Mutex::new(offsets)), ..self }
+            }
+            None => self,
+        }
+    }
+
+    /// Like [`Self::reaching`], but fails if the record may exist although it cannot be read. That is so without a leader, and while a
+    /// new leader waits for its replicas.
+    pub(super) fn try_reaching(self, visit: &Visit, offset: Offset) -> Result<AnyPartition, Problem> {
+        let reached = self.reaching(visit, offset);
+        if let Location::Local(partition) = &reached.location
+            && partition.latest(Bound::HighWatermark, None).is_err()
+            && offset >= reached.offsets().end
+        {
+            return Err(unknown_end(&reached.name));
+        }
+        Ok(reached)
+    }
+
+    /// Fails if the replica on this broker may have committed records after [`Self::offsets`].
+    pub(super) fn check_end(&self) -> Result<(), Problem> {
+        match &self.location {
+            Location::Local(partition) if lag::hides_records(partition) => Err(unknown_end(&self.name)),
+            Location::Local(_) | Location::Remote(..) => Ok(()),
+        }
+    }
+
+    pub(super) fn index(&self) -> i32 {
+        self.name.partition.0
+    }
+
+    /// The offsets that consumers can read. For a partition on another broker, they change only with [`Self::refresh`].
+    pub(super) fn offsets(&self) -> Range<Offset> {
+        match &self.location {
+            Location::Local(partition) => {
+                let positions = partition.positions();
+                positions.log_start..positions.high_watermark.offset
+            }
+            Location::Remote(_, offsets) => offsets.lock().clone(),
+        }
+    }
+
+    /// Asks the leaders for the current offsets of these partitions.
+    pub(super) fn refresh(partitions: &[AnyPartition]) {
+        let remote = partitions.iter().filter_map(|partition| match &partition.location {
+            Location::Local(_) => None,
+            Location::Remote(visit, offsets) => Some((visit, &partition.name, offsets)),
+        });
+        let Some((visit, ..)) = remote.clone().next() else { return };
+        visit.failed_brokers.lock().clear();
+        visit.admin.clear_unreachable();
+        let mut current = brokers::remote_offsets(visit, remote.clone().map(|(_, name, _)| name));
+        for (_, name, offsets) in remote {
+            current.remove(name).into_iter().for_each(|current| *offsets.lock() = current);
+        }
+    }
+
+    /// Reads whole batches from an offset, at least one, without verifying them. Returns no bytes at the end of the partition.
+    pub(super) fn read(&self, from: Offset, bytes_max: usize) -> Result<Vec<u8>, ReadFailure> {
+        self.read_up_to(Bound::HighWatermark, from, bytes_max).map(|batches| batches.bytes)
+    }
+
+    /// Like [`Self::read`], but up to the last stable offset and with the aborted transactions.
+    pub(super) fn read_committed(&self, from: Offset, bytes_max: usize) -> Result<Batches, ReadFailure> {
+        self.read_up_to(Bound::LastStable, from, bytes_max)
+    }
+
+    fn read_up_to(&self, bound: Bound, from: Offset, bytes_max: usize) -> Result<Batches, ReadFailure> {
+        let from = from.max(self.offsets().start);
+        let partition = match &self.location {
+            Location::Local(partition) => partition,
+            Location::Remote(visit, _) => {
+                let fetched = fetch(visit, &self.name, from, bytes_max, bound);
+                return fetched.map_err(|problem| ReadFailure::Unavailable(problem.cause()));
+            }
+        };
+        let found = match partition.read(&Read { replica: Replica::Any, bound, ..Read::own(from, bytes_max) }) {
+            Ok(ReadOutcome::Records(found)) => found,
+            Err(ReadError::Corrupt(error)) => return Err(ReadFailure::Damaged(error.to_string())),
+            Err(error @ (ReadError::Failed(_) | ReadError::Offline)) => {
+                return Err(ReadFailure::Unavailable(error.to_string()));
+            }
+            // The records were deleted or the leader changed in the meantime.
+            Ok(ReadOutcome::NotInMemory | ReadOutcome::Diverging(..)) | Err(_) => return Ok(Batches::default()),
+        };
+        let mut bytes = Vec::new();
+        if let Some(slice) = found.slice {
+            slice.read_into(&mut bytes).map_err(|error| ReadFailure::Unavailable(error.to_string()))?;
+        }
+        Ok(Batches { bytes, aborted: found.aborted })
+    }
+
+    /// The header of the batch that contains an offset, or of the next batch.
+    pub(super) fn header_at(&self, offset: Offset) -> Option<BatchInfo> {
+        self.try_header_at(offset).ok()?
+    }
+
+    /// Like [`Self::header_at`], but fails if the log is unreadable, or if another broker does not answer, refuses or throttles.
+    pub(super) fn try_header_at(&self, offset: Offset) -> Result<Option<BatchInfo>, ReadFailure> {
+        if let Location::Local(partition) = &self.location
+            && let Some(header) = lag::header_at(partition, offset)
+        {
+            return Ok(Some(header));
+        }
+        // Only a read of the whole batch tells a failure from the end of the partition.
+        Ok(BatchInfo::parse_header(&self.read(offset, HEADER_BYTES)?).ok())
+    }
+
+    /// The timestamp of the record at an offset, approximated by its batch.
+    pub(super) fn time_of(&self, offset: Offset) -> Option<TimestampMs> {
+        self.header_at(offset).as_ref().map(lag::first_time)
+    }
+
+    /// The offset of the first record with this timestamp or a later one; the end if there is none.
+    pub(super) fn offset_at(&self, at: TimestampMs) -> Result<Offset, Problem> {
+        let end = self.offsets().end;
+        let found = match &self.location {
+            Location::Local(partition) => {
+                partition.local_offset_for_timestamp(at).map_err(Problem::refused)?.map(|found| found.offset)
+            }
+            Location::Remote(visit, _) => {
+                let key = partition_key(&self.name);
+                let offsets =
+                    visit.admin.offsets([(key.clone(), OffsetSpec::At(at.0.max(0)))], Isolation::ReadUncommitted);
+                brokers::ask(visit, find_leader(visit, &self.name)?, offsets)?.remove(&key).map(Offset)
+            }
+        };
+        Ok(found.unwrap_or(end))
+    }
+}
+
+/// The replica on this broker, unless it lags behind a leader.
+fn local_replica(visit: &Visit, name: &TopicPartition) -> Option<Arc<Partition>> {
+    let services = visit.services();
+    services
+        .partitions
+        .find(name.topic.as_str(), name.partition)
+        .ok()
+        .filter(|partition| !lag::trails_leader(partition, services.config.node_id))
+}
+
+fn unknown_end(name: &TopicPartition) -> Problem {
+    let sentence = format!("The end of {name} is not known yet. See Overview for what to do.");
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+}
+
+/// Reads from a partition that another broker leads.
+fn fetch(
+    visit: &Visit,
+    name: &TopicPartition,
+    from: Offset,
+    bytes_max: usize,
+    bound: Bound,
+) -> Result<Batches, Problem> {
+    let leader = find_leader(visit, name)?;
+    let read = BatchRead {
+        partition: &partition_key(name),
+        offset: from.0,
+        bytes_max: i32::try_from(bytes_max).unwrap_or(i32::MAX),
+        isolation: if matches!(bound, Bound::LastStable) {
+            Isolation::ReadCommitted
+        } else {
+            Isolation::ReadUncommitted
+        },
+    };
+    let found = brokers::ask(visit, leader, visit.admin.fetch_batches(leader, read))?;
+    let aborted = found.aborted.iter().map(|aborted| (ProducerId(aborted.producer_id.0), Offset(aborted.first_offset)));
+    Ok(Batches { bytes: found.bytes.to_vec(), aborted: aborted.collect() })
+}
+
+fn find_leader(visit: &Visit, name: &TopicPartition) -> Result<i32, Problem> {
+    brokers::remote_leader(visit, name.topic.as_str(), name.partition).ok_or_else(|| {
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("The leader of {name} has changed. Try again."))
+    })
+}

@@ -1,0 +1,91 @@
+//! A submitted form that changes something. Such forms require `[admin] write`.
+//!
+//! Invariant: only forms that this process rendered for this user are accepted. A page of another site cannot know their token.
+
+use super::address::{Address, Fields};
+use super::page::{Page, show};
+use super::problem::Problem;
+use super::visit::{Format, Visit};
+use crate::http::AdminState;
+use axum::body::Bytes;
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::StatusCode;
+use axum::http::header::LOCATION;
+use axum::response::{IntoResponse, Response};
+use std::sync::Arc;
+use subtle::ConstantTimeEq;
+
+/// A form with a valid token. Its handler must still check the viewer's permissions.
+pub(super) struct Posted {
+    pub(super) visit: Visit,
+    pub(super) fields: Fields,
+}
+
+impl FromRequest<Arc<AdminState>> for Posted {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &Arc<AdminState>) -> Result<Posted, Problem> {
+        let (mut parts, body) = request.into_parts();
+        let visit = Visit::from_request_parts(&mut parts, state).await?;
+        let body = Bytes::from_request(Request::from_parts(parts, body), state)
+            .await
+            .map_err(|error| Problem::new(error.status(), "Could not read the form. It may be larger than 2 MiB."))?;
+        let fields = Fields::parse(&body);
+        if !visit.services().config.admin.may_write {
+            return Err(Problem::forbidden(
+                "The console is read-only. To allow changes, set write = true under [admin] in the configuration.",
+            ));
+        }
+        if !bool::from(state.access.token(&visit.viewer).as_bytes().ct_eq(fields.get("token").as_bytes())) {
+            return Err(Problem::forbidden(
+                "This form was loaded before the broker restarted. Go back, reload the page and submit the form again.",
+            ));
+        }
+        Ok(Posted { visit, fields })
+    }
+}
+
+impl Posted {
+    /// A field without the spaces around it.
+    pub(super) fn text(&self, name: &str) -> &str {
+        self.fields.get(name).trim()
+    }
+
+    /// A field with a whole number; `None` if it is empty. `what` names the field in the error.
+    pub(super) fn number<T: std::str::FromStr>(&self, name: &'static str, what: &str) -> Result<Option<T>, Problem> {
+        let parse =
+            |text: &str| text.parse().map_err(|_| Problem::bad(name, format!("Enter {what} as a whole number.")));
+        Some(self.text(name)).filter(|text| !text.is_empty()).map(parse).transpose()
+    }
+
+    /// Checks that the user typed the name of what is about to be deleted.
+    pub(super) fn confirm(&self, name: &str) -> Result<(), Problem> {
+        match self.text("name") == name.trim() {
+            true => Ok(()),
+            false => Err(Problem::bad("name", format!("The name does not match. Type {name} to confirm."))),
+        }
+    }
+
+    /// Runs `work` on a thread that may block.
+    pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Posted) -> T + Send + 'static) -> T {
+        let fields = self.fields.clone();
+        self.visit.blocking(move |visit| work(&Posted { visit: visit.clone(), fields })).await
+    }
+
+    /// After a change, redirects to the address in `changed`. After an error, shows the page with the form again: it has the address `page`.
+    pub(super) async fn answer<P: Page>(
+        self,
+        changed: Result<String, Problem>,
+        page: Address,
+        build: impl FnOnce(&Visit) -> Result<P, Problem> + Send + 'static,
+    ) -> Response {
+        match changed {
+            Ok(address) => (StatusCode::SEE_OTHER, [(LOCATION, self.visit.root + &address)]).into_response(),
+            Err(problem) if self.visit.format == Format::Json => problem.into_response(),
+            Err(problem) => {
+                let form = self.fields.get("form").to_owned();
+                show(Visit { address: page, ..self.visit }.rejected(&form, self.fields, problem), build).await
+            }
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The conditions of a search.
+
+use crate::http::console::address::Fields;
+use crate::http::problem::Problem;
+use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive};
+use crate::record::RecordView;
+use memchr::memmem::Finder;
+
+/// Conditions in the field `where`, at most.
+pub(super) const FILTERS_MAX: usize = 10;
+
+/// A text to search for, as it is and in the ways in which JSON libraries escape it.
+#[derive(Debug)]
+struct Spellings(Vec<Finder<'static>>);
+
+impl Spellings {
+    fn of(text: &str) -> Spellings {
+        let escaped = |escape: fn(u16) -> String| {
+            let unit = |unit| {
+                char::from_u32(u32::from(unit)).filter(char::is_ascii).map_or_else(|| escape(unit), String::from)
+            };
+            text.encode_utf16().map(unit).collect::<String>()
+        };
+        let mut all =
+            vec![text.to_owned(), escaped(|unit| format!("\\u{unit:04x}")), escaped(|unit| format!("\\u{unit:04X}"))];
+        all.dedup();
+        Spellings(all.iter().map(|text| Finder::new(text).into_owned()).collect())
+    }
+
+    fn is_in(&self, bytes: &[u8]) -> bool {
+        self.0.iter().any(|spelling| spelling.find(bytes).is_some())
+    }
+}
+
+type Text = Option<Spellings>;
+
+/// The conditions that a record must meet. Those that are `None` match all records.
+#[derive(Debug)]
+pub(super) struct Conditions {
+    /// The conditions of `klamm consume --where`.
+    filters: Vec<Filter>,
+    /// A text in the key, the value or a header.
+    text: Text,
+    key: Text,
+    /// A text in the value, or in the part of it that `path` selects.
+    value: Text,
+    path: Option<JsonPath>,
+    header: Text,
+}
+
+impl Conditions {
+    /// Whether a query has any conditions, valid or not.
+    pub(super) fn are_in(query: &Fields) -> bool {
+        query.all("where").chain([query.get("path")]).any(|text| !text.trim().is_empty())
+            || ["text", "key", "value", "header"].into_iter().any(|name| !query.get(name).is_empty())
+    }
+
+    pub(super) fn parse(query: &Fields) -> Result<Conditions, Problem> {
+        let filters: Vec<&str> = query.all("where").map(str::trim).filter(|text| !text.is_empty()).collect();
+        if filters.len() > FILTERS_MAX {
+            return Err(Problem::bad("where", format!("Enter at most {FILTERS_MAX} conditions.")));
+        }
+        let filters = filters.into_iter().map(Filter::parse).collect::<Result<_, _>>();
+        let path = Some(query.get("path").trim()).filter(|path| !path.is_empty()).map(JsonPath::parse).transpose();
+        let text = |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(Spellings::of);
+        Ok(Conditions {
+            filters: filters.map_err(|error| Problem::bad("where", error))?,
+            text: text("text"),
+            key: text("key"),
+            value: text("value"),
+            path: path
+                .map_err(|error| Problem::bad("path", format!("Enter a JSONPath such as $.customer.id: {error}.")))?,
+            header: text("header"),
+        })
+    }
+
+    pub(super) fn matches_all(&self) -> bool {
+        let texts = [&self.text, &self.key, &self.value, &self.header];
+        self.filters.is_empty() && self.path.is_none() && texts.iter().all(|text| text.is_none())
+    }
+
+    pub(super) fn matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {
+        let has = |bytes: Option<&[u8]>, text: &Spellings| bytes.is_some_and(|bytes| text.is_in(bytes));
+        let in_headers =
+            |text: &Spellings| { record.headers }.any(|(name, value)| has(Some(name), text) || has(value, text));
+        Ok(self.text.as_ref().is_none_or(|text| has(record.value, text) || has(record.key, text) || in_headers(text))
+            && self.key.as_ref().is_none_or(|text| has(record.key, text))
+            && self.header.as_ref().is_none_or(in_headers)
+            && match &self.path {
+                None => self.value.as_ref().is_none_or(|text| has(record.value, text)),
+                Some(path) => self.matches_at(record.value.unwrap_or_default(), path)?,
+            }
+            && Filter::all_match(&self.filters, record)?)
+    }
+
+    /// Whether `path` selects something in a JSON value that contains the text in `self.value`.
+    fn matches_at(&self, value: &[u8], path: &JsonPath) -> Result<bool, TooExpensive> {
+        let Some(document) = Document::parse(value)? else { return Ok(false) };
+        let nodes = path.select(&document)?;
+        Ok(nodes.into_iter().any(|found| match (found, &self.value) {
+            (_, None) => true,
+            (serde_json::Value::String(found), Some(text)) => text.is_in(found.as_bytes()),
+            (other, Some(text)) => text.is_in(other.to_string().as_bytes()),
+        }))
+    }
+}

@@ -1,0 +1,110 @@
+//! Copies all records that match a search to another topic.
+
+use super::list;
+use super::query::whole_search;
+use super::record::{Detail, Record};
+use super::search::{Search, SearchEvent};
+use super::searches::SearchSlot;
+use super::send::append;
+use super::stream::{HTML, RESULTS, Stream, split_page};
+use crate::http::console::address::{Address, Fields, encoded};
+use crate::http::console::html::layout::{Head, Section};
+use crate::http::console::posted::Posted;
+use crate::http::console::html::text::counted;
+use crate::http::console::topics;
+use crate::http::console::visit::{Format, Visit};
+use crate::http::problem::Problem;
+use crate::record::partition_of;
+use crate::security::Operation;
+use crate::types::PartitionIndex;
+use axum::extract::Path;
+use axum::response::Response;
+use maud::{Markup, html};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+/// A copy in progress. The total is logged on drop, even if the browser has disconnected.
+struct Copying {
+    visit: Visit,
+    to: String,
+    partitions: usize,
+    stop: CancellationToken,
+    sent: u64,
+    failure: Option<String>,
+}
+
+pub(super) async fn copy(Path(topic): Path<String>, posted: Posted) -> Result<Response, Problem> {
+    let query = Fields::parse(posted.fields.get("question").as_bytes());
+    let (from, question) = (topic.clone(), query.clone());
+    match posted.blocking(move |posted| start(posted, &from, &question)).await {
+        Err(problem) if posted.visit.format == Format::Html && matches!(problem.field, Some("to" | "most")) => {
+            let mut address = Address::new(format!("topics/{}/messages", encoded(&topic)));
+            address.query = query;
+            let visit = Visit { address, ..posted.visit }.rejected("copy", posted.fields, problem);
+            visit.blocking(move |visit| list::respond(visit, &topic)).await
+        }
+        started => started,
+    }
+}
+
+fn start(posted: &Posted, topic: &str, query: &Fields) -> Result<Response, Problem> {
+    let (visit, to) = (&posted.visit, posted.text("to"));
+    let slot = SearchSlot::take(visit)?;
+    let search = whole_search(visit, topic, query, Detail::Stored)?;
+    search.presenter.check_unmasked("copy them")?;
+    let partitions =
+        topics::find(visit, to, Operation::Write).map_err(|problem| problem.in_field("to"))?.partitions.len();
+    let limit = posted.number("most", "the maximum number of copies")?;
+    let limit = limit.ok_or_else(|| Problem::bad("most", "Enter the maximum number of copies."))?;
+    let head = Head::new(Section::Topics, format!("Copy records from {topic} to {to}"));
+    let (start, end) = split_page(visit, &head, &html! { div.results { (RESULTS) } });
+    let mut copying =
+        Copying { visit: visit.clone(), to: to.into(), partitions, stop: slot.stop.clone(), sent: 0, failure: None };
+    Stream { slot, search: Search { limit, ..search }, content_type: HTML, start }.respond(move |event| {
+        let text = copying.handle(event).into_string();
+        Ok(if matches!(event, SearchEvent::Ended { .. }) { text + &end } else { text })
+    })
+}
+
+impl Copying {
+    fn handle(&mut self, event: &SearchEvent) -> Markup {
+        match event {
+            SearchEvent::Found(record) => {
+                self.send(record);
+                html! {}
+            }
+            SearchEvent::Idle => html! {},
+            SearchEvent::Unreadable(unreadable) => html! { p.problem role="status" { (unreadable) } },
+            SearchEvent::Progress(_) => html! { p.progress role="status" { (counted(self.sent, "record")) " copied" } },
+            SearchEvent::Ended { next_start, .. } => html! {
+                p.end role="status" {
+                    (counted(self.sent, "record")) " copied" @if next_start.is_some() && self.failure.is_none() { "; there are more" } ". "
+                    a href=(format!("topics/{}/messages", self.to)) { "View copies" }
+                }
+                @if let Some(failure) = &self.failure { p.problem { (failure) ". Later records were not copied." } }
+            },
+        }
+    }
+
+    fn send(&mut self, record: &Record) {
+        let Some(content) = record.content.as_ref().filter(|_| self.failure.is_none()) else { return };
+        let partition = match &content.key {
+            Some(key) => partition_of(key, self.partitions),
+            None => PartitionIndex(record.partition % i32::try_from(self.partitions).unwrap_or(i32::MAX)),
+        };
+        match append(&self.visit, &self.to, content, partition, record.time) {
+            Ok(_) => self.sent += 1,
+            Err(error) => {
+                self.failure =
+                    Some(format!("Could not copy partition {}, offset {}: {error}", record.partition, record.offset));
+                self.stop.cancel();
+            }
+        }
+    }
+}
+
+impl Drop for Copying {
+    fn drop(&mut self) {
+        info!(topic = self.to, records = self.sent, user = self.visit.viewer.user(), "records copied from the console");
+    }
+}

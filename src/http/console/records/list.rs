@@ -1,0 +1,256 @@
+//! The page that browses, searches and tails the records of a topic.
+
+use super::columns;
+use super::presenter::Presenter;
+use super::query::{RECORDS_DEFAULT, continue_at, missing_partitions, page_search};
+use super::read::with_record;
+use super::record::Record;
+use super::search::{Progress, Search, SearchEvent, StartAt};
+use super::searches::SearchSlot;
+use super::stream::{HTML, RESULTS, Stream, split_page};
+use super::timeline::Timeline;
+use crate::http::console::address::Address;
+use crate::http::console::html::form::{Form, hidden};
+use crate::http::console::html::layout::{Precision, moment};
+use crate::http::console::page::{status, whole};
+use crate::http::console::html::text::{bytes, count, counted, line};
+use crate::http::console::topics;
+use crate::http::console::visit::{Format, Visit};
+use crate::http::problem::Problem;
+use crate::security::Operation;
+use crate::types::Offset;
+use axum::extract::Path;
+use axum::response::{IntoResponse, Response};
+use maud::{Markup, html};
+use serde_json::json;
+
+/// The options of “Show”, by their value in the form.
+const BEGINNINGS: [(&str, &str); 5] = [
+    ("newest", "newest first"),
+    ("oldest", "oldest first"),
+    ("offset", "from an offset"),
+    ("time", "from a time"),
+    ("now", "new records, live"),
+];
+/// Conditions on single parts of a record. The form shows them if the address has them.
+const PARTS: [(&str, &str); 4] =
+    [("key", "Key contains"), ("value", "Value contains"), ("path", "At JSONPath"), ("header", "Header contains")];
+
+pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, Problem> {
+    visit.blocking(move |visit| respond(visit, &topic)).await
+}
+
+pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, Problem> {
+    let partitions = topics::find(visit, topic, Operation::Read)?.partitions.len();
+    let slot = SearchSlot::take(visit)?;
+    let search = match page_search(visit, topic, &visit.address.query) {
+        Ok(search) => search,
+        Err(problem) if visit.format == Format::Json => return Err(problem),
+        Err(problem) => {
+            let visit = visit.clone().rejected("search", visit.address.query.clone(), problem);
+            let form = search_form(&visit, topic, partitions);
+            return Ok((status(&visit), whole(&visit, &topics::head(&visit, topic, "Records"), &form)).into_response());
+        }
+    };
+    let timeline = Timeline::new(&search.partitions, visit.param("span"), visit.now());
+    let (address, name) = (visit.address.clone(), topic.to_owned());
+    let missing = missing_partitions(visit, topic, &address.query, &search);
+    if visit.format == Format::Json {
+        let errors = missing.map(|missing| format!(r#""errors":{},"#, json!([missing]))).unwrap_or_default();
+        let start = format!(
+            r#"{{{errors}"topic":{},"timeline":{},"fields":{},"records":["#,
+            json!(topic),
+            json!(timeline),
+            json!(offered_columns(&search))
+        );
+        return Stream { slot, search, content_type: "application/json", start }.respond(json_events(name, address));
+    }
+    let content = html! {
+        (search_form(visit, topic, partitions))
+        @if let Some(timeline) = &timeline {
+            (timeline.render(&address, if let StartAt::Time(at) = search.start_at { Some(at) } else { None }))
+        }
+        @if let Some(missing) = &missing { p.problem { (missing) } }
+        (actions(visit, topic, &search))
+        (results(&address, &search, &slot))
+    };
+    let (start, end) = split_page(visit, &topics::head(visit, topic, "Records"), &content);
+    let (mut found, has_content) = (0, !search.presenter.hides_records);
+    let stream = Stream { slot, search, content_type: HTML, start };
+    let response = stream.respond(move |event| {
+        found += usize::from(matches!(event, SearchEvent::Found(_)));
+        let text = render_event(event, (&name, has_content), &address, found).into_string();
+        Ok(if matches!(event, SearchEvent::Ended { .. }) { text + &end } else { text })
+    });
+    Ok((status(visit), response?).into_response())
+}
+
+fn search_form(visit: &Visit, topic: &str, partitions: usize) -> Markup {
+    let (form, query) = (Form::new(visit, "search"), &visit.address.query);
+    let field = |name, label| form.field(name, label).value(query.get(name));
+    // The positions where a previous page ended mean nothing to a user.
+    let at = Some(query.get("at")).filter(|at| !at.contains(':') || at.contains([' ', '-'])).unwrap_or_default();
+    let shows_records = !Presenter::new(visit, topic).hides_records;
+    let conditions: Vec<&str> = query.all("where").filter(|condition| !condition.trim().is_empty()).collect();
+    form.get(
+        &format!("topics/{topic}/messages"),
+        html! {
+            @if shows_records {
+                (field("text", "Text").hint("anywhere in a record").text())
+                @for (number, condition) in conditions.iter().chain([&""]).enumerate() {
+                    @let (label, hint, class) = match number {
+                    0 => ("Where", "such as $.total > 100", "widest code"),
+                    _ => ("and", "such as key=abc", "code"),
+                };
+                (form.field("where", label).repeated(condition).hint(hint).class(class).text())
+                }
+                @for (name, label) in PARTS { @if !query.get(name).is_empty() { (field(name, label).text()) } }
+            }
+            (field("from", "Show").select(BEGINNINGS))
+            (field("at", "Offset or time").value(at).hint("2026-12-24 18:30").class("time").text())
+            (field("partition", "Partition").hint(&format!("all {partitions}")).class("narrow").text())
+            (field("limit", "Records").hint(&RECORDS_DEFAULT.to_string()).class("narrow").text())
+            @if shows_records { (field("columns", "Columns").hint("id, customer.name").class("code").text()) }
+            @if query.has("span") { (hidden("span", query.get("span"))) }
+            button { "Search" }
+        },
+    )
+}
+
+/// The fields of a recent value.
+fn offered_columns(search: &Search) -> Vec<String> {
+    let mut filled = search.partitions.iter().map(|partition| (partition, partition.offsets()));
+    let recent = filled.find(|(_, offsets)| !offsets.is_empty());
+    let Some((partition, offsets)) = recent.filter(|_| !search.presenter.hides_records) else { return Vec::new() };
+    // The last offset may be that of a transaction's marker.
+    let read = |back: i64| {
+        with_record(partition, Offset(offsets.end.0 - back), |_, stored| {
+            search.presenter.present(stored, |shown| columns::offered(shown.searched.value.unwrap_or_default()))
+        })
+    };
+    read(1).or_else(|_| read(2)).unwrap_or_default()
+}
+
+/// Links that add and remove columns, downloads, and the form that copies the matching records.
+fn actions(visit: &Visit, topic: &str, search: &Search) -> Markup {
+    let (address, chosen) = (&visit.address, columns::names(visit.param("columns")));
+    let toggled = |name: &str| {
+        let others = chosen.iter().copied().filter(|other| *other != name);
+        address.with("columns", &others.chain((!chosen.contains(&name)).then_some(name)).collect::<Vec<_>>().join(", "))
+    };
+    let (offered, is_live) = (offered_columns(search), search.start_at == StartAt::Now);
+    let download = |format| address.at(format!("topics/{topic}/download")).with("format", format);
+    let copy = Form::new(visit, "copy");
+    html! {
+        div.toolbar {
+            div.chips {
+                @if !offered.is_empty() { span.note { "Columns" } }
+                @for name in &offered { a href=(toggled(name)) aria-current=[chosen.contains(&name.as_str()).then_some("true")] { (name) } }
+            }
+            @if !search.presenter.hides_records && !is_live {
+                div.downloads {
+                    span.note { "Download all matches" }
+                    a.button.secondary href=(download("jsonl")) download { "JSON lines" }
+                    a.button.secondary href=(download("csv")) download { "CSV" }
+                }
+            }
+            @if visit.services().config.admin.may_write && !is_live && !search.presenter.has_masks() {
+                (copy.panel("Copy to a topic", copy.post(&format!("topics/{topic}/copy"), html! {
+                    (hidden("question", address.to_string().split_once('?').map_or("", |(_, query)| query)))
+                    p.whole { "Copies all matching records, oldest first, without those of aborted transactions and up to the first open one. They keep their timestamps; those with a key go to the partition of that key." }
+                    (copy.field("to", "Target topic").class("wide").required().text())
+                    (copy.field("most", "Maximum number").value("1000").required().text())
+                    button { "Copy records" }
+                })))
+            }
+        }
+    }
+}
+
+fn results(address: &Address, search: &Search, slot: &SearchSlot) -> Markup {
+    let has_content = !search.presenter.hides_records;
+    html! {
+        div.results {
+            // The response goes to a hidden frame. If it replaced this page, the browser would stop loading the search.
+            iframe name="stopped" title="Stop" hidden {}
+            form.stop method="post" action="stop" target="stopped" { (hidden("search", slot.id.to_string())) button.secondary { "Stop searching" } }
+            table.records aria-label="Records" {
+                thead { tr {
+                    th.value { "Value" }
+                    @for name in columns::names(address.query.get("columns")) { th.cell title=(name) { (name) } }
+                    @if has_content { th.key { "Key" } }
+                    th.time { "Time" }
+                    th.position { "Partition:offset" }
+                } }
+                tbody.live[search.start_at == StartAt::Now] { (RESULTS) }
+            }
+        }
+    }
+}
+
+fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address: &Address, found: usize) -> Markup {
+    let searched = |progress: &Progress| {
+        let left = if progress.left > 0 { format!(", about {} left", count(progress.left)) } else { String::new() };
+        format!("{} ({}) searched{left}", counted(progress.records, "record"), bytes(progress.bytes))
+    };
+    html! {
+        @match event {
+            SearchEvent::Found(record) => (row(record, topic, has_content)),
+            // Many proxies close a connection after a minute of silence.
+            SearchEvent::Idle => "\n",
+            SearchEvent::Unreadable(unreadable) => tr { td.error { (unreadable) } },
+            SearchEvent::Progress(progress) => tr.progress { td { (searched(progress)) } },
+            SearchEvent::Ended { progress, next_start, was_stopped } => tr.end { td {
+                span role="status" {
+                    @if *was_stopped { "Stopped: " }
+                    @if found == 0 { "No records found. " } @else { (count(found)) " shown. " }
+                    (searched(progress)) ". "
+                }
+                @if let Some(next) = next_start.as_ref().and_then(|next_start| continue_at(address, next_start)) {
+                    a href=(next) { "Show more records" }
+                }
+            } },
+        }
+    }
+}
+
+fn row(record: &Record, topic: &str, has_content: bool) -> Markup {
+    html! {
+        tr.record {
+            td.value { details { summary { (record.outcome_badge()) (record.value_line()) } (record.render_content()) } }
+            @for cell in &record.cells { td.cell { (cell.as_ref().map_or(String::new(), |cell| line(cell.text().as_bytes(), 100))) } }
+            @if has_content { td.key { (record.key_line()) } }
+            td.time { (moment(record.time, Precision::Millisecond)) }
+            td.position {
+                a href=(format!("topics/{topic}/{}/{}", record.partition, record.offset)) class="place" { (record.partition) ":" (record.offset) }
+            }
+        }
+    }
+}
+
+/// Renders the rest of the page's JSON, from the list of records on.
+fn json_events(topic: String, address: Address) -> impl FnMut(&SearchEvent) -> std::io::Result<String> {
+    let (mut separator, mut unreadable) = ("", Vec::new());
+    move |event| {
+        Ok(match event {
+            SearchEvent::Found(record) => {
+                format!("{}{}", std::mem::replace(&mut separator, ","), record.to_page_json(&topic))
+            }
+            SearchEvent::Unreadable(what) => {
+                unreadable.push(what.to_string());
+                String::new()
+            }
+            SearchEvent::Progress(_) | SearchEvent::Idle => "\n".into(),
+            SearchEvent::Ended { progress, next_start, .. } => {
+                let next =
+                    next_start.as_ref().and_then(|start| continue_at(&address, start)).map(|next| next.to_string());
+                format!(
+                    "],\"searched\":{},\"unreadable\":{},\"next\":{}}}\n",
+                    progress.records,
+                    json!(unreadable),
+                    json!(next)
+                )
+            }
+        })
+    }
+}

@@ -1,0 +1,43 @@
+//! The pages of records: browsing, searching, downloading, sending, copying, and sending dead letters back.
+//!
+//! Invariant: every record that is shown, searched or downloaded passes the [`presenter`], so that nothing reveals a masked field.
+
+mod columns;
+mod conditions;
+mod copy;
+mod dead_letters;
+mod download;
+mod list;
+mod origins;
+mod outcomes;
+mod presenter;
+mod query;
+mod read;
+mod record;
+mod redrive;
+mod search;
+mod searches;
+mod send;
+mod single;
+mod stream;
+mod timeline;
+
+use super::page::page_of;
+use crate::http::AdminState;
+use axum::Router;
+use axum::routing::{get, post};
+pub(super) use query::parse_time;
+pub(in crate::http) use searches::Searches;
+use std::sync::Arc;
+
+pub(super) fn routes() -> Router<Arc<AdminState>> {
+    Router::new()
+        .route("/topics/{topic}/messages", get(list::show))
+        .route("/topics/{topic}/download", get(download::download))
+        .route("/topics/{topic}/send", page_of(send::build).post(send::send))
+        .route("/topics/{topic}/copy", post(copy::copy))
+        .route("/topics/{topic}/redrive", get(redrive::show).post(redrive::redrive))
+        .route("/topics/{topic}/{partition}/{offset}", get(single::show))
+        .route("/topics/{topic}/{partition}/{offset}/value", get(single::value))
+        .route("/stop", post(searches::stop))
+}

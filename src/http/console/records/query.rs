@@ -1,0 +1,128 @@
+//! Parses the query of a search.
+
+use super::columns;
+use super::conditions::Conditions;
+use super::presenter::Presenter;
+use super::read::find_partition;
+use super::record::Detail;
+use super::search::{Search, StartAt};
+use crate::http::console::address::{Address, Fields};
+use crate::http::console::partition::AnyPartition;
+use crate::http::console::html::text::count;
+use crate::http::console::topics::find;
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::security::Operation;
+use crate::types::{TimestampMs, moment};
+use axum::http::StatusCode;
+use std::collections::BTreeMap;
+
+/// Records on a page by default.
+pub(super) const RECORDS_DEFAULT: usize = 50;
+/// Records on a page at most.
+const RECORDS_MAX: usize = 1000;
+
+/// The search for one page of records.
+pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<Search, Problem> {
+    let found = find(visit, topic, Operation::Read)?;
+    let presenter = Presenter::new(visit, topic);
+    // The hits of a search would reveal the content.
+    if Conditions::are_in(query) {
+        presenter.check_visible("search by key, value or header")?;
+    }
+    let conditions = Conditions::parse(query)?;
+    let partitions = match query.get("partition").trim() {
+        "" => AnyPartition::of_topic(visit, &found),
+        index => {
+            let index = index.parse().map_err(|_| Problem::bad("partition", "Enter the number of a partition."))?;
+            vec![find_partition(visit, topic, index).map_err(|problem| problem.in_field("partition"))?]
+        }
+    };
+    let start_at = start_at(query, visit.now())?;
+    let limit = match query.get("limit").trim() {
+        "" if start_at == StartAt::Now => RECORDS_MAX,
+        "" => RECORDS_DEFAULT,
+        limit => (limit.parse().ok().filter(|limit| (1..=RECORDS_MAX).contains(limit)))
+            .ok_or_else(|| Problem::bad("limit", format!("Enter a number from 1 to {}.", count(RECORDS_MAX))))?,
+    };
+    let columns = columns::parse(query.get("columns"))?;
+    Ok(Search { partitions, start_at, conditions, presenter, columns, limit, detail: Detail::Preview })
+}
+
+/// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.
+pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: Detail) -> Result<Search, Problem> {
+    let search = page_search(visit, topic, query)?;
+    if let Some(sentence) = missing_partitions(visit, topic, query, &search) {
+        return Err(Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            sentence + " Choose a single partition, or try again later.",
+        ));
+    }
+    let start_at = match search.start_at {
+        StartAt::Offset(_) | StartAt::Time(_) => search.start_at.clone(),
+        StartAt::Newest(_) | StartAt::Oldest(_) | StartAt::Now => StartAt::Oldest(BTreeMap::new()),
+    };
+    Ok(Search { start_at, limit: usize::MAX, detail, ..search })
+}
+
+/// A sentence on the partitions that a search should cover, but cannot.
+pub(super) fn missing_partitions(visit: &Visit, topic: &str, query: &Fields, search: &Search) -> Option<String> {
+    if let Some(hiding) = search.partitions.iter().find(|partition| partition.check_end().is_err()) {
+        return Some(format!("The end of partition {} is not known yet, so records may be missing.", hiding.index()));
+    }
+    let (all, read) = (visit.services().image().topic(topic)?.partitions.len(), search.partitions.len());
+    let is_incomplete = query.get("partition").trim().is_empty() && read < all;
+    is_incomplete.then(|| format!("Only {read} of {all} partitions are available."))
+}
+
+fn start_at(query: &Fields, now: TimestampMs) -> Result<StartAt, Problem> {
+    let at = query.get("at").trim();
+    Ok(match query.get("from") {
+        "now" => StartAt::Now,
+        "offset" => StartAt::Offset(at.parse().map_err(|_| Problem::bad("at", "Enter the offset as a whole number."))?),
+        "time" => StartAt::Time(parse_time(at, now)?),
+        "oldest" => StartAt::Oldest(positions(at)?),
+        _ => StartAt::Newest(positions(at)?),
+    })
+}
+
+/// The address that continues a search at `start_at`; `None` if it cannot be continued.
+pub(super) fn continue_at(address: &Address, start_at: &StartAt) -> Option<Address> {
+    let (from, positions) = match start_at {
+        StartAt::Newest(positions) => ("newest", positions),
+        StartAt::Oldest(positions) => ("oldest", positions),
+        StartAt::Offset(_) | StartAt::Time(_) | StartAt::Now => return None,
+    };
+    let at: Vec<String> = positions.iter().map(|(partition, offset)| format!("{partition}:{offset}")).collect();
+    Some(address.with("from", from).with("at", &at.join(",")))
+}
+
+/// Parses `PARTITION:OFFSET,…`.
+fn positions(text: &str) -> Result<BTreeMap<i32, i64>, Problem> {
+    let position = |text: &str| {
+        let (partition, offset) = text.split_once(':')?;
+        Some((partition.trim().parse().ok()?, offset.trim().parse::<i64>().ok()?.max(0)))
+    };
+    let read = text.split(',').filter(|text| !text.trim().is_empty()).map(position).collect::<Option<_>>();
+    read.ok_or_else(|| Problem::bad("at", "Choose “from an offset” or “from a time”, or leave this field empty."))
+}
+
+/// Parses a time that was typed into the field `at`. The script has converted a local time to UTC.
+pub(in crate::http::console) fn parse_time(text: &str, now: TimestampMs) -> Result<TimestampMs, Problem> {
+    moment(text.trim(), now)
+        .ok_or_else(|| Problem::bad("at", "Enter a time such as 2026-12-24 18:30, or an age such as 15min."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_continues_where_it_ended() {
+        let end = StartAt::Oldest(BTreeMap::from([(0, 7), (3, 9)]));
+        let next = continue_at(&Address::new("t").with("key", "a&b"), &end).unwrap();
+        let again = Address::of(&format!("/{next}").parse().unwrap()).query;
+        assert_eq!(start_at(&again, TimestampMs(0)).unwrap(), end);
+        assert_eq!(again.get("key"), "a&b");
+    }
+}

@@ -1,0 +1,274 @@
+//! A record that was read for a page, a download or a copy, and its forms as HTML and JSON.
+
+use super::columns::{self, Cell};
+use super::outcomes::Outcome;
+use super::presenter::{Encoding, Presenter, Shown};
+use crate::http::console::html::layout::{Tone, badge};
+use crate::http::console::html::text::{FormattedBytes, bytes, count, line};
+use crate::tools::filter::{JsonPath, TooExpensive};
+use crate::record::{BatchInfo, RecordView};
+use crate::tools::schema::Part;
+use crate::types::TimestampMs;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use maud::{Markup, html};
+use serde_json::{Map, Value};
+
+/// Headers that are kept when many records are listed.
+const HEADERS_MAX: usize = 50;
+/// Bytes of each field that are kept when many records are listed.
+const PREVIEW_BYTES: usize = 16 << 10;
+
+/// How much of a record is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// The first 16 KiB of each field, enough for a list.
+    Preview,
+    /// The first MiB of each field, for the page of one record.
+    Page,
+    /// Everything that viewers may see.
+    Whole,
+    /// The stored bytes, neither decoded nor masked.
+    Stored,
+}
+
+/// The content of a record, without its position and timestamp.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RecordContent {
+    pub(super) key: Option<Vec<u8>>,
+    pub(super) value: Option<Vec<u8>>,
+    pub(super) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+impl RecordContent {
+    pub(super) fn of(record: &RecordView<'_>) -> RecordContent {
+        RecordContent::cut(record, usize::MAX, usize::MAX)
+    }
+
+    fn cut(record: &RecordView<'_>, bytes_max: usize, headers_max: usize) -> RecordContent {
+        let cut = |bytes: &[u8]| {
+            let start = &bytes[..bytes.len().min(bytes_max)];
+            match std::str::from_utf8(start) {
+                // Text stays text if the limit is in the middle of a character.
+                Err(error) if start.len() < bytes.len() && error.error_len().is_none() => {
+                    start[..error.valid_up_to()].to_vec()
+                }
+                Ok(_) | Err(_) => start.to_vec(),
+            }
+        };
+        let header = |(name, value): (&[u8], Option<&[u8]>)| (cut(name), value.map(cut));
+        RecordContent {
+            key: record.key.map(cut),
+            value: record.value.map(cut),
+            headers: record.headers.take(headers_max).map(header).collect(),
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let length = |field: &Option<Vec<u8>>| field.as_ref().map_or(0, Vec::len);
+        let headers = self.headers.iter().map(|(key, value)| key.len() + length(value));
+        length(&self.key) + length(&self.value) + headers.sum::<usize>()
+    }
+}
+
+/// A record and its position.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Record {
+    pub(super) partition: i32,
+    pub(super) offset: i64,
+    pub(super) time: TimestampMs,
+    /// `None` without a transaction.
+    pub(super) outcome: Option<Outcome>,
+    /// The size of the stored value.
+    pub(super) value_bytes: usize,
+    /// `None` if records are hidden.
+    pub(super) content: Option<RecordContent>,
+    /// What the chosen columns select in the value.
+    pub(super) cells: Vec<Option<Cell>>,
+    is_truncated: bool,
+    header_count: usize,
+    key_encoding: Option<Encoding>,
+    value_encoding: Option<Encoding>,
+    /// The fields with which a download becomes the stored bytes again.
+    supplements: Vec<(String, Value)>,
+}
+
+impl Record {
+    pub(super) fn new(partition: i32, batch: &BatchInfo, shown: &Shown<'_>, detail: Detail) -> Record {
+        let (record, bytes_max, headers_max) = match detail {
+            Detail::Preview => (&shown.record, PREVIEW_BYTES, HEADERS_MAX),
+            Detail::Page => (&shown.record, 1 << 20, 20 * HEADERS_MAX),
+            Detail::Whole => (&shown.record, usize::MAX, usize::MAX),
+            Detail::Stored => (shown.stored, usize::MAX, usize::MAX),
+        };
+        let is_kept = !shown.is_hidden || detail == Detail::Stored;
+        let headers = record.headers.flat_map(|(name, value)| [Some(name), value]);
+        let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
+        Record {
+            partition,
+            offset: batch.base_offset.0 + i64::from(record.offset_delta),
+            time: record.timestamp(batch),
+            outcome: None,
+            value_bytes: shown.stored.value.map_or(0, <[u8]>::len),
+            content: is_kept.then(|| RecordContent::cut(record, bytes_max, headers_max)),
+            cells: Vec::new(),
+            is_truncated: record.headers.len() > headers_max || fields.any(|field| field.len() > bytes_max),
+            header_count: record.headers.len(),
+            key_encoding: shown.key_encoding.clone(),
+            value_encoding: shown.value_encoding.clone(),
+            supplements: Vec::new(),
+        }
+    }
+
+    pub(super) fn with_supplements(mut self, shown: &Shown<'_>, presenter: &Presenter) -> Record {
+        for (part, name) in [(Part::Key, "key"), (Part::Value, "value")] {
+            self.supplements.extend(presenter.supplement(shown, part).unwrap_or_default().to_json_fields(name));
+        }
+        self
+    }
+
+    pub(super) fn with_columns(
+        self,
+        shown: &Shown<'_>,
+        paths: &[JsonPath],
+        detail: Detail,
+    ) -> Result<Record, TooExpensive> {
+        let value = shown.searched.value.filter(|_| !shown.is_hidden).unwrap_or_default();
+        let bytes_max = if detail == Detail::Preview { PREVIEW_BYTES } else { usize::MAX };
+        Ok(Record { cells: columns::cells(paths, value, bytes_max)?, ..self })
+    }
+
+    /// The record in the format of `klamm consume -J`, which `klamm produce -J` reads.
+    pub(super) fn to_json(&self, topic: &str) -> Map<String, Value> {
+        let position = [
+            ("topic", Value::from(topic)),
+            ("partition", self.partition.into()),
+            ("offset", self.offset.into()),
+            ("ts", self.time.0.into()),
+        ];
+        let mut object: Map<String, Value> =
+            position.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        let Some(content) = &self.content else { return object };
+        let lossy = |value: &Option<Vec<u8>>| Value::from(value.as_deref().map(String::from_utf8_lossy));
+        let headers =
+            content.headers.iter().flat_map(|(name, value)| [Value::from(String::from_utf8_lossy(name)), lossy(value)]);
+        object.insert("headers".into(), headers.collect());
+        let exact = content.headers.iter().flat_map(|(name, value)| [Some(name.as_slice()), value.as_deref()]);
+        if exact.clone().flatten().any(|bytes| std::str::from_utf8(bytes).is_err()) {
+            let encoded = exact.map(|bytes| bytes.map(|bytes| BASE64_STANDARD.encode(bytes)));
+            object.insert("headers_base64".into(), encoded.collect());
+        }
+        for (name, field) in [("key", &content.key), ("payload", &content.value)] {
+            match field {
+                Some(bytes) if std::str::from_utf8(bytes).is_err() => {
+                    object.insert(format!("{name}_base64"), BASE64_STANDARD.encode(bytes).into())
+                }
+                Some(_) | None => object.insert(name.into(), lossy(field)),
+            };
+        }
+        for (name, encoding) in [("key", &self.key_encoding), ("value", &self.value_encoding)] {
+            object.extend(
+                encoding
+                    .iter()
+                    .filter(|encoding| encoding.is_decoded())
+                    .map(|encoding| encoding.tag.to_json_field(name)),
+            );
+        }
+        object.extend(self.supplements.iter().cloned());
+        object
+    }
+
+    /// The record in the JSON of a page.
+    pub(super) fn to_page_json(&self, topic: &str) -> Value {
+        let mut object = self.to_json(topic);
+        let encoding = self.value_encoding.as_ref().filter(|_| self.content.is_some());
+        let error = encoding.and_then(|encoding| encoding.decoded.as_ref()?.as_ref().err());
+        object.extend([
+            ("value_bytes".into(), self.value_bytes.into()),
+            ("is_truncated".into(), self.is_truncated.into()),
+            ("encoding".into(), encoding.map(Encoding::label).into()),
+            ("decoding_error".into(), error.map(ToString::to_string).into()),
+            ("columns".into(), self.cells.iter().map(|cell| cell.as_ref().map(Cell::to_json)).collect()),
+            ("transaction".into(), self.outcome.map(Outcome::name).into()),
+        ]);
+        object.into()
+    }
+
+    /// A label for a record that `read_committed` consumers do not get.
+    pub(super) fn outcome_badge(&self) -> Markup {
+        match self.outcome {
+            Some(outcome @ (Outcome::Aborted | Outcome::Pending)) => {
+                html! { (badge(Tone::Warning, outcome.name())) " " }
+            }
+            Some(Outcome::Committed) | None => html! {},
+        }
+    }
+
+    /// The beginning of the key on one line.
+    pub(super) fn key_line(&self) -> Markup {
+        one_line(self.content.as_ref().and_then(|content| content.key.as_deref()), self.key_encoding.as_ref(), "–")
+    }
+
+    /// The beginning of the value on one line.
+    pub(super) fn value_line(&self) -> Markup {
+        match &self.content {
+            Some(content) => one_line(content.value.as_deref(), self.value_encoding.as_ref(), "tombstone"),
+            None => html! { span.note { (bytes(self.value_bytes as u64)) } },
+        }
+    }
+
+    /// The value, the key and the headers.
+    pub(super) fn render_content(&self) -> Markup {
+        let Some(content) = &self.content else {
+            return html! { p.note { "Keys and values are hidden (records = false under [admin])." } };
+        };
+        html! {
+            dl.content {
+                (part("Value", content.value.as_deref(), self.value_encoding.as_ref(), "none: this record is a tombstone, which deletes its key"))
+                (part("Key", content.key.as_deref(), self.key_encoding.as_ref(), "none"))
+                @if self.header_count > 0 {
+                    dt { "Headers" }
+                    dd { dl.headers { @for (name, value) in &content.headers {
+                        dt { (FormattedBytes::of(name).text()) }
+                        dd { @match value { Some(value) => (FormattedBytes::of(value).text()), None => span.note { "none" } } }
+                    } } }
+                }
+            }
+            @if self.is_truncated {
+                p.note { "This is only the beginning. The value has " (bytes(self.value_bytes as u64)) ", and there are " (count(self.header_count)) " headers." }
+            }
+        }
+    }
+}
+
+fn one_line(field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Markup {
+    html! {
+        @match (field, encoding) {
+            (None, _) => span.note { (absent) },
+            (Some([]), _) => span.note { "empty" },
+            (Some(_), Some(encoding)) if !encoding.is_decoded() => span.note { (encoding.label()) },
+            (Some(bytes), _) => { @let text = line(bytes, 300); @if text.trim().is_empty() { span.note { "blank" } } @else { (text) } }
+        }
+    }
+}
+
+fn part(name: &str, field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Markup {
+    let formatted = field.map(|bytes| match encoding {
+        Some(encoding) if !encoding.is_decoded() => FormattedBytes::binary(bytes),
+        Some(_) | None => FormattedBytes::of(bytes),
+    });
+    html! {
+        dt { (name) @if let Some(encoding) = encoding { " " (badge(Tone::Neutral, &encoding.label())) } }
+        dd {
+            @match encoding.map(|encoding| &encoding.decoded) {
+                Some(Some(Err(error))) => p.error { "Not decoded: " (error) "." },
+                Some(None) => p.note { "To decode it, set schema_registry under [admin]." },
+                Some(Some(Ok(_))) | None => {}
+            }
+            @match formatted {
+                Some(formatted) => pre.json[matches!(formatted, FormattedBytes::Json(_))] { (formatted.text()) },
+                None => p.note { (absent) },
+            }
+        }
+    }
+}

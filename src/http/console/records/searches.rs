@@ -1,0 +1,71 @@
+//! The running searches, of which only a few are allowed at a time.
+//!
+//! Invariant: a request takes its slot before it compiles a condition. Otherwise such requests could occupy the blocking threads, which
+//! syncs and health checks need too.
+
+use crate::http::console::address::Fields;
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+/// Concurrent searches.
+const SEARCHES_MAX: usize = 8;
+/// Concurrent searches of one viewer.
+const OWN_SEARCHES_MAX: usize = 4;
+
+/// The running searches. Their ids are random, so that only its viewer can stop one.
+#[derive(Debug, Default)]
+pub(in crate::http) struct Searches(Mutex<HashMap<Uuid, RunningSearch>>);
+
+#[derive(Debug)]
+struct RunningSearch {
+    /// The name of the user, or the address of a viewer without one.
+    viewer: String,
+    stop: CancellationToken,
+}
+
+/// The registration of a running search, removed on drop.
+pub(super) struct SearchSlot {
+    pub(super) id: Uuid,
+    /// Cancelled when the search must end.
+    pub(super) stop: CancellationToken,
+    searches: Arc<Searches>,
+}
+
+impl SearchSlot {
+    /// Registers a new search, unless too many are running.
+    pub(super) fn take(visit: &Visit) -> Result<SearchSlot, Problem> {
+        let searches = visit.running.searches.clone();
+        let mut running = visit.running.searches.0.lock();
+        let viewer = visit.viewer.user().map_or_else(|| visit.viewer.peer.ip().to_string(), str::to_owned);
+        let own = running.values().filter(|search| search.viewer == viewer).count();
+        if running.len() >= SEARCHES_MAX || own >= OWN_SEARCHES_MAX {
+            let sentence = "Too many searches are running. Stop one of them, or try again in a moment.";
+            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+        }
+        let (id, stop) = (Uuid::new_v4(), visit.state.stop.child_token());
+        running.insert(id, RunningSearch { viewer, stop: stop.clone() });
+        Ok(SearchSlot { id, stop, searches })
+    }
+}
+
+impl Drop for SearchSlot {
+    fn drop(&mut self) {
+        self.searches.0.lock().remove(&self.id);
+    }
+}
+
+/// Stops a search if it is still running. Its page stays open and is completed.
+pub(super) async fn stop(visit: Visit, form: Bytes) -> StatusCode {
+    let id = Fields::parse(&form).get("search").parse().unwrap_or_default();
+    if let Some(search) = visit.running.searches.0.lock().get(&id) {
+        search.stop.cancel();
+    }
+    StatusCode::NO_CONTENT
+}

@@ -1,0 +1,313 @@
+//! Sends a record: a new one, or an edited copy.
+
+use super::presenter::Presenter;
+use super::read::{find_partition, with_record};
+use super::record::RecordContent;
+use crate::http::console::address::{Address, Fields, encoded};
+use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
+use crate::http::console::html::form::Form;
+use crate::http::console::html::layout::Head;
+use crate::http::console::page::Page;
+use crate::http::console::posted::Posted;
+use crate::http::console::requests::{CLIENT_ID, client};
+use crate::http::console::topics;
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::config::LogConfig;
+use crate::server::api::produce_one;
+use crate::record::{BatchBuilder, partition_of};
+use crate::tools::schema::{self, Part, SchemaId, Selector, Tagged};
+use crate::security::Operation;
+use crate::types::{Offset, PartitionIndex, TimestampMs};
+use axum::extract::Path;
+use axum::response::Response;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use maud::{Markup, html};
+use serde::Serialize;
+use tracing::info;
+
+/// Records larger than this cannot be edited in a form.
+const EDITED_BYTES_MAX: usize = 256 << 10;
+
+/// The `max.message.bytes` of a topic, as this broker resolves it.
+pub(super) fn message_bytes_max(visit: &Visit, topic: &str) -> Option<usize> {
+    let (services, image) = (visit.services(), visit.services().image());
+    let config = LogConfig::resolve(&image.topic(topic)?.configs, &services.partitions.config()).ok()?;
+    Some(config.message_bytes_max as usize)
+}
+
+/// Appends one record at the leader of its partition, compressed if it fits only then. The viewer must have the permission. Blocks the calling thread.
+pub(super) fn append(
+    visit: &Visit,
+    topic: &str,
+    record: &RecordContent,
+    partition: PartitionIndex,
+    at: TimestampMs,
+) -> Result<Offset, String> {
+    let headers: Vec<(&[u8], Option<&[u8]>)> =
+        record.headers.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
+    let mut batch = BatchBuilder::new(Offset::ZERO);
+    batch.append_with_raw_headers(at, record.key.as_deref(), record.value.as_deref(), &headers);
+    if let Some(limit) = message_bytes_max(visit, topic) {
+        // If no codec is enough, the leader refuses the batch.
+        batch.compress_to_fit(limit);
+    }
+    let image = visit.services().image();
+    let found = image.topic(topic);
+    if found.and_then(|found| found.partition(partition)).is_some_and(|found| found.leader.is_none()) {
+        return Err(format!("partition {partition} has no leader"));
+    }
+    let appended = match found.filter(|_| brokers::remote_leader(visit, topic, partition).is_some()) {
+        Some(found) => {
+            let router = visit.services().router.with_timeout(CHANGE_TIMEOUT);
+            visit
+                .wait(router.produce(&found.name, found.id, partition, batch.build()))
+                .map_err(|error| error.to_string())
+        }
+        None => visit.wait(produce_one(visit.services(), &client(visit), CLIENT_ID, topic, partition, &batch.build())),
+    };
+    appended.map_err(|error| record_error(&error).unwrap_or(&error).to_owned())
+}
+
+/// The reason in Kafka's message about a rejected record, which wraps it in a list in Java's notation.
+fn record_error(message: &str) -> Option<&str> {
+    message.split_once("[RecordError(batchIndex=0, message='")?.1.strip_suffix("')]")
+}
+
+/// How the fields of the form encode bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Coding {
+    Text,
+    Base64,
+}
+
+impl Coding {
+    /// Text, if a browser returns all fields unchanged. Base64 otherwise.
+    fn of(record: &RecordContent) -> Coding {
+        let is_text = |bytes: &[u8]| std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(['\r', '\0']));
+        let is_line = |bytes: &[u8]| {
+            is_text(bytes) && std::str::from_utf8(bytes).is_ok_and(|text| !text.contains('\n') && text.trim() == text)
+        };
+        let headers = record.headers.iter().all(|(_, value)| value.as_deref().is_some_and(is_line));
+        let texts = [&record.key, &record.value].into_iter().flatten().all(|bytes| is_text(bytes));
+        if headers && texts { Coding::Text } else { Coding::Base64 }
+    }
+
+    fn encode(self, bytes: &[u8]) -> String {
+        match self {
+            Coding::Text => String::from_utf8_lossy(bytes).into_owned(),
+            Coding::Base64 => BASE64_STANDARD.encode(bytes),
+        }
+    }
+
+    fn decode(self, field: &'static str, text: &str) -> Result<Vec<u8>, Problem> {
+        match self {
+            // Browsers submit line breaks as CRLF.
+            Coding::Text => Ok(text.replace("\r\n", "\n").into_bytes()),
+            Coding::Base64 => BASE64_STANDARD
+                .decode(text.split_whitespace().collect::<String>())
+                .map_err(|error| Problem::bad(field, format!("Enter valid base64: {error}."))),
+        }
+    }
+}
+
+/// The fields of the form, as it starts.
+#[derive(Serialize)]
+pub(super) struct Draft {
+    topic: String,
+    coding: Coding,
+    key: Option<String>,
+    value: Option<String>,
+    headers: String,
+    /// The id of the schema with which the value, which then is JSON, is encoded.
+    schema: Option<u32>,
+}
+
+pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
+    topics::find(visit, topic, Operation::Write)?;
+    let mut record = RecordContent { value: Some(Vec::new()), ..RecordContent::default() };
+    if let (Ok(partition), Ok(offset)) = (visit.param("partition").parse(), visit.param("offset").parse()) {
+        Presenter::new(visit, topic).check_unchanged("edit them")?;
+        let partition = find_partition(visit, topic, partition)?;
+        record = with_record(&partition, Offset(offset), |_, record| RecordContent::of(record))?;
+    }
+    if record.bytes() > EDITED_BYTES_MAX {
+        let sentence =
+            "This record is too large to edit here. To copy it unchanged, search for it and use “Copy to a topic”.";
+        return Err(Problem::bad("offset", sentence));
+    }
+    if !record.headers.iter().all(|(name, value)| value.is_some() && is_editable_name(name)) {
+        let sentence = "The form would change a header of this record, so it cannot be edited. Use “Copy to a topic”.";
+        return Err(Problem::bad("offset", sentence));
+    }
+    let decoded = decode(visit, topic, &record);
+    if decoded.is_some() {
+        record.value = None;
+    }
+    let coding = Coding::of(&record);
+    let header = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
+        format!("{}: {}\n", String::from_utf8_lossy(name), coding.encode(value.as_deref().unwrap_or_default()))
+    };
+    Ok(Draft {
+        topic: topic.into(),
+        coding,
+        key: record.key.as_deref().map(|key| coding.encode(key)),
+        headers: record.headers.iter().map(header).collect(),
+        schema: decoded.as_ref().map(|(id, _)| id.0),
+        value: decoded.map(|(_, json)| json).or_else(|| record.value.map(|value| coding.encode(&value))),
+    })
+}
+
+/// Whether the name of a header survives as the start of a line `NAME: VALUE`.
+fn is_editable_name(name: &[u8]) -> bool {
+    std::str::from_utf8(name).is_ok_and(|name| name.trim() == name && !name.contains([':', '\r', '\n', '\0']))
+}
+
+/// The schema of the value and the value as JSON, if the form can encode it again without a change.
+fn decode(visit: &Visit, topic: &str, record: &RecordContent) -> Option<(SchemaId, String)> {
+    let registry = visit.running.registry.as_deref()?.as_ref().ok()?;
+    let value = record.value.as_deref()?;
+    let id = schema::schema_id(value)?;
+    let headers = record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
+    let tagged = Tagged::find(Part::Value, value, headers)?;
+    let decoded = registry.decode_tagged(&tagged, Some(Part::Value.subject(topic))).ok()?;
+    let again = registry.encoder(&Selector::Id(id), None).ok()?.encode(decoded.json.as_bytes()).ok()?;
+    // The entries of Protobuf's maps have no order. Any other change adds, removes or replaces bytes.
+    let sorted = |bytes: &[u8]| {
+        let mut bytes = bytes.to_vec();
+        bytes.sort_unstable();
+        bytes
+    };
+    let is_reordered = decoded.format == schema::Format::Protobuf
+        && again.get(..6) == value.get(..6)
+        && sorted(&again) == sorted(value);
+    (again == value || is_reordered).then_some((id, decoded.json))
+}
+
+impl Page for Draft {
+    fn head(&self, visit: &Visit) -> Head {
+        topics::head(visit, &self.topic, "Send a record")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        let (form, tick) = (Form::new(visit, "send"), |is_ticked| if is_ticked { "1" } else { "" });
+        let schema = self.schema.map(|id| id.to_string()).unwrap_or_default();
+        let coding = if self.coding == Coding::Base64 { "base64" } else { "text" };
+        form.post(&format!("topics/{}/send", self.topic), html! {
+            (form.field("key", "Key").value(self.key.as_deref().unwrap_or_default()).hint("none").class("whole code").area(1))
+            (form.field("empty_key", "Send an empty key instead of none").value(tick(self.key.as_deref() == Some(""))).checkbox())
+            (form.field("value", "Value").value(self.value.as_deref().unwrap_or_default()).class("whole code").area(12))
+            (form.field("no_value", "Send no value: a tombstone, which deletes the key").value(tick(self.value.is_none())).checkbox())
+            (form.field("headers", "Headers, one NAME: VALUE per line").value(&self.headers).class("whole code").area(3))
+            (form.field("partition", "Partition").value(visit.param("partition")).hint("chosen by key").text())
+            (form.field("coding", "The fields contain").value(coding).select([("text", "text"), ("base64", "base64")]))
+            @if visit.running.registry.is_some() {
+                (form.field("schema", "Encode the JSON value with schema").value(&schema).hint("ID or subject").class("wide").text())
+            }
+            button { "Send record" }
+        })
+    }
+}
+
+fn parse(fields: &Fields) -> Result<RecordContent, Problem> {
+    let coding = if fields.get("coding") == "base64" { Coding::Base64 } else { Coding::Text };
+    let of_value = if fields.get("schema").trim().is_empty() { coding } else { Coding::Text };
+    let (key, value, is_tombstone) = (fields.get("key"), fields.get("value"), fields.has("no_value"));
+    if is_tombstone && !value.is_empty() {
+        return Err(Problem::bad("value", "A tombstone has no value. Clear the value, or untick “Send no value”."));
+    }
+    let header = |line: &str| {
+        let (name, value) = line
+            .split_once(':')
+            .ok_or_else(|| Problem::bad("headers", "Enter one header per line, as NAME: VALUE."))?;
+        Ok((name.trim().as_bytes().to_vec(), Some(coding.decode("headers", value.trim())?)))
+    };
+    let headers = fields.get("headers").lines().filter(|line| !line.trim().is_empty()).map(header);
+    Ok(RecordContent {
+        key: (!key.is_empty() || fields.has("empty_key")).then(|| coding.decode("key", key)).transpose()?,
+        value: (!is_tombstone).then(|| of_value.decode("value", value)).transpose()?,
+        headers: headers.collect::<Result<_, Problem>>()?,
+    })
+}
+
+/// Encodes JSON with the schema that has this id, or the latest one of this subject.
+fn encode(visit: &Visit, schema: &str, json: &[u8]) -> Result<Vec<u8>, Problem> {
+    let registry = visit
+        .running
+        .registry
+        .as_deref()
+        .ok_or_else(|| Problem::bad("schema", "Set schema_registry under [admin] first."))?;
+    let selector = schema.parse().map_or_else(|_| Selector::Subject(schema.into()), |id| Selector::Id(SchemaId(id)));
+    let encoder = registry.as_ref().map_err(Clone::clone).and_then(|registry| registry.encoder(&selector, None));
+    let failed = |field| move |error| Problem::bad(field, format!("Could not encode the value: {error}."));
+    encoder.map_err(failed("schema"))?.encode(json).map_err(failed("value"))
+}
+
+pub(super) async fn send(Path(topic): Path<String>, posted: Posted) -> Response {
+    let name = topic.clone();
+    let sent = posted.blocking(move |posted| try_send(posted, &name)).await;
+    let page = Address::new(format!("topics/{}/send", encoded(&topic)));
+    posted.answer(sent, page, move |visit| build(visit, &topic)).await
+}
+
+fn try_send(posted: &Posted, topic: &str) -> Result<String, Problem> {
+    let visit = &posted.visit;
+    let partitions = topics::find(visit, topic, Operation::Write)?.partitions.len();
+    let mut record = parse(&posted.fields)?;
+    if let Some(value) = record.value.as_mut().filter(|_| !posted.text("schema").is_empty()) {
+        *value = encode(visit, posted.text("schema"), value)?;
+    }
+    let is_led = |index: &PartitionIndex| {
+        visit.services().partitions.find(topic, *index).is_ok_and(|found| found.leadership().is_local)
+    };
+    let partition = match (posted.number::<i32>("partition", "the partition")?, &record.key) {
+        (Some(index), _) if usize::try_from(index).is_ok_and(|index| index < partitions) => PartitionIndex(index),
+        (Some(_), _) => {
+            return Err(Problem::bad("partition", format!("Enter a partition from 0 to {}.", partitions - 1)));
+        }
+        (None, Some(key)) => partition_of(key, partitions),
+        (None, None) => (0..).take(partitions).map(PartitionIndex).find(is_led).unwrap_or(PartitionIndex(0)),
+    };
+    let offset = append(visit, topic, &record, partition, visit.now())
+        .map_err(|error| Problem::refused(format!("Could not send the record: {}.", error.trim_end_matches('.'))))?;
+    info!(topic, %partition, %offset, user = visit.viewer.user(), "record sent from the console");
+    Ok(match find_partition(visit, topic, partition.0) {
+        Ok(_) => format!("topics/{topic}/{partition}/{offset}"),
+        Err(_) => format!("topics/{topic}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::http::StatusCode;
+
+    #[test]
+    fn a_value_that_a_browser_would_change_is_encoded_as_base64() {
+        let record = |value: &[u8]| RecordContent { key: None, value: Some(value.to_vec()), headers: Vec::new() };
+        for (value, coding) in [(&b"a\n\"b\""[..], Coding::Text), (b"a\r\n", Coding::Base64), (b"\xff", Coding::Base64)]
+        {
+            assert_eq!(Coding::of(&record(value)), coding);
+            assert_eq!(coding.decode("value", &coding.encode(value)).unwrap(), value);
+        }
+        assert_eq!(Coding::Text.decode("value", "a\r\nb").unwrap(), b"a\nb");
+    }
+
+    #[test]
+    fn form_fields_become_the_record_that_was_typed() {
+        let record = |fields: &str| {
+            parse(&Fields::parse(fields.as_bytes()))
+                .map(|record| (record.key, record.value))
+                .map_err(|problem| problem.status)
+        };
+        let some = |text: &str| Some(text.as_bytes().to_vec());
+        assert_eq!(record("key=k&value=v"), Ok((some("k"), some("v"))));
+        assert_eq!(record("key=&value=v"), Ok((None, some("v"))));
+        assert_eq!(record("key=&empty_key=1&value="), Ok((some(""), some(""))));
+        assert_eq!(record("key=k&empty_key=1&value=v"), Ok((some("k"), some("v"))));
+        assert_eq!(record("key=k&value=&no_value=1"), Ok((some("k"), None)));
+        assert_eq!(record("key=k&value=v&no_value=1"), Err(StatusCode::BAD_REQUEST));
+    }
+}

@@ -1,0 +1,73 @@
+//! Sends a response while its search runs.
+//!
+//! Invariant: a search runs on its own thread, which yields to the broker's threads.
+
+use super::search::{Disconnected, Search, SearchEvent};
+use super::searches::SearchSlot;
+use crate::http::console::html::layout::Head;
+use crate::http::console::page::whole;
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use axum::body::{Body, Bytes};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderName, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::poll_fn;
+use maud::{Markup, PreEscaped};
+use std::io;
+use tokio::sync::mpsc;
+
+/// Chunks of a response that are buffered for a slow browser.
+const CHUNKS_MAX: usize = 16;
+/// At this niceness, a thread gets about a tenth of a busy processor.
+const NICENESS: i32 = 10;
+/// Marks the place in a page where the results are streamed.
+pub(super) const RESULTS: PreEscaped<&str> = PreEscaped("<!--results-->");
+pub(super) const HTML: &str = "text/html; charset=utf-8";
+
+/// The parts of a page before and after [`RESULTS`].
+pub(super) fn split_page(visit: &Visit, head: &Head, content: &Markup) -> (String, String) {
+    let page = whole(visit, head, content).into_string();
+    let (before, after) = page.split_once(RESULTS.0).expect("the content contains the marker");
+    (before.to_owned(), after.to_owned())
+}
+
+/// A search whose response has not begun.
+pub(super) struct Stream {
+    pub(super) slot: SearchSlot,
+    pub(super) search: Search,
+    pub(super) content_type: &'static str,
+    /// The text before the first event.
+    pub(super) start: String,
+}
+
+impl Stream {
+    /// Starts the search. `render` returns the text for each event; an error breaks off the response, so that the client sees a failure.
+    pub(super) fn respond(
+        self,
+        mut render: impl FnMut(&SearchEvent) -> io::Result<String> + Send + 'static,
+    ) -> Result<Response, Problem> {
+        let Stream { slot, search, content_type, start } = self;
+        let (sender, mut chunks) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
+        sender.try_send(Ok(start.into())).expect("the channel is still empty");
+        let work = move || {
+            // If this fails, the search merely competes with the broker's threads.
+            let _ = rustix::process::nice(NICENESS);
+            let mut emit = |event: SearchEvent| match render(&event) {
+                Ok(text) if text.is_empty() && !sender.is_closed() => Ok(()),
+                Ok(text) => sender.blocking_send(Ok(text.into())).map_err(|_| Disconnected),
+                Err(error) => sender.blocking_send(Err(error)).map_or(Err(Disconnected), |()| Err(Disconnected)),
+            };
+            // If the browser has disconnected, nobody needs the result.
+            let _ = search.run(slot.stop.clone(), &mut emit);
+            // Before the response ends, so that the viewer's next search finds the slot free.
+            drop(slot);
+        };
+        std::thread::Builder::new().name("search".into()).spawn(work).map_err(|error| {
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("Could not start the search: {error}."))
+        })?;
+        // By default, nginx buffers a response until it is complete.
+        let headers = [(CONTENT_TYPE, content_type), (HeaderName::from_static("x-accel-buffering"), "no")];
+        Ok((headers, Body::from_stream(poll_fn(move |context| chunks.poll_recv(context)))).into_response())
+    }
+}

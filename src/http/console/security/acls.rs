@@ -1,0 +1,243 @@
+//! The ACLs of the cluster.
+
+use super::{authorize_change, head, may_change, refusal};
+use crate::http::console::address::Address;
+use crate::http::console::html::form::{Form, hidden};
+use crate::http::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
+use crate::http::console::page::Page;
+use crate::http::console::posted::Posted;
+use crate::http::console::requests::{check, send};
+use crate::http::console::html::table::{Column, paged, table};
+use crate::http::console::html::text::{list, name};
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::client::text;
+use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
+use crate::security::{CLUSTER_NAME, Resource, unmatched_acls};
+use axum::response::Response;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::sync::Arc;
+use tracing::info;
+
+const RESOURCE_TYPES: [ResourceType; 4] =
+    [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId, ResourceType::Cluster];
+const OPERATIONS: [Operation; 11] = [
+    Operation::Read,
+    Operation::Write,
+    Operation::Describe,
+    Operation::Create,
+    Operation::Delete,
+    Operation::Alter,
+    Operation::DescribeConfigs,
+    Operation::AlterConfigs,
+    Operation::IdempotentWrite,
+    Operation::ClusterAction,
+    Operation::All,
+];
+
+#[derive(Serialize)]
+pub(super) struct Acls {
+    is_enforced: bool,
+    super_users: Vec<String>,
+    /// Ordered by principal.
+    acls: Vec<Arc<Acl>>,
+    /// Why some ACLs match no client.
+    warnings: BTreeSet<String>,
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Acls, Problem> {
+    visit.authorize(Operation::Describe, Resource::Cluster)?;
+    let (image, is_wanted) = (visit.services().image(), visit.name_filter());
+    let wanted = image.acls.iter().filter(|acl| is_wanted(&acl.principal) || is_wanted(&acl.resource_name));
+    let mut acls: Vec<Arc<Acl>> = wanted.cloned().collect();
+    acls.sort_by(|a, b| a.principal.cmp(&b.principal));
+    let authorizer = visit.services().config.authorizer.as_ref();
+    Ok(Acls {
+        is_enforced: authorizer.is_some(),
+        super_users: authorizer
+            .iter()
+            .flat_map(|config| &config.super_users)
+            .map(|user| format!("User:{user}"))
+            .collect(),
+        warnings: unmatched_acls(acls.iter().map(|acl| &**acl)),
+        acls,
+    })
+}
+
+/// The name of a type, operation or permission, as in JSON.
+fn word(value: impl Debug) -> String {
+    format!("{value:?}")
+}
+
+impl Page for Acls {
+    fn head(&self, visit: &Visit) -> Head {
+        head(visit, "ACLs")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 6] = [
+            Column::text("Principal"),
+            Column::text("Permission"),
+            Column::text("Operation"),
+            Column::text("Resource"),
+            Column::text("Host"),
+            Column::text("Action"),
+        ];
+        let may_change = self.is_enforced && may_change(visit, Operation::Alter);
+        let (rows, links) = paged(&visit.address, &self.acls);
+        html! {
+            div.toolbar { (name_filter(&visit.address, "acls", html! {})) @if may_change { (create_form(visit)) } }
+            (live("list", html! {
+                @for warning in self.warnings.iter().take(5) { p.problem { (warning) } }
+                @if rows.is_empty() { (empty(&visit.address, "ACL", html! { "There are no ACLs." })) } @else {
+                    (table("ACLs", &COLUMNS[..if may_change { 6 } else { 5 }], html! { @for acl in rows { tr {
+                        th scope="row" { (name(&acl.principal)) }
+                        td { (badge(if acl.permission == Permission::Allow { Tone::Good } else { Tone::Bad }, &word(acl.permission))) }
+                        td { (word(acl.operation)) }
+                        td.name {
+                            (word(acl.resource_type)) @if acl.pattern_type == PatternType::Prefixed { " starting with" } " "
+                            code { (name(&acl.resource_name)) }
+                        }
+                        td.name { (if acl.host == "*" { "any" } else { acl.host.as_str() }) }
+                        @if may_change { td { (delete_form(visit, acl)) } }
+                    } } }))
+                }
+                (links)
+            }))
+            @if !self.is_enforced {
+                p.note { "Every client may do everything, because no authorizer is set. To use ACLs, set " code { "authorizer.class.name" } "." }
+            } @else {
+                @if !self.super_users.is_empty() { p.note { "Super users need no ACL: " (list(&self.super_users)) "." } }
+                (refusal(visit, Operation::Alter))
+            }
+        }
+    }
+}
+
+fn create_form(visit: &Visit) -> Markup {
+    fn options<T: Debug + Copy>(values: &[T]) -> impl Iterator<Item = (String, String)> {
+        values.iter().map(|value| (word(value), word(value)))
+    }
+    let form = Form::new(visit, "create");
+    let fields = html! {
+        (form.field("principal", "Principal").hint("User:alice").required().text())
+        (form.field("permission", "Permission").select(options(&[Permission::Allow, Permission::Deny])))
+        (form.field("operation", "Operation").select(options(&OPERATIONS)))
+        (form.field("type", "Resource").select(options(&RESOURCE_TYPES)))
+        (form.field("pattern", "Its name").select([("Literal", "is"), ("Prefixed", "starts with")]))
+        (form.field("resource", "Name").hint("* for all").text())
+        (form.field("host", "From address").hint("any").text())
+        button { "Add ACL" }
+    };
+    form.panel("Add ACL", form.post("acls", fields))
+}
+
+fn delete_form(visit: &Visit, acl: &Acl) -> Markup {
+    // The ACL is sent as JSON, because browsers change line breaks in fields.
+    let json = serde_json::to_string(acl).expect("an ACL can be written as JSON");
+    Form::new(visit, &json).confirm(
+        "Delete",
+        "acls/delete",
+        html! { (hidden("acl", &json)) button.danger { "Delete ACL" } },
+    )
+}
+
+pub(super) async fn create(posted: Posted) -> Response {
+    let created = try_create(&posted).await;
+    posted.answer(created, Address::new("acls"), build).await
+}
+
+async fn try_create(posted: &Posted) -> Result<String, Problem> {
+    authorize_change(&posted.visit, Operation::Alter)?;
+    let acl = parse(posted)?;
+    let creation = AclCreation::default()
+        .with_resource_type(acl.resource_type.code())
+        .with_resource_name(text(&acl.resource_name))
+        .with_resource_pattern_type(acl.pattern_type.code())
+        .with_principal(text(&acl.principal))
+        .with_host(text(&acl.host))
+        .with_operation(acl.operation.code())
+        .with_permission_type(acl.permission.code());
+    for result in send(&posted.visit, 3, CreateAclsRequest::default().with_creations(vec![creation])).await?.results {
+        check(&posted.visit, result.error_code, result.error_message.as_deref())?;
+    }
+    info!(
+        principal = acl.principal,
+        resource = acl.resource_name,
+        user = posted.visit.viewer.user(),
+        "ACL created from the console"
+    );
+    Ok("acls".into())
+}
+
+fn parse(posted: &Posted) -> Result<Acl, Problem> {
+    fn chosen<T: Debug + Copy>(posted: &Posted, field: &'static str, all: &[T]) -> Result<T, Problem> {
+        let found = all.iter().copied().find(|value| word(value) == posted.text(field));
+        found.ok_or_else(|| Problem::bad(field, format!("Choose one of {}.", list(all.iter().map(word)))))
+    }
+    let (resource_type, pattern_type) =
+        (chosen(posted, "type", &RESOURCE_TYPES)?, chosen(posted, "pattern", PatternType::ALL)?);
+    let resource_name = match (resource_type, posted.text("resource")) {
+        (ResourceType::Cluster, _) => CLUSTER_NAME,
+        (_, "") => return Err(Problem::bad("resource", "Enter a name, or * for all.")),
+        (_, name) => name,
+    };
+    let acl = Acl {
+        resource_type,
+        resource_name: resource_name.into(),
+        pattern_type,
+        principal: match posted.text("principal") {
+            "" => return Err(Problem::bad("principal", "Enter a principal, such as User:alice.")),
+            principal if principal.contains(':') => principal.into(),
+            user => format!("User:{user}"),
+        },
+        host: Some(posted.text("host")).filter(|host| !host.is_empty()).unwrap_or("*").into(),
+        operation: chosen(posted, "operation", &OPERATIONS)?,
+        permission: chosen(posted, "permission", Permission::ALL)?,
+    };
+    // An ACL that matches no client looks like protection, but gives none.
+    let of_any_host = Acl { host: "*".into(), ..acl.clone() };
+    let of_anybody = Acl { principal: "User:*".into(), ..of_any_host.clone() };
+    for (field, part) in [("resource", &of_anybody), ("principal", &of_any_host), ("host", &acl)] {
+        if let Some(reason) = unmatched_acls([part].into_iter()).pop_first() {
+            return Err(Problem::bad(field, reason));
+        }
+    }
+    Ok(acl)
+}
+
+pub(super) async fn delete(posted: Posted) -> Response {
+    let deleted = try_delete(&posted).await;
+    posted.answer(deleted, Address::new("acls"), build).await
+}
+
+async fn try_delete(posted: &Posted) -> Result<String, Problem> {
+    authorize_change(&posted.visit, Operation::Alter)?;
+    let acl: Acl = serde_json::from_str(posted.text("acl"))
+        .map_err(|error| Problem::bad("acl", format!("This is no ACL: {error}.")))?;
+    let filter = DeleteAclsFilter::default()
+        .with_resource_type_filter(acl.resource_type.code())
+        .with_resource_name_filter(Some(text(&acl.resource_name)))
+        .with_pattern_type_filter(acl.pattern_type.code())
+        .with_principal_filter(Some(text(&acl.principal)))
+        .with_host_filter(Some(text(&acl.host)))
+        .with_operation(acl.operation.code())
+        .with_permission_type(acl.permission.code());
+    for result in send(&posted.visit, 3, DeleteAclsRequest::default().with_filters(vec![filter])).await?.filter_results
+    {
+        check(&posted.visit, result.error_code, result.error_message.as_deref())?;
+    }
+    info!(
+        principal = acl.principal,
+        resource = acl.resource_name,
+        user = posted.visit.viewer.user(),
+        "ACL deleted from the console"
+    );
+    Ok("acls".into())
+}

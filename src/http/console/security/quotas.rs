@@ -1,0 +1,176 @@
+//! The client quotas of the cluster.
+
+use super::{authorize_change, head, may_change, refusal};
+use crate::http::console::address::Address;
+use crate::http::console::html::form::{Form, hidden};
+use crate::http::console::html::layout::{Head, empty, live, name_filter};
+use crate::http::console::page::Page;
+use crate::http::console::posted::Posted;
+use crate::http::console::requests::{check, send};
+use crate::http::console::html::table::{Column, paged, table};
+use crate::http::console::html::text::{bytes, list, name};
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::client::text;
+use crate::metadata::EntityName;
+use crate::security::{Operation, Resource};
+use axum::response::Response;
+use bytesize::ByteSize;
+use kafka_protocol::messages::AlterClientQuotasRequest;
+use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use tracing::info;
+
+/// The names of the quotas, and what they limit.
+const QUOTAS: [(&str, &str); 5] = [
+    ("producer_byte_rate", "Bytes written per second"),
+    ("consumer_byte_rate", "Bytes read per second"),
+    ("request_percentage", "Percent of a thread's time"),
+    ("controller_mutation_rate", "Partitions changed per second"),
+    ("connection_creation_rate", "New connections per second"),
+];
+/// The types of entities, which are also the names of their fields, and their labels.
+const ENTITY_TYPES: [(&str, &str); 3] = [("user", "User"), ("client-id", "Client ID"), ("ip", "Address")];
+/// Stands for the default entity in the form.
+const DEFAULT: &str = "*";
+
+/// The types of an entity with their names; `None` is the default for all without a quota of their own.
+type Entity = BTreeMap<String, Option<String>>;
+
+#[derive(Serialize)]
+pub(super) struct Quotas {
+    quotas: Vec<Quota>,
+}
+
+#[derive(Serialize)]
+struct Quota {
+    entity: Entity,
+    name: String,
+    value: f64,
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Quotas, Problem> {
+    visit.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
+    let (is_wanted, mut quotas) = (visit.name_filter(), Vec::new());
+    for (entity, values) in visit.services().image().client_quotas.iter() {
+        let part = |(kind, name)| match name {
+            EntityName::Default => (kind, None),
+            EntityName::Named(name) => (kind, Some(name)),
+        };
+        let entity: Entity = entity.clone().into_parts().into_iter().map(part).collect();
+        let wanted = values.iter().filter(|(name, _)| is_wanted(name) || is_wanted(&named(&entity)));
+        quotas.extend(wanted.map(|(name, value)| Quota { entity: entity.clone(), name: name.clone(), value: value.0 }));
+    }
+    Ok(Quotas { quotas })
+}
+
+/// The users, clients or addresses to which a quota applies.
+fn named(entity: &Entity) -> String {
+    list(ENTITY_TYPES.iter().filter_map(|(kind, label)| {
+        Some(match entity.get(*kind)? {
+            Some(named) => format!("{label} {}", name(named)),
+            None => format!("{label}: default"),
+        })
+    }))
+}
+
+impl Page for Quotas {
+    fn head(&self, visit: &Visit) -> Head {
+        head(visit, "Quotas")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 4] =
+            [Column::text("Applies to"), Column::text("Quota"), Column::number("Limit"), Column::text("Action")];
+        let (may_change, (rows, links)) =
+            (may_change(visit, Operation::AlterConfigs), paged(&visit.address, &self.quotas));
+        let set = Form::new(visit, "set");
+        html! {
+            div.toolbar {
+                (name_filter(&visit.address, "quotas", html! {}))
+                @if may_change {
+                    (set.panel("Set quota", set.post("quotas", html! {
+                        @for (kind, label) in ENTITY_TYPES { (set.field(kind, label).hint("* for the default").text()) }
+                        (set.field("quota", "Quota").class("wide").select(QUOTAS))
+                        (set.field("value", "Limit").hint("10MiB, 50").required().text())
+                        button { "Set quota" }
+                    })))
+                }
+            }
+            (live("list", html! {
+                @if rows.is_empty() { (empty(&visit.address, "quota", html! { "There are no quotas." })) } @else {
+                    (table("Quotas", &COLUMNS[..if may_change { 4 } else { 3 }], html! { @for quota in rows { tr {
+                        th scope="row" { (named(&quota.entity)) }
+                        td { code { (quota.name) } }
+                        td.number { @if quota.name.ends_with("byte_rate") { (bytes(quota.value as u64)) "/s" } @else { (quota.value) } }
+                        @if may_change { td {
+                            @let entity = serde_json::to_string(&quota.entity).expect("an entity can be written as JSON");
+                            (Form::new(visit, &format!("{entity} {}", quota.name)).confirm("Delete", "quotas", html! {
+                                (hidden("entity", &entity))
+                                (hidden("quota", &quota.name))
+                                button.danger { "Delete quota" }
+                            }))
+                        } }
+                    } } }))
+                }
+                (links)
+            }))
+            p.note { "Each broker applies a quota on its own." }
+            (refusal(visit, Operation::AlterConfigs))
+        }
+    }
+}
+
+pub(super) async fn set(posted: Posted) -> Response {
+    let changed = try_set(&posted).await;
+    posted.answer(changed, Address::new("quotas"), build).await
+}
+
+/// Sets a quota, or deletes that of the field `entity`.
+async fn try_set(posted: &Posted) -> Result<String, Problem> {
+    authorize_change(&posted.visit, Operation::AlterConfigs)?;
+    let (quota, operation) = (posted.text("quota"), OpData::default().with_key(text(posted.text("quota"))));
+    let (entity, operation) = match posted.text("entity") {
+        "" => (parse_entity(posted, quota)?, operation.with_value(parse_limit(quota, posted.text("value"))?)),
+        json => {
+            let entity = serde_json::from_str(json)
+                .map_err(|error| Problem::bad("entity", format!("This is no entity: {error}.")))?;
+            (entity, operation.with_remove(true))
+        }
+    };
+    let parts = entity.iter().map(|(kind, name)| {
+        EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
+    });
+    let entry = EntryData::default().with_entity(parts.collect()).with_ops(vec![operation]);
+    for result in send(&posted.visit, 1, AlterClientQuotasRequest::default().with_entries(vec![entry])).await?.entries {
+        check(&posted.visit, result.error_code, result.error_message.as_deref())
+            .map_err(|problem| problem.in_field("value"))?;
+    }
+    info!(name = quota, resource = named(&entity), user = posted.visit.viewer.user(), "quota changed from the console");
+    Ok("quotas".into())
+}
+
+fn parse_entity(posted: &Posted, quota: &str) -> Result<Entity, Problem> {
+    let given = ENTITY_TYPES.iter().map(|(kind, _)| (*kind, posted.text(kind))).filter(|(_, name)| !name.is_empty());
+    let entity: Entity =
+        given.map(|(kind, name)| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()))).collect();
+    let address = posted.text("ip");
+    match (quota == "connection_creation_rate", address.is_empty()) {
+        _ if entity.is_empty() => Err(Problem::bad("user", "Enter a user, a client ID or an address.")),
+        (false, false) => Err(Problem::bad("ip", "An address can only have a quota of new connections.")),
+        (true, _) if entity.len() > 1 || address != DEFAULT && address.parse::<std::net::IpAddr>().is_err() => {
+            Err(Problem::bad("ip", "For a quota of new connections, enter only an IP address, or *."))
+        }
+        (true, _) | (false, true) => Ok(entity),
+    }
+}
+
+fn parse_limit(quota: &str, typed: &str) -> Result<f64, Problem> {
+    match quota.ends_with("byte_rate") {
+        true => (typed.trim_end_matches("/s").parse::<ByteSize>().map(|size| size.as_u64() as f64))
+            .map_err(|_| Problem::bad("value", "Enter a number of bytes, or a size such as 10MiB.")),
+        false => typed.parse().map_err(|_| Problem::bad("value", "Enter a number.")),
+    }
+}

@@ -1,0 +1,169 @@
+//! The SCRAM users of the cluster.
+
+use super::{authorize_change, head, may_change, refusal};
+use crate::http::console::address::{Address, encoded};
+use crate::http::console::html::form::{Form, hidden};
+use crate::http::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
+use crate::http::console::page::Page;
+use crate::http::console::posted::Posted;
+use crate::http::console::requests::{check, send};
+use crate::http::console::html::table::{Column, paged, table};
+use crate::http::console::html::text::{count, list, name};
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::client::{salted_password, text};
+use crate::metadata::ScramMechanism;
+use crate::security::sasl::scram::ITERATIONS_MIN;
+use crate::security::{Operation, Resource};
+use axum::response::Response;
+use kafka_protocol::messages::AlterUserScramCredentialsRequest;
+use kafka_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::collections::HashMap;
+
+#[derive(Serialize)]
+pub(super) struct Users {
+    users: Vec<User>,
+}
+
+#[derive(Serialize)]
+struct User {
+    name: String,
+    mechanisms: Vec<&'static str>,
+    is_super_user: bool,
+    /// The ACLs that name the user.
+    acls: usize,
+    /// The user's connections to this broker.
+    connections: usize,
+}
+
+fn mechanism_name(mechanism: ScramMechanism) -> &'static str {
+    match mechanism {
+        ScramMechanism::Sha256 => "SCRAM-SHA-256",
+        ScramMechanism::Sha512 => "SCRAM-SHA-512",
+    }
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Users, Problem> {
+    fn counts<'a>(names: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
+        let mut counts = HashMap::new();
+        names.for_each(|name| *counts.entry(name).or_default() += 1);
+        counts
+    }
+    visit.authorize(Operation::Describe, Resource::Cluster)?;
+    let (image, clients, is_wanted) =
+        (visit.services().image(), visit.running.parts.server.clients(), visit.name_filter());
+    let acls = counts(image.acls.iter().filter_map(|acl| acl.principal.strip_prefix("User:")));
+    let connections = counts(clients.iter().filter_map(|client| client.user()));
+    let authorizer = visit.services().config.authorizer.as_ref();
+    let users = image.scram_users.iter().filter(|(name, _)| is_wanted(name)).map(|(name, credentials)| User {
+        name: name.clone(),
+        mechanisms: credentials.keys().copied().map(mechanism_name).collect(),
+        is_super_user: authorizer.is_some_and(|config| config.super_users.contains(name)),
+        acls: acls.get(name.as_str()).copied().unwrap_or(0),
+        connections: connections.get(name.as_str()).copied().unwrap_or(0),
+    });
+    Ok(Users { users: users.collect() })
+}
+
+impl Page for Users {
+    fn head(&self, visit: &Visit) -> Head {
+        head(visit, "Users")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 5] = [
+            Column::text("User"),
+            Column::text("Mechanisms"),
+            Column::number("ACLs"),
+            Column::number("Connections"),
+            Column::text("Action"),
+        ];
+        let (may_change, (rows, links)) = (may_change(visit, Operation::Alter), paged(&visit.address, &self.users));
+        let set = Form::new(visit, "set");
+        html! {
+            div.toolbar {
+                (name_filter(&visit.address, "users", html! {}))
+                @if may_change {
+                    (set.panel("Add user or change password", set.post("users", html! {
+                        (set.field("user", "Name").class("wide").required().text())
+                        (set.field("password", "Password").class("wide").required().password())
+                        button { "Save user" }
+                    })))
+                }
+            }
+            @if visit.address.query.has("saved") { p.well role="status" { "Saved the password." } }
+            (live("list", html! {
+                @if rows.is_empty() { (empty(&visit.address, "user name", html! { "There are no SCRAM users." })) } @else {
+                    (table("Users", &COLUMNS[..if may_change { 5 } else { 4 }], html! { @for user in rows { tr {
+                        th scope="row" { (name(&user.name)) @if user.is_super_user { " " (badge(Tone::Warning, "super user")) } }
+                        td { (list(&user.mechanisms)) }
+                        td.number { a href=(format!("acls?q=User%3A{}", encoded(&user.name))) { (count(user.acls)) } }
+                        td.number { (count(user.connections)) }
+                        @if may_change { td {
+                            (Form::new(visit, &format!("delete {}", user.name)).confirm("Delete", "users/delete", html! {
+                                (hidden("user", &user.name))
+                                button.danger { "Delete user" }
+                            }))
+                        } }
+                    } } }))
+                }
+                (links)
+            }))
+            (refusal(visit, Operation::Alter))
+        }
+    }
+}
+
+pub(super) async fn set(posted: Posted) -> Response {
+    let saved = try_set(&posted).await;
+    posted.answer(saved, Address::new("users"), build).await
+}
+
+async fn try_set(posted: &Posted) -> Result<String, Problem> {
+    authorize_change(&posted.visit, Operation::Alter)?;
+    let (user, password) = (posted.text("user"), posted.fields.get("password"));
+    if user.is_empty() || user.starts_with("User:") {
+        return Err(Problem::bad("user", "Enter the user's name, without User: in front."));
+    }
+    if password.is_empty() {
+        return Err(Problem::bad("password", "Enter a password."));
+    }
+    // A request can contain a user only once.
+    for mechanism in ScramMechanism::ALL {
+        let password = password.to_owned();
+        let hash = move |_: &Visit| salted_password(mechanism_name(mechanism), &password, ITERATIONS_MIN);
+        let (salt, salted) = posted.visit.blocking(hash).await;
+        let upsertion = ScramCredentialUpsertion::default()
+            .with_name(text(user))
+            .with_mechanism(mechanism.code())
+            .with_iterations(ITERATIONS_MIN.cast_signed())
+            .with_salt(salt.into())
+            .with_salted_password(salted.into());
+        alter(&posted.visit, AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion])).await?;
+    }
+    Ok("users?saved=1".into())
+}
+
+pub(super) async fn delete(posted: Posted) -> Response {
+    let deleted = try_delete(&posted).await;
+    posted.answer(deleted, Address::new("users"), build).await
+}
+
+async fn try_delete(posted: &Posted) -> Result<String, Problem> {
+    authorize_change(&posted.visit, Operation::Alter)?;
+    let (user, image) = (posted.fields.get("user"), posted.visit.services().image());
+    for mechanism in image.scram_users.get(user).ok_or_else(|| Problem::unknown(&format!("user {user}")))?.keys() {
+        let deletion = ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism.code());
+        alter(&posted.visit, AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
+    }
+    Ok("users".into())
+}
+
+async fn alter(visit: &Visit, request: AlterUserScramCredentialsRequest) -> Result<(), Problem> {
+    let results = send(visit, 0, request).await?.results;
+    results.iter().try_for_each(|result| check(visit, result.error_code, result.error_message.as_deref()))
+}

@@ -1,0 +1,144 @@
+//! The broker's settings with their sources, and the row that shows a setting of the broker or of a topic.
+
+use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
+use super::page::Page;
+use super::problem::Problem;
+use super::html::table::{Column, table};
+use super::html::text::bytes;
+use super::visit::Visit;
+use crate::config::{ConfigEntry, ConfigSource, broker_entries};
+use crate::security::{Operation, Resource};
+use maud::{Markup, html};
+use serde::Serialize;
+use std::time::Duration;
+
+pub(super) const COLUMNS: [Column; 3] = [Column::text("Setting"), Column::text("Value"), Column::text("Source")];
+
+/// A setting with its effective value.
+#[derive(Serialize)]
+pub(super) struct Setting {
+    pub(super) name: &'static str,
+    /// `None` if it has no value, or a secret one.
+    pub(super) value: Option<String>,
+    pub(super) source: Source,
+    /// The name under which the value was set, if that is another one.
+    set_as: Option<&'static str>,
+    is_secret: bool,
+    documentation: &'static str,
+}
+
+/// Where a value comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Source {
+    /// The topic or other resource itself.
+    #[serde(rename = "topic")]
+    Own,
+    Broker,
+    Cluster,
+    Startup,
+    Default,
+}
+
+impl Setting {
+    pub(super) fn new(entry: ConfigEntry) -> Setting {
+        let source = match entry.source {
+            ConfigSource::DynamicTopic | ConfigSource::ClientMetrics | ConfigSource::Group => Source::Own,
+            ConfigSource::DynamicBroker => Source::Broker,
+            ConfigSource::DynamicDefaultBroker => Source::Cluster,
+            ConfigSource::StaticBroker => Source::Startup,
+            ConfigSource::Default => Source::Default,
+        };
+        let set_as = entry.synonyms.first().map(|synonym| synonym.name);
+        Setting {
+            name: entry.name,
+            value: entry.value,
+            source,
+            set_as: set_as.filter(|name| *name != entry.name && source != Source::Default),
+            is_secret: entry.sensitive,
+            documentation: entry.documentation,
+        }
+    }
+
+    /// The value with a unit, if it is a time or a size.
+    pub(super) fn readable(&self) -> Option<String> {
+        let (number, is_time) = (self.value.as_ref()?.parse::<i64>().ok()?, self.name.ends_with(".ms"));
+        match number {
+            _ if !is_time && !self.name.ends_with(".bytes") => None,
+            i64::MAX => Some("no limit".into()),
+            -1 if self.name.contains("retention") => Some("no limit".into()),
+            ..1000 => None,
+            // Longer times would be written in months and years of an average length.
+            _ if is_time && number % 86_400_000 == 0 => Some(format!("{} d", number / 86_400_000)),
+            _ if is_time => Some(humantime::format_duration(Duration::from_millis(number.unsigned_abs())).to_string()),
+            _ => Some(bytes(number.unsigned_abs())),
+        }
+    }
+
+    pub(super) fn render_value(&self) -> Markup {
+        html! {
+            @match self.value.as_deref() {
+                _ if self.is_secret => span.note { "hidden" },
+                None | Some("") => span.note { "not set" },
+                Some(value) => code { (value) },
+            }
+            @if let Some(readable) = self.readable() { " " span.note { (readable) } }
+        }
+    }
+
+    /// A row of a table with [`COLUMNS`].
+    pub(super) fn row(&self, value: Markup) -> Markup {
+        html! {
+            tr.setting id=(self.name) {
+                th scope="row" { code { (self.name) } small { (self.documentation) } }
+                td.name { (value) }
+                td {
+                    @match self.source {
+                        Source::Own => (badge(Tone::Good, "this topic")),
+                        Source::Broker => (badge(Tone::Neutral, "this broker")),
+                        Source::Cluster => (badge(Tone::Neutral, "all brokers")),
+                        Source::Startup => (badge(Tone::Neutral, "broker's configuration")),
+                        Source::Default => span.note { "default" },
+                    }
+                    @if let Some(name) = self.set_as { small { (name) } }
+                }
+            }
+        }
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct BrokerSettings {
+    settings: Vec<Setting>,
+}
+
+pub(super) fn build(visit: &Visit) -> Result<BrokerSettings, Problem> {
+    visit.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
+    let (is_wanted, has_defaults) =
+        (visit.name_filter(), visit.address.query.has("all") || !visit.param("q").is_empty());
+    let entries = broker_entries(&visit.services().partitions.config()).into_iter();
+    let wanted =
+        entries.filter(|entry| is_wanted(entry.name) && (has_defaults || entry.source != ConfigSource::Default));
+    Ok(BrokerSettings { settings: wanted.map(Setting::new).collect() })
+}
+
+impl Page for BrokerSettings {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Settings, "Settings of this broker")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        let all = html! {
+            label.check { input type="checkbox" name="all" value="1" checked[visit.address.query.has("all")]; "Include defaults" }
+        };
+        let hint = html! { "All settings have their defaults. Tick “Include defaults” to list them." };
+        html! {
+            (name_filter(&visit.address, "settings", all))
+            (live("list", html! {
+                @if self.settings.is_empty() { (empty(&visit.address, "setting name", hint)) } @else {
+                    (table("Settings", &COLUMNS, html! { @for setting in &self.settings { (setting.row(setting.render_value())) } }))
+                }
+            }))
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Handles the forms that create, change, empty and delete topics.
+
+use super::{find, list, settings};
+use crate::http::console::address::{Address, encoded};
+use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
+use crate::http::console::posted::Posted;
+use crate::http::console::requests::{TIMEOUT_MS, check, send};
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::client::admin::LeaderIds;
+use crate::client::{text, topic_name};
+use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
+use crate::kraft::controller::NewTopic;
+use crate::metadata::Topic;
+use crate::partition::LookupError;
+use crate::security::{Operation, Resource};
+use crate::types::{PartitionIndex, is_internal};
+use crate::wire::ErrorCode;
+use axum::extract::Path;
+use axum::response::Response;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
+use std::collections::BTreeMap;
+use tracing::info;
+
+/// `ConfigResource.Type.TOPIC`.
+const TOPIC_RESOURCE: i8 = 2;
+/// `AlterConfigOp.OpType`.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+
+pub(super) async fn create(posted: Posted) -> Response {
+    let created = try_create(&posted).await;
+    posted.answer(created, Address::new("topics"), list::build).await
+}
+
+async fn try_create(posted: &Posted) -> Result<String, Problem> {
+    let (visit, name) = (&posted.visit, posted.text("name"));
+    if !visit.allows(Operation::Create, Resource::Cluster) {
+        visit.authorize(Operation::Create, Resource::Topic(name)).map_err(|problem| problem.in_field("name"))?;
+    }
+    let lines = posted.text("settings").lines().map(str::trim).filter(|line| !line.is_empty());
+    let setting = |line: &str| {
+        let (name, value) = line.split_once('=').ok_or("Enter one setting per line, as NAME=VALUE.")?;
+        Ok((name.trim().to_owned(), Some(setting_value(name.trim(), value.trim())?)))
+    };
+    let configs = lines.map(setting).collect::<Result<_, String>>().map_err(|error| Problem::bad("settings", error))?;
+    let positive = |field, what| match posted.number::<i32>(field, what)? {
+        Some(..1) => Err(Problem::bad(field, "Enter at least 1, or leave the field empty.")),
+        number => Ok(number),
+    };
+    let (partitions, replicas) =
+        (positive("partitions", "the number of partitions")?, positive("replicas", "the number of replicas")?);
+    let brokers = visit.services().image().brokers.len();
+    if replicas.is_some_and(|replicas| replicas as usize > brokers) {
+        return Err(Problem::bad("replicas", format!("Enter at most {brokers}, the number of brokers.")));
+    }
+    let replication_factor = replicas.map(|replicas| i16::try_from(replicas).unwrap_or(i16::MAX));
+    let topic = NewTopic { name: name.into(), partitions, replication_factor, configs, ..NewTopic::default() };
+    visit.services().create_topic(topic).await.map_err(|error| {
+        // Kafka's messages are the only hint at the field, also when they come from the controllers of a cluster.
+        let fields = [("Topic", "name"), ("replication factor", "replicas"), ("partitions", "partitions")];
+        let field = fields.into_iter().find(|(word, _)| error.contains(word)).map(|(_, field)| field);
+        Problem { field, ..Problem::refused(error) }
+    })?;
+    info!(topic = name, user = visit.viewer.user(), "topic created from the console");
+    Ok(format!("topics/{name}"))
+}
+
+/// The value of a topic's setting as Kafka expects it. The error explains an unknown name or an invalid value.
+fn setting_value(name: &str, typed: &str) -> Result<String, String> {
+    if TOPIC_SETTINGS.iter().all(|known| known.name != name) {
+        return Err(unknown_name("setting", name, TOPIC_SETTINGS.iter().map(|known| known.name)));
+    }
+    let value = without_unit(name, typed)?;
+    check_topic_configs(&[(name.to_owned(), value.clone())].into()).map_err(|error| error.to_string())?;
+    Ok(value)
+}
+
+pub(super) async fn change(Path(topic): Path<String>, posted: Posted) -> Response {
+    let changed = match posted.text("what") {
+        "set" => set(&posted, &topic).await,
+        _ if is_internal(&topic) => {
+            Err(Problem::bad("what", "The broker needs this topic as it is, so only its settings can change here."))
+        }
+        "grow" => grow(&posted, &topic).await,
+        "empty" => empty(&posted, &topic).await,
+        "delete" => delete(&posted, &topic).await,
+        _ => Err(Problem::bad("what", "This change is unknown. Reload the page and try again.")),
+    };
+    if changed.is_ok() {
+        info!(topic, change = posted.text("what"), user = posted.visit.viewer.user(), "topic changed from the console");
+    }
+    let page = Address::new(format!("topics/{}/settings", encoded(&topic)));
+    posted.answer(changed, page, move |visit| settings::build(visit, &topic)).await
+}
+
+async fn set(posted: &Posted, topic: &str) -> Result<String, Problem> {
+    find(&posted.visit, topic, Operation::AlterConfigs)?;
+    let (name, typed) = (posted.text("name"), posted.text("value"));
+    let value = (!typed.is_empty() && !posted.fields.has("reset")).then(|| setting_value(name, typed));
+    let value = value.transpose().map_err(|error| Problem::refused(error).in_field("value"))?;
+    let config = AlterableConfig::default()
+        .with_name(text(name))
+        .with_config_operation(if value.is_some() { SET } else { DELETE })
+        .with_value(value.as_deref().map(text));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(TOPIC_RESOURCE)
+        .with_resource_name(text(topic))
+        .with_configs(vec![config]);
+    for result in send(&posted.visit, 1, IncrementalAlterConfigsRequest::default().with_resources(vec![resource]))
+        .await?
+        .responses
+    {
+        check(&posted.visit, result.error_code, result.error_message.as_deref())
+            .map_err(|problem| problem.in_field("value"))?;
+    }
+    Ok(format!("topics/{topic}/settings?saved={name}#{name}", name = encoded(name)))
+}
+
+async fn grow(posted: &Posted, topic: &str) -> Result<String, Problem> {
+    find(&posted.visit, topic, Operation::Alter)?;
+    let count = posted.number("value", "the number of partitions")?;
+    let count = count.ok_or_else(|| Problem::bad("value", "Enter the new number of partitions."))?;
+    let more = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(count).with_assignments(None);
+    let request = CreatePartitionsRequest::default().with_topics(vec![more]).with_timeout_ms(TIMEOUT_MS);
+    for result in send(&posted.visit, 3, request).await?.results {
+        check(&posted.visit, result.error_code, result.error_message.as_deref())
+            .map_err(|problem| problem.in_field("value"))?;
+    }
+    Ok(format!("topics/{topic}"))
+}
+
+async fn delete(posted: &Posted, topic: &str) -> Result<String, Problem> {
+    find(&posted.visit, topic, Operation::Delete)?;
+    posted.confirm(topic)?;
+    let request = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(topic)]).with_timeout_ms(TIMEOUT_MS);
+    for result in send(&posted.visit, 5, request).await?.responses {
+        check(&posted.visit, result.error_code, result.error_message.as_deref())?;
+    }
+    Ok("topics".into())
+}
+
+async fn empty(posted: &Posted, name: &str) -> Result<String, Problem> {
+    let topic = find(&posted.visit, name, Operation::Delete)?;
+    posted.confirm(name)?;
+    posted.visit.blocking(move |visit| delete_records(visit, &topic)).await?;
+    Ok(format!("topics/{name}"))
+}
+
+/// Deletes all records of a topic at the leaders of its partitions. Blocks the calling thread.
+fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
+    const END: i64 = -1;
+    let name = topic.name.as_str();
+    let mut leaders = LeaderIds::new();
+    for index in (0..).take(topic.partitions.len()).map(PartitionIndex) {
+        let has_failed_here = matches!(visit.services().partitions.find(name, index), Err(LookupError::Offline));
+        let leader = if has_failed_here { brokers::remote_leader } else { brokers::leader };
+        let leader = leader(visit, name, index)
+            .ok_or_else(|| Problem::refused("A partition of this topic is offline. See Overview for what to do."))?;
+        leaders.insert((name.to_owned(), index.0), leader);
+    }
+    let before: BTreeMap<_, _> = leaders.keys().map(|partition| (partition.clone(), END)).collect();
+    let admin = brokers::admin_for_changes(visit);
+    let deleted = visit.wait(admin.delete_records(&before, &leaders, CHANGE_TIMEOUT.as_millis() as i32));
+    let Some((leader, error)) = deleted.errors.first_key_value() else { return Ok(()) };
+    Err(match error.error_code() {
+        Some(ErrorCode::PolicyViolation) => {
+            Problem::bad("what", "Records of a topic with cleanup.policy=compact cannot be deleted.")
+        }
+        Some(ErrorCode::RequestTimedOut) => Problem::refused(
+            "Not all replicas have confirmed the deletion, so a failure may bring the records back. Try again.",
+        ),
+        _ => brokers::change_problem(*leader, error),
+    })
+}

@@ -1,0 +1,32 @@
+//! What every page of a topic starts with: the topic, if the viewer may see it, and the head with its tabs.
+
+use crate::http::console::html::layout::{Head, Section};
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::metadata::Topic;
+use crate::security::{Operation, Resource};
+use crate::types::is_internal;
+use std::sync::Arc;
+
+/// A topic on which the viewer has a permission. Without it, the error does not reveal whether the topic exists.
+pub(in crate::http::console) fn find(visit: &Visit, name: &str, operation: Operation) -> Result<Arc<Topic>, Problem> {
+    visit.authorize(operation, Resource::Topic(name))?;
+    visit.services().image().topic(name).cloned().ok_or_else(|| Problem::unknown(&format!("topic {name}")))
+}
+
+/// The head of a topic's pages, with the tabs that the viewer may open.
+pub(in crate::http::console) fn head(visit: &Visit, name: &str, current: &'static str) -> Head {
+    let topic = Resource::Topic(name);
+    let image = visit.services().image();
+    let setting = image.topic(name).and_then(|topic| topic.configs.get("errors.deadletterqueue.group.enable"));
+    let takes_dead_letters = setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let tabs = [
+        ("", "Overview", visit.sees(topic)),
+        ("/messages", "Records", visit.allows(Operation::Read, topic)),
+        ("/settings", "Settings", visit.allows(Operation::DescribeConfigs, topic)),
+        ("/send", "Send a record", !is_internal(name) && visit.may_change(Operation::Write, topic)),
+        ("/redrive", "Redrive", takes_dead_letters && visit.may_change(Operation::Read, topic)),
+    ];
+    let tabs = tabs.into_iter().filter(|tab| tab.2).map(|(path, title, _)| (format!("topics/{name}{path}"), title));
+    Head::new(Section::Topics, name).with_tabs(tabs.collect(), current)
+}

@@ -1,0 +1,23 @@
+//! The pages of topics: their list, one topic, its settings, and the forms that change them.
+
+mod changes;
+mod list;
+mod lookup;
+mod settings;
+mod topic;
+
+use super::page::{page, page_of};
+use crate::http::AdminState;
+use axum::Router;
+use axum::routing::post;
+pub(super) use list::{TopicRow, add_remote_records, is_internal};
+pub(super) use lookup::{find, head};
+use std::sync::Arc;
+
+pub(super) fn routes() -> Router<Arc<AdminState>> {
+    Router::new()
+        .route("/topics", page(list::build).post(changes::create))
+        .route("/topics/{topic}", page_of(topic::build))
+        .route("/topics/{topic}/settings", page_of(settings::build))
+        .route("/topics/{topic}/change", post(changes::change))
+}

@@ -1,0 +1,141 @@
+//! The effective settings of a topic, edited in place, and the forms that add partitions and delete.
+
+use super::{find, head};
+use crate::http::console::html::form::{Form, hidden};
+use crate::http::console::html::layout::Head;
+use crate::http::console::page::Page;
+use crate::http::console::settings::{COLUMNS, Setting, Source};
+use crate::http::console::html::table::table;
+use crate::http::console::html::text::counted;
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
+use crate::config::{Check, Disposition, Kind, TOPIC_SETTINGS, topic_entries};
+use crate::security::{Operation, Resource};
+use crate::types::is_internal;
+use maud::{Markup, html};
+use serde::Serialize;
+
+/// The settings that people change most often. They come first.
+const COMMON: [&str; 6] = [
+    "cleanup.policy",
+    "retention.ms",
+    "retention.bytes",
+    "min.insync.replicas",
+    "max.message.bytes",
+    "compression.type",
+];
+
+#[derive(Serialize)]
+pub(super) struct TopicSettings {
+    topic: String,
+    partitions: usize,
+    settings: Vec<Setting>,
+}
+
+pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicSettings, Problem> {
+    let topic = find(visit, name, Operation::DescribeConfigs)?;
+    let entries = topic_entries(&topic.configs, &visit.services().partitions.config());
+    Ok(TopicSettings {
+        topic: name.into(),
+        partitions: topic.partitions.len(),
+        settings: entries.into_iter().map(Setting::new).collect(),
+    })
+}
+
+fn definition(setting: &Setting) -> Option<&'static crate::config::Setting> {
+    TOPIC_SETTINGS.iter().find(|known| known.name == setting.name)
+}
+
+impl Page for TopicSettings {
+    fn head(&self, visit: &Visit) -> Head {
+        head(visit, &self.topic, "Settings")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        let has_effect = |setting: &&Setting| {
+            let disposition = definition(setting).map(|known| known.disposition);
+            setting.source == Source::Own || matches!(disposition, Some(Disposition::Served | Disposition::InCluster))
+        };
+        let (mut effective, others): (Vec<&Setting>, Vec<&Setting>) = self.settings.iter().partition(has_effect);
+        effective.sort_by_key(|setting| {
+            COMMON
+                .iter()
+                .position(|name| *name == setting.name)
+                .unwrap_or(COMMON.len() + usize::from(setting.source != Source::Own))
+        });
+        let may_change = visit.may_change(Operation::AlterConfigs, Resource::Topic(&self.topic));
+        html! {
+            @if may_change { p.note { "Times and sizes may have units, such as 7d or 10GiB. Changes take effect at once." } }
+            (table("Settings", &COLUMNS, html! { @for setting in effective {
+                (setting.row(if may_change { self.setting_form(visit, setting) } else { setting.render_value() }))
+            } }))
+            details.panel {
+                summary { (counted(others.len(), "setting")) " of Apache Kafka without effect" }
+                (table("Settings without effect", &COLUMNS, html! { @for setting in &others { (setting.row(setting.render_value())) } }))
+            }
+            (self.change_forms(visit))
+        }
+    }
+}
+
+impl TopicSettings {
+    fn action(&self) -> String {
+        format!("topics/{}/change", self.topic)
+    }
+
+    fn setting_form(&self, visit: &Visit, setting: &Setting) -> Markup {
+        let form = Form::new(visit, setting.name);
+        let field = form
+            .field("value", setting.name)
+            .value(setting.value.as_deref().unwrap_or_default())
+            .class("unlabelled code");
+        let options = definition(setting).and_then(|known| match (known.kind, known.check) {
+            (Kind::Boolean, _) => Some(&["true", "false"][..]),
+            (Kind::String, Check::OneOf(options)) => Some(options),
+            _ => None,
+        });
+        form.post(&self.action(), html! {
+            (hidden("what", "set"))
+            (hidden("name", setting.name))
+            @match options { Some(options) => (field.select(options.iter().zip(options))), None => (field.text()) }
+            button.secondary aria-label=(format!("Save {}", setting.name)) { "Save" }
+            @if setting.source == Source::Own {
+                button.plain name="reset" value="1" aria-label=(format!("Reset {}", setting.name)) title="Use the broker's value" { "Reset" }
+            }
+            @if !form.is_rejected() && let Some(readable) = setting.readable() { span.note { (readable) } }
+            @if visit.param("saved") == setting.name { span.saved role="status" { "Saved" } }
+        })
+    }
+
+    fn change_forms(&self, visit: &Visit) -> Markup {
+        if is_internal(&self.topic) {
+            return html! {};
+        }
+        let (topic, partitions) = (Resource::Topic(&self.topic), self.partitions.to_string());
+        let confirmed = |what: &str, title: &str, warning: String| {
+            let form = Form::new(visit, what);
+            let fields = html! {
+                (hidden("what", what))
+                p.whole { (warning) " This cannot be undone." }
+                (form.field("name", "Type the topic's name to confirm").class("wide").required().text())
+                button.danger { (title) }
+            };
+            form.panel(title, form.post(&self.action(), fields))
+        };
+        let form = Form::new(visit, "grow");
+        html! {
+            @if visit.may_change(Operation::Alter, topic) {
+                (form.panel("Add partitions", form.post(&self.action(), html! {
+                    (hidden("what", "grow"))
+                    p.whole { "New records of a key may go to another partition than its old ones. Partitions cannot be removed." }
+                    (form.field("value", "New number of partitions").value(&partitions).required().text())
+                    button { "Add partitions" }
+                })))
+            }
+            @if visit.may_change(Operation::Delete, topic) {
+                (confirmed("empty", "Delete all records", format!("This deletes all records of {}, and keeps the topic.", self.topic)))
+                (confirmed("delete", "Delete topic", format!("This deletes {} with {}.", self.topic, counted(self.partitions, "partition"))))
+            }
+        }
+    }
+}

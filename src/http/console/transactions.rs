@@ -1,0 +1,169 @@
+//! The transactions of the cluster, the longest open first, and the form that aborts one.
+
+use super::address::Address;
+use super::brokers;
+use super::html::form::{Form, hidden};
+use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
+use super::page::Page;
+use super::posted::Posted;
+use super::problem::Problem;
+use super::html::table::{Column, paged, table};
+use super::html::text::{counted, duration, list, name};
+use super::visit::Visit;
+use crate::client::Destination;
+use crate::client::admin::{OPEN_STATES, Transaction};
+use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
+use crate::security::{Operation, Resource};
+use crate::types::TimestampMs;
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use std::time::Duration;
+use tracing::info;
+
+/// Partitions that are named for each transaction.
+const NAMED_MAX: usize = 3;
+
+#[derive(Serialize)]
+pub(super) struct Transactions {
+    transactions: Vec<Row>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    id: String,
+    state: String,
+    producer_id: i64,
+    producer_epoch: i16,
+    /// When the open transaction began.
+    started_ms: Option<i64>,
+    open_seconds: Option<f64>,
+    /// The partitions of the open transaction.
+    partitions: Vec<String>,
+    #[serde(skip)]
+    is_ongoing: bool,
+}
+
+/// The transactions that the viewer may see: those in one of these states, or all if there are none.
+fn visible(visit: &Visit, states: &[&str]) -> impl Iterator<Item = Transaction> {
+    let all = brokers::ask_coordinators(visit, TRANSACTIONS_TOPIC, async |broker| {
+        if visit.services().authorizer.is_on() {
+            visit.admin.check_transaction_access(broker).await?;
+        }
+        visit.admin.transactions_at(broker, states).await
+    });
+    all.into_iter().filter(|transaction| visit.sees(Resource::TransactionalId(transaction.id.as_str())))
+}
+
+/// The number of transactions that have been open for longer than `transaction.max.timeout.ms`.
+pub(super) fn count_hanging(visit: &Visit) -> usize {
+    let now = visit.now();
+    let open_max = Duration::from_millis(visit.services().config.transactions.timeout_max_ms);
+    visible(visit, &OPEN_STATES).filter(|open| open.open_for(now).is_some_and(|time| time > open_max)).count()
+}
+
+pub(super) fn build(visit: &Visit) -> Result<Transactions, Problem> {
+    brokers::note_missing_coordinators(visit, TRANSACTIONS_TOPIC, "Transactions");
+    let now = visit.now();
+    let is_wanted = visit.name_filter();
+    let row = |transaction: Transaction| {
+        let open = transaction.open_for(now);
+        let partitions = transaction.partitions.iter().filter(|name| visit.sees(Resource::Topic(name.topic.as_str())));
+        Row {
+            id: transaction.id.to_string(),
+            producer_id: transaction.producer_id.0,
+            producer_epoch: transaction.producer_epoch.0,
+            started_ms: open.and(transaction.started_at).map(|at| at.0),
+            open_seconds: open.map(|time| time.as_secs_f64()),
+            partitions: partitions.map(ToString::to_string).collect(),
+            is_ongoing: transaction.is_ongoing(),
+            state: transaction.state,
+        }
+    };
+    let wanted = visible(visit, &[]).filter(|transaction| is_wanted(transaction.id.as_str()));
+    let mut transactions: Vec<Row> = wanted.map(row).collect();
+    transactions
+        .sort_by(|a, b| (a.started_ms.unwrap_or(i64::MAX), &a.id).cmp(&(b.started_ms.unwrap_or(i64::MAX), &b.id)));
+    Ok(Transactions { transactions })
+}
+
+impl Page for Transactions {
+    fn head(&self, _: &Visit) -> Head {
+        Head::new(Section::Transactions, "Transactions")
+    }
+
+    fn render(&self, visit: &Visit) -> Markup {
+        const COLUMNS: [Column; 7] = [
+            Column::text("Transactional ID"),
+            Column::text("State"),
+            Column::number("Open for"),
+            Column::text("Partitions"),
+            Column::number("Producer ID"),
+            Column::number("Epoch"),
+            Column::text("Action"),
+        ];
+        let may_write = visit.services().config.admin.may_write;
+        let (rows, links) = paged(&visit.address, &self.transactions);
+        let hint = html! { "There are no transactions yet. Start a producer with a transactional.id, and its transactions appear here." };
+        html! {
+            (name_filter(&visit.address, "transactions", html! {}))
+            (live("list", html! {
+                @if rows.is_empty() { (empty(&visit.address, "transactional ID", hint)) } @else {
+                    (table("Transactions", &COLUMNS[..if may_write { 7 } else { 6 }], html! { @for row in rows { tr {
+                        th scope="row" { (name(&row.id)) }
+                        td { (badge(if row.started_ms.is_some() { Tone::Warning } else { Tone::Neutral }, &row.state)) }
+                        td.number { (row.open_seconds.map_or("–".into(), |seconds| duration(Duration::from_secs_f64(seconds)))) }
+                        td.name {
+                            (list(row.partitions.iter().take(NAMED_MAX)))
+                            @if row.partitions.len() > NAMED_MAX { ", … (" (counted(row.partitions.len(), "partition")) ")" }
+                        }
+                        td.number { (row.producer_id) }
+                        td.number { (row.producer_epoch) }
+                        @if may_write { td { (row.abort_form(visit)) } }
+                    } } }))
+                }
+                (links)
+            }))
+            p.note {
+                "Consumers with isolation.level=read_committed cannot read past an open transaction. "
+                code { "klamm txn hanging" } " finds those that are open in a partition but unknown to their coordinator."
+            }
+        }
+    }
+}
+
+impl Row {
+    fn abort_form(&self, visit: &Visit) -> Markup {
+        let form = Form::new(visit, &self.id);
+        html! {
+            @if self.is_ongoing && visit.allows(Operation::Write, Resource::TransactionalId(&self.id)) {
+                (form.confirm("Abort", "transactions/abort", html! {
+                    (hidden("id", &self.id))
+                    (hidden("started", self.started_ms.unwrap_or_default()))
+                    p.whole { "This discards the transaction's records and fences its producer." }
+                    button.danger { "Abort transaction" }
+                }))
+            }
+        }
+    }
+}
+
+pub(super) async fn abort(posted: Posted) -> Response {
+    let aborted = posted.blocking(try_abort).await;
+    posted.answer(aborted, Address::new("transactions"), build).await
+}
+
+fn try_abort(posted: &Posted) -> Result<String, Problem> {
+    let visit = &posted.visit;
+    let id = posted.fields.get("id");
+    visit.authorize(Operation::Write, Resource::TransactionalId(id))?;
+    let started_at = posted.number("started", "the start")?.map(TimestampMs);
+    let was_open = brokers::change(visit, Destination::Transaction(id), async |admin| {
+        admin.abort_transaction(id, started_at).await
+    })?;
+    if !was_open {
+        return Err(Problem::refused("This transaction has ended in the meantime. Nothing was aborted."));
+    }
+    info!(transactional_id = %id, user = visit.viewer.user(), "transaction aborted from the console");
+    Ok("transactions".into())
+}

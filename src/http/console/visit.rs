@@ -1,0 +1,158 @@
+//! A request to the console: who sends it, for which page, and what they may do.
+
+use super::address::{Address, Fields};
+use super::problem::Problem;
+use crate::http::viewer::Viewer;
+use crate::http::{AdminState, RunningBroker};
+use crate::client::admin::Admin;
+use crate::server::api::Services;
+use crate::security::{Operation, Resource};
+use crate::types::{BrokerId, TimestampMs};
+use axum::extract::FromRequestParts;
+use axum::http::HeaderMap;
+use axum::http::header::ACCEPT;
+use axum::http::request::Parts;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// The format of a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    Html,
+    Json,
+}
+
+impl Format {
+    /// JSON if the request lists it before HTML.
+    pub(super) fn accepted(headers: &HeaderMap) -> Format {
+        let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default().to_lowercase();
+        let mut kinds = accepted.split([',', ';']).map(str::trim);
+        match kinds.find(|kind| matches!(*kind, "application/json" | "text/html")) {
+            Some("application/json") => Format::Json,
+            _ => Format::Html,
+        }
+    }
+}
+
+/// A form that was submitted in vain. Its page is shown again, with the input and the error.
+#[derive(Debug)]
+pub(super) struct Rejection {
+    /// The id of the form.
+    pub(super) form: String,
+    pub(super) fields: Fields,
+    pub(super) problem: Problem,
+    /// Whether the error has been rendered. If no field or form shows it, the page does.
+    pub(super) is_shown: AtomicBool,
+}
+
+/// A request to a running broker from a viewer who has access.
+#[derive(Clone)]
+pub(super) struct Visit {
+    pub(super) state: Arc<AdminState>,
+    pub(super) running: Arc<RunningBroker>,
+    pub(super) viewer: Viewer,
+    pub(super) format: Format,
+    /// The page that is shown.
+    pub(super) address: Address,
+    /// The relative path from the requested address to the start page.
+    pub(super) root: String,
+    pub(super) rejection: Option<Arc<Rejection>>,
+    pub(super) admin: Admin,
+    /// The brokers whose data is missing from the page, with the reasons.
+    pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, Problem>>>,
+}
+
+impl FromRequestParts<Arc<AdminState>> for Visit {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AdminState>) -> Result<Visit, Problem> {
+        let address = Address::of(&parts.uri);
+        let running = state.running.get().cloned().ok_or_else(Problem::starting)?;
+        Ok(Visit {
+            state: state.clone(),
+            admin: running.admin_client(),
+            running,
+            viewer: parts.extensions.get::<Viewer>().cloned().expect("the guard has run"),
+            format: Format::accepted(&parts.headers),
+            root: address.root(),
+            address,
+            rejection: None,
+            failed_brokers: Arc::default(),
+        })
+    }
+}
+
+impl Visit {
+    pub(super) fn services(&self) -> &Arc<Services> {
+        &self.running.parts.services
+    }
+
+    pub(super) fn now(&self) -> TimestampMs {
+        self.services().clock.now()
+    }
+
+    /// A field of the query; empty if there is none.
+    pub(super) fn param(&self, name: &str) -> &str {
+        self.address.query.get(name)
+    }
+
+    /// A test for names: whether they contain the field `q`, in upper or lower case.
+    pub(super) fn name_filter(&self) -> impl Fn(&str) -> bool + use<> {
+        let wanted = self.param("q").trim().to_lowercase();
+        move |name| wanted.is_empty() || name.to_lowercase().contains(&wanted)
+    }
+
+    /// Whether the viewer has a permission.
+    pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.viewer.allows(&self.services().authorizer, operation, resource)
+    }
+
+    /// Whether the viewer may see that a resource exists.
+    pub(super) fn sees(&self, resource: Resource<'_>) -> bool {
+        self.allows(Operation::Describe, resource)
+    }
+
+    /// Whether the console offers the viewer a change that needs this permission.
+    pub(super) fn may_change(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.services().config.admin.may_write && self.allows(operation, resource)
+    }
+
+    /// Checks a permission that the request needs.
+    pub(super) fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Problem> {
+        if self.allows(operation, resource) {
+            return Ok(());
+        }
+        let resource = match resource {
+            Resource::Topic(name) => format!("topic {name}"),
+            Resource::Group(name) => format!("group {name}"),
+            Resource::TransactionalId(id) => format!("transactional ID {id}"),
+            Resource::Cluster => "the cluster".to_owned(),
+        };
+        Err(Problem::forbidden(format!(
+            "{} lacks the permission {operation:?} on {resource}. Ask an administrator for an ACL.",
+            self.viewer.principal()
+        )))
+    }
+
+    /// The same visit, in which the form with this id shows an error.
+    pub(super) fn rejected(self, form: &str, fields: Fields, problem: Problem) -> Visit {
+        let rejection = Rejection { form: form.to_owned(), fields, problem, is_shown: AtomicBool::new(false) };
+        Visit { rejection: Some(Arc::new(rejection)), ..self }
+    }
+
+    /// Blocks the calling thread until `work` is complete.
+    pub(super) fn wait<T>(&self, work: impl Future<Output = T>) -> T {
+        self.running.runtime.block_on(work)
+    }
+
+    /// Runs `work` on a thread that may block.
+    pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Visit) -> T + Send + 'static) -> T {
+        let visit = self.clone();
+        // With a box, tokio's code for tasks is compiled once for each type of result, and not for each caller.
+        let work: Box<dyn FnOnce() -> T + Send> = Box::new(move || work(&visit));
+        let done = tokio::task::spawn_blocking(work).await;
+        done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
+    }
+}
