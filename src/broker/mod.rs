@@ -16,33 +16,22 @@
 //! * a broker accepts no connection before all its partitions accept appends;
 //! * if a background task fails, the whole broker fails ([`Broker::failed`]). It never continues partially.
 
-mod auto_topic_creation;
-mod bootstrap_address;
 mod builder;
 mod certificates;
-mod cluster_controller;
-mod cluster_warnings;
-mod controller_addresses;
-mod controller_identity;
-mod direct_membership;
+mod controllers;
 mod error;
 mod housekeeping;
 pub(crate) mod initial_metadata;
-mod kraft_membership;
 mod listeners;
 mod lost_transactions;
 mod membership;
-mod other_controllers;
-mod own_controller;
 mod roles;
 mod secured;
 mod supervisor;
-mod takeover;
 mod temporary;
 #[cfg(test)]
 mod tests;
 mod threads;
-mod unopened_controller;
 mod users;
 
 use crate::http::{Admin, Parts};
@@ -61,7 +50,7 @@ use crate::storage::{self, DataDirectory};
 use crate::types::METADATA_FOLDER;
 use error::add_hint;
 use listeners::{bind, listener_security, serve_admin};
-use own_controller::OwnController;
+use controllers::own_controller::OwnController;
 use roles::{Node, Roles};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -217,7 +206,7 @@ impl Broker {
         if let Some(member) = broker.member.clone() {
             broker.supervisor.fail_with(async move { member.failed().await });
         } else if let Some(controller) = broker.controller().filter(|_| is_standalone) {
-            broker.supervisor.fail_with(cluster_controller::quorum_failure(controller.quorum().clone()));
+            broker.supervisor.fail_with(controllers::cluster_controller::quorum_failure(controller.quorum().clone()));
         }
         if broker.config.authorizer.is_none() && !broker.services.image().acls.is_empty() {
             warn!("ACLs have no effect, so every client may do everything; set authorizer.class.name");
@@ -243,8 +232,8 @@ impl Broker {
             });
         }
         if let (Some(member), Some(cluster)) = (broker.member.as_ref(), &broker.config.cluster) {
-            cluster_warnings::warn_about_min_insync_replicas(&broker.config, &member.image());
-            broker.supervisor.run(cluster_warnings::watch_addresses(broker.config.node_id, member.subscribe()));
+            membership::cluster_warnings::warn_about_min_insync_replicas(&broker.config, &member.image());
+            broker.supervisor.run(membership::cluster_warnings::watch_addresses(broker.config.node_id, member.subscribe()));
             // The broker must accept requests before it can lead partitions.
             if !leads_early {
                 broker.lead(member, cluster).await?;
@@ -422,7 +411,7 @@ fn monitor(disk: Disk, config: &BrokerConfig, supervisor: &Supervisor) -> Result
 
 /// The configuration with what `klamm format` has decided about the node's place in its cluster.
 pub(crate) fn as_formatted(config: BrokerConfig) -> Result<BrokerConfig, Error> {
-    if controller_identity::formatted(&config).is_some_and(|owner| owner.only_joins) {
+    if controllers::identity::formatted(&config).is_some_and(|owner| owner.only_joins) {
         return config.only_joining().map_err(|error| Error::Cluster(error.to_string()));
     }
     Ok(config)

@@ -5,16 +5,15 @@
 //! * if the metadata log cannot be opened, the data directory has not changed;
 //! * a node whose controller has other brokers does not start unless they can reach it.
 
-use super::controller_identity::formatted;
-use super::direct_membership::DirectMembership;
-use super::kraft_membership::KraftMembership;
+use super::controllers::identity::formatted;
+use super::membership::direct::DirectMembership;
+use super::membership::kraft::KraftMembership;
 use super::listeners::{Opened, registration};
-use super::own_controller::{OwnController, controller_access};
+use super::controllers::own_controller::{OwnController, controller_access};
 use super::supervisor::Supervisor;
-use super::{
-    Error, bootstrap_address, cluster_controller, controller, initial_metadata, membership, new_cluster_id,
-    open_directory, takeover, users,
-};
+use super::{Error, controller, initial_metadata, membership, new_cluster_id, open_directory, users};
+use super::membership::bootstrap_address;
+use super::controllers::{cluster_controller, takeover};
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{BrokerRegistration, Controller};
 use crate::server::api::ClusterAccess;

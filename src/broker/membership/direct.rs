@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) struct DirectMembership {
+pub(in crate::broker) struct DirectMembership {
     controller: Arc<Controller>,
     published: Arc<Published>,
     node_id: BrokerId,
@@ -27,7 +27,7 @@ pub(super) struct DirectMembership {
 }
 
 impl DirectMembership {
-    pub(super) fn new(
+    pub(in crate::broker) fn new(
         controller: Arc<Controller>,
         node_id: BrokerId,
         clock: Clock,

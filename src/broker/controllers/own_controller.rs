@@ -1,7 +1,7 @@
 //! The controller in the process of a broker. Other brokers can join it, and the broker itself sends it the same requests as they do.
 
-use super::direct_membership::DirectMembership;
-use super::supervisor::Supervisor;
+use crate::broker::membership::direct::DirectMembership;
+use crate::broker::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::Controller;
 use crate::server::api::{ClusterAccess, Services};
@@ -16,20 +16,20 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub(super) struct OwnController {
+pub(in crate::broker) struct OwnController {
     quorum: Quorum,
-    pub(super) services: Arc<Services>,
-    pub(super) server: Server,
+    pub(in crate::broker) services: Arc<Services>,
+    pub(in crate::broker) server: Server,
 }
 
 /// The place of a controller's listeners in the cluster.
-pub(super) fn controller_access(config: &BrokerConfig, clock: &Clock, controller: Arc<Controller>) -> ClusterAccess {
+pub(in crate::broker) fn controller_access(config: &BrokerConfig, clock: &Clock, controller: Arc<Controller>) -> ClusterAccess {
     let membership = DirectMembership::new(controller.clone(), config.node_id, clock.clone(), CLUSTER_FEATURES);
     ClusterAccess { role: NodeRole::Controller, membership: Arc::new(membership), controller: Some(controller) }
 }
 
 impl OwnController {
-    pub(super) fn new(
+    pub(in crate::broker) fn new(
         config: &Arc<BrokerConfig>,
         clock: &Clock,
         partitions: Arc<PartitionManager>,
@@ -45,7 +45,7 @@ impl OwnController {
     }
 
     /// Registers the broker of this process.
-    pub(super) async fn join(
+    pub(in crate::broker) async fn join(
         &self,
         identity: MembershipConfig,
         supervisor: &Supervisor,
@@ -73,7 +73,7 @@ impl OwnController {
         ClusterMembership::join(identity, MetadataSource::OwnController(own)).await
     }
 
-    pub(super) async fn shutdown(&self) {
+    pub(in crate::broker) async fn shutdown(&self) {
         self.server.stopped().await;
         self.quorum.shutdown().await;
     }

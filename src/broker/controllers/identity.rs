@@ -6,9 +6,9 @@
 //! * a node without metadata and partitions takes the cluster ID of the others, unless the operator has set its own;
 //! * a damaged log is set aside, and only when the other controllers work without it.
 
-use super::listeners::Opened;
+use crate::broker::listeners::Opened;
 use super::unopened_controller::{Delay, respond_during};
-use super::{Error, METADATA_FOLDER, new_cluster_id, open_directory};
+use crate::broker::{Error, METADATA_FOLDER, new_cluster_id, open_directory};
 use crate::config::BrokerConfig;
 use crate::metadata::ClusterImage;
 use crate::kraft::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
@@ -18,28 +18,28 @@ use crate::types::{ClusterId, Offset, TopicId};
 use tracing::warn;
 
 /// A controller that has not opened its metadata log.
-pub(super) struct Starting<'a> {
-    pub(super) config: &'a BrokerConfig,
-    pub(super) disk: &'a Disk,
-    pub(super) peers: &'a PeerSettings,
-    pub(super) listeners: &'a [Opened],
+pub(in crate::broker) struct Starting<'a> {
+    pub(in crate::broker) config: &'a BrokerConfig,
+    pub(in crate::broker) disk: &'a Disk,
+    pub(in crate::broker) peers: &'a PeerSettings,
+    pub(in crate::broker) listeners: &'a [Opened],
 }
 
 /// A controller with a usable metadata log, which may be empty.
-pub(super) struct Identity {
-    pub(super) directory: DataDirectory,
-    pub(super) quorum_config: QuorumConfig,
+pub(in crate::broker) struct Identity {
+    pub(in crate::broker) directory: DataDirectory,
+    pub(in crate::broker) quorum_config: QuorumConfig,
     /// The metadata in the log.
-    pub(super) stored: ClusterImage,
+    pub(in crate::broker) stored: ClusterImage,
 }
 
 /// The `quorum-state` of a node. The quorum reports a damaged file.
-pub(super) fn stored_state(config: &BrokerConfig) -> Option<QuorumStateFile> {
+pub(in crate::broker) fn stored_state(config: &BrokerConfig) -> Option<QuorumStateFile> {
     QuorumStateFile::read(&config.metadata_folder()).ok()?
 }
 
 /// What `klamm format` has stored.
-pub(super) fn formatted(config: &BrokerConfig) -> Option<MetadataOwner> {
+pub(in crate::broker) fn formatted(config: &BrokerConfig) -> Option<MetadataOwner> {
     stored_state(config)?.klamm
 }
 

@@ -5,12 +5,13 @@
 //!
 //! Source: `ControllerServer`, `ControllerRegistrationManager`.
 
-use super::controller_addresses::{advertise_voter_address, peer_settings};
-use super::controller_identity::{Identity, Starting, formatted};
-use super::listeners::{Opened, registration};
+use super::addresses::{advertise_voter_address, peer_settings};
+use super::identity::{Identity, Starting, formatted};
+use crate::broker::listeners::{Opened, registration};
 use super::other_controllers::OtherControllers;
-use super::supervisor::Supervisor;
-use super::{Error, controller, initial_metadata, takeover, users};
+use crate::broker::supervisor::Supervisor;
+use crate::broker::{Error, controller, initial_metadata, users};
+use super::takeover;
 use crate::client::text;
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
@@ -31,8 +32,8 @@ use tracing::debug;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A controller whose metadata log is open.
-pub(super) struct ClusterController {
-    pub(super) controller: Arc<Controller>,
+pub(in crate::broker) struct ClusterController {
+    pub(in crate::broker) controller: Arc<Controller>,
     quorum: Quorum,
     others: Arc<OtherControllers>,
     registration: BrokerRegistration,
@@ -41,7 +42,7 @@ pub(super) struct ClusterController {
 }
 
 /// Opens the metadata log, or creates it. Other nodes reach the controller on `listeners`.
-pub(super) async fn open(
+pub(in crate::broker) async fn open(
     config: &Arc<BrokerConfig>,
     disk: Disk,
     clock: &Clock,
@@ -88,12 +89,12 @@ pub(super) async fn open(
 }
 
 /// Waits until the metadata log fails, and returns the reason.
-pub(super) async fn quorum_failure(quorum: Quorum) -> String {
+pub(in crate::broker) async fn quorum_failure(quorum: Quorum) -> String {
     format!("the metadata quorum failed: {}", quorum.fatal().await)
 }
 
 /// Checks that no other broker needs this node, which none of them could reach.
-pub(super) fn expect_no_other_nodes(config: &BrokerConfig, image: &ClusterImage) -> Result<(), Error> {
+pub(in crate::broker) fn expect_no_other_nodes(config: &BrokerConfig, image: &ClusterImage) -> Result<(), Error> {
     if !image.controllers.contains_key(&config.node_id) {
         return Ok(());
     }
@@ -107,7 +108,7 @@ pub(super) fn expect_no_other_nodes(config: &BrokerConfig, image: &ClusterImage)
 
 impl ClusterController {
     /// Starts the background work. The only voter of a quorum is active when this returns.
-    pub(super) async fn start(self, mut users: Vec<(String, Password)>, supervisor: &Supervisor) -> Result<(), Error> {
+    pub(in crate::broker) async fn start(self, mut users: Vec<(String, Password)>, supervisor: &Supervisor) -> Result<(), Error> {
         let mut leaders = self.quorum.subscribe_leader();
         let mut registered_with = self.quorum.leader().filter(|leader| leader.id == self.registration.id);
         if let Some(leader) = &registered_with {

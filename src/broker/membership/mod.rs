@@ -4,8 +4,14 @@
 //! * the directory of another cluster or of a standalone broker is not changed, unless it has never had metadata of that cluster;
 //! * the directory is not marked as in use before the controllers know how the previous process ended.
 
+mod auto_topic_creation;
+pub(super) mod bootstrap_address;
+pub(super) mod cluster_warnings;
+pub(super) mod direct;
+pub(super) mod kraft;
+
 use super::Error;
-use super::controller_identity::formatted;
+use super::controllers::identity::formatted;
 use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::kraft::controller::BrokerRegistration;

@@ -3,10 +3,10 @@
 //! Invariant: a new node founds a cluster only if the address is its own, or if it is declared to be the only voter. An address that is
 //! silent, or has no IP address yet, may belong to an existing cluster.
 
-use super::Error;
-use super::controller_identity::stored_state;
-use super::listeners::host_name;
-use super::membership::{connection_settings, fetch_cluster_id};
+use crate::broker::Error;
+use crate::broker::controllers::identity::stored_state;
+use crate::broker::listeners::host_name;
+use super::{connection_settings, fetch_cluster_id};
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
 use crate::kraft::membership::RepeatedErrors;
 use crate::kraft::quorum::{Found, Quorum};
@@ -26,15 +26,15 @@ const TO_FOUND: &str = "To found a new cluster instead, remove controller.quorum
 
 /// The other controllers that the address may lead to.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Others {
+pub(in crate::broker) struct Others {
     /// Empty if the address is only this node's.
-    pub(super) addresses: Vec<String>,
-    pub(super) plan: Plan,
+    pub(in crate::broker) addresses: Vec<String>,
+    pub(in crate::broker) plan: Plan,
 }
 
 /// What a node does about them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Plan {
+pub(in crate::broker) enum Plan {
     /// Nothing: there are none, or its metadata or its list of voters decides.
     Continue,
     /// It founds a cluster unless one of them responds at once.
@@ -44,7 +44,7 @@ pub(super) enum Plan {
 }
 
 /// Finds out whom the address stands for. A new node waits until it can be resolved.
-pub(super) async fn find_others(config: &BrokerConfig, bootstrap: &SingleBootstrap) -> Others {
+pub(in crate::broker) async fn find_others(config: &BrokerConfig, bootstrap: &SingleBootstrap) -> Others {
     let state = stored_state(config);
     let is_new = match &state {
         Some(state) => state.leader_epoch <= 0,
@@ -75,7 +75,7 @@ pub(super) async fn find_others(config: &BrokerConfig, bootstrap: &SingleBootstr
 ///
 /// # Errors
 /// A controller responds at the address.
-pub(super) async fn expect_no_other_controller(config: &BrokerConfig) -> Result<(), Error> {
+pub(in crate::broker) async fn expect_no_other_controller(config: &BrokerConfig) -> Result<(), Error> {
     let Some(bootstrap) = &config.single_bootstrap else { return Ok(()) };
     let (address, settings) = (&bootstrap.address, connection_settings(config, bootstrap.outgoing()));
     let mut repeated_errors = RepeatedErrors::default();

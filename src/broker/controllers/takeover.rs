@@ -1,6 +1,6 @@
 //! Starts and ends a controller's takeover from Apache Kafka. The temporary quorum has a folder of its own, which is removed afterwards.
 
-use super::Error;
+use crate::broker::Error;
 use super::other_controllers::{OtherControllers, connection_settings};
 use crate::config::BrokerConfig;
 use crate::kraft::controller::{Controller, Takeover};
@@ -17,7 +17,7 @@ const FOLDER: &str = "klamm.takeover";
 const TIMEOUT_MAX: Duration = Duration::from_secs(1);
 
 /// Opens the temporary quorum. `predecessors` are the addresses of Kafka's controllers.
-pub(super) async fn open(
+pub(in crate::broker) async fn open(
     config: &BrokerConfig,
     identity: QuorumConfig,
     peers: PeerSettings,
@@ -33,7 +33,7 @@ pub(super) async fn open(
 }
 
 /// Runs the takeover, if there is one, and removes its folder. Returns only the reason for a failure.
-pub(super) async fn run(controller: Arc<Controller>, disk: Disk, data_dir: PathBuf) -> String {
+pub(in crate::broker) async fn run(controller: Arc<Controller>, disk: Disk, data_dir: PathBuf) -> String {
     if let Some(takeover) = controller.takeover()
         && let Err(reason) = takeover.run(controller.quorum()).await
     {

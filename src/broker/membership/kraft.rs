@@ -15,7 +15,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) struct KraftMembership(pub(super) ClusterMembership);
+pub(in crate::broker) struct KraftMembership(pub(in crate::broker) ClusterMembership);
 
 impl Membership for KraftMembership {
     fn published(&self) -> &Published {
