@@ -6,10 +6,11 @@
 //!   omission);
 //! * a batch is built once and sent repeatedly, so that the benchmark measures the cluster and not the client.
 
-use super::create_topic::{NewTopic, create};
-use super::offline::{Offline, partitions_of};
+use super::topic::create::{NewTopic, create};
+use super::connection::offline::{Offline, partitions_of};
 use super::output::Table;
-use super::{ClusterCommand, Failure, position, report_retries, report_wait, usage, with_cluster};
+use super::{ClusterCommand, Failure, report_retries, report_wait, usage, with_cluster};
+use super::input::position;
 use crate::client::{
     Cluster, Connection, Destination, Error, IfMissing, Message, OffsetSpec, Partition, Producer, Reader, Sent, check,
     topic_name,

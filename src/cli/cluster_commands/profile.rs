@@ -5,10 +5,12 @@
 //! * a change keeps the comments and other settings of a file;
 //! * no password is printed.
 
-use super::connection_options::{VARIABLES, named_protocol};
+use super::connection::options::{VARIABLES, named_protocol};
 use super::output::{Table, report_done};
-use super::secrets::{HIDDEN, is_secret, without_credentials};
-use super::{ClusterCommand, Confirmation, Failure, password_input, profile_files, run_to_end, usage};
+use super::output::secrets::{HIDDEN, is_secret, without_credentials};
+use super::{ClusterCommand, Confirmation, Failure, run_to_end, usage};
+use super::input::password_input;
+use super::connection::profile_files;
 use crate::client::Settings;
 use crate::config::{Property, read_properties, read_text, to_number};
 use clap::Subcommand;

@@ -5,7 +5,8 @@
 //! * only the salted hash of a password is sent to the cluster.
 
 use super::output::{Table, report_done};
-use super::{ClusterCommand, Confirmation, Failure, password_input, usage, with_cluster};
+use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
+use super::input::password_input;
 use crate::cli::printable;
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use clap::Subcommand;

@@ -12,10 +12,10 @@ mod send;
 mod targets;
 mod transactions;
 
-use super::offline::{Offline, check_coordinator, partitions_of};
+use super::connection::offline::{Offline, check_coordinator, partitions_of};
 use super::output::{Output, Table, report_done};
-use super::position::{Position, offsets_at};
-use super::previewed::PreviewedTopics;
+use super::input::position::{Position, offsets_at};
+use super::input::previewed::PreviewedTopics;
 use super::{Confirmation, ConnectionOptions, Failure, usage, with_cluster};
 use crate::cli::FAILED;
 use crate::cli::units::counted;

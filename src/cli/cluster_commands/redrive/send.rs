@@ -1,7 +1,7 @@
 //! Sends the records of a redrive, and stores its progress after they were acknowledged.
 
 use super::{Letter, Redrive, progress};
-use crate::cli::cluster_commands::position::now;
+use crate::cli::cluster_commands::input::position::now;
 use crate::cli::cluster_commands::{Failure, report_retries};
 use crate::client::{Cluster, Message, Partition, Producer};
 use crate::tools::redrive::{self, Progress};

@@ -3,7 +3,7 @@
 //! Invariant: each topic is looked up once, so the preview and the run stop at the same dead letters.
 
 use crate::cli::cluster_commands::Failure;
-use crate::cli::cluster_commands::offline::{Offline, partitions_of};
+use crate::cli::cluster_commands::connection::offline::{Offline, partitions_of};
 use crate::client::{Cluster, Error, Partition};
 use crate::record::partition_of;
 use std::collections::BTreeMap;
