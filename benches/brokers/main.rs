@@ -28,7 +28,7 @@ mod produce;
 mod queues;
 mod report;
 mod rows;
-#[path = "../../tests/support/share_session.rs"]
+#[path = "../../tests/support/queues/share_session.rs"]
 mod share_session;
 mod tools;
 mod transactions;

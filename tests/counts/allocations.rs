@@ -91,7 +91,7 @@ impl Counted {
     pub fn start(settings: &str) -> Counted {
         let count: &'static Totals = Box::leak(Box::default());
         let runtime = runtime_of(count);
-        let data = crate::support::memory_directory::make();
+        let data = crate::support::files::memory_directory::make();
         let flags = Flags {
             listen: vec!["127.0.0.1:0".into()],
             data_dir: Some(data.path().display().to_string()),

@@ -101,7 +101,7 @@ fn requests_cost_no_more_system_calls_and_wake_ups_than_when_the_limits_were_set
     let _alone = lock();
     let mut failures = Vec::new();
     for scenario in SCENARIOS {
-        let (broker, target) = start(support::memory_directory::make());
+        let (broker, target) = start(support::files::memory_directory::make());
         let process_id = target.process_id;
         let mut window = (scenario.prepare)(&target);
         (0..scenario.windows).for_each(|_| window());
@@ -137,7 +137,7 @@ fn requests_cost_no_more_allocations_than_when_the_limits_were_set() {
 fn an_idle_broker_makes_no_system_calls() {
     const TIME: Duration = Duration::from_millis(1500);
     let _alone = lock();
-    let (broker, target) = start(support::memory_directory::make());
+    let (broker, target) = start(support::files::memory_directory::make());
     let poll = scenarios::waiting_poll(&target);
     let silent = support::raw::Client::connect(&target.address);
     let waits = threads::rest(target.process_id).waits;

@@ -9,7 +9,7 @@ use std::path::Path;
 use crate::external::commands::{CONFIG_COMMAND, REASSIGN_PARTITIONS, TOPIC_COMMAND};
 use crate::external::java::{Session, Tools};
 use crate::support::broker::Broker;
-use crate::support::directory::copy;
+use crate::support::files::directory::copy;
 use crate::support::raw::Client;
 use crate::support::requests::Topic;
 

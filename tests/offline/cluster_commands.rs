@@ -4,7 +4,7 @@
 //! * One test runs every example in the help texts as printed.
 
 use crate::support::broker::Broker;
-use crate::support::first_day::{WITH_ACLS, json, klamm, manage_acls, output, use_a_cluster};
+use crate::support::programs::first_day::{WITH_ACLS, json, klamm, manage_acls, output, use_a_cluster};
 use crate::support::requests::new_name;
 use crate::support::secured::{NOTHING_MORE, Secured};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};

@@ -6,7 +6,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use crate::support::broker::Broker;
-use crate::support::image::{command, image, image_of, within, write_script};
+use crate::support::programs::image::{command, image, image_of, within, write_script};
 
 #[test]
 fn a_container_stops_cleanly_on_a_signal() {

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use crate::support::broker::Broker;
-use crate::support::directory::contents;
-use crate::support::handover::{assert_done, klamm};
+use crate::support::files::directory::contents;
+use crate::support::programs::handover::{assert_done, klamm};
 use crate::support::raw::Client;
 use crate::support::requests::Topic;
 

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 
 use crate::support::batch::{Batch, Record, ZSTD};
 use crate::support::broker::Broker;
-use crate::support::cleaner::wait_until_cleaned;
-use crate::support::directory::{EARLIEST, OF_TOPIC, config, contents, copy, offset, records, topic};
+use crate::support::files::cleaner::wait_until_cleaned;
+use crate::support::files::directory::{EARLIEST, OF_TOPIC, config, contents, copy, offset, records, topic};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, text, topic_name};
 use kafka_protocol::ResponseError;

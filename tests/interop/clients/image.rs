@@ -8,7 +8,7 @@ use crate::clients::kcat::kcat;
 use crate::clients::new_topic;
 use crate::support::broker::Broker;
 use crate::support::certificates::Authority;
-use crate::support::image::{command, image, within, write_script};
+use crate::support::programs::image::{command, image, within, write_script};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::os::unix::process::CommandExt;
 use std::path::Path;

@@ -8,7 +8,7 @@ use super::{CONSOLE_CONSUMER, CONSOLE_PRODUCER, TOPIC_COMMAND, new_topic, tool};
 use crate::external::commands::{PRODUCER_PERFORMANCE, TRANSACTIONS};
 use crate::external::java::Tools;
 use crate::support::broker::Broker;
-use crate::support::directory::topic;
+use crate::support::files::directory::topic;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, batches, committed_values, fetch_request, the_partition};
 use crate::support::{wait_until, wait_until_within};

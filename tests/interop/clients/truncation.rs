@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use crate::external::python::program_in;
 use crate::support::batch::Batch;
-use crate::support::damage::{before_power_failure, simulate_machine_crash};
+use crate::support::files::damage::{before_power_failure, simulate_machine_crash};
 use crate::support::raw::Client;
 use crate::support::requests::produce_at;
 

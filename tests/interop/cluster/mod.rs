@@ -14,7 +14,7 @@ use crate::external::apache_kafka::{ALONE, ApacheKafka, FEATURES};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::cluster::Node;
-use crate::support::directory::log;
+use crate::support::files::directory::log;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request_on, metadata_request, new_name, produce_request};
 use crate::support::wait_until;

@@ -12,7 +12,7 @@ use crate::external::commands::{
     LEADER_ELECTION, LOG_DIRS, METADATA_QUORUM, TOPIC_COMMAND, TRANSACTIONS,
 };
 use crate::external::java::{Session, Tools};
-use crate::support::directory::records;
+use crate::support::files::directory::records;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, topic_name};
 use crate::support::wait_until;

@@ -2,7 +2,7 @@
 
 use crate::external::python::program_in;
 use crate::support::broker::Broker;
-use crate::support::shell::{Running, Shell};
+use crate::support::programs::shell::{Running, Shell};
 use crate::support::wait_until;
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use crate::external::apicurio::Apicurio;
 use crate::external::python::program_in;
 use crate::support::broker::Broker;
 use crate::support::process::run;
-use crate::support::shell::Shell;
+use crate::support::programs::shell::Shell;
 use std::time::Duration;
 
 #[test]

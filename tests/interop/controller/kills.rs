@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::controller::failpoint::{create_topics, kill_at_each_change, wait_until_all_are_led};
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::cluster::CONTROLLER;
-use crate::support::memory_directory;
+use crate::support::files::memory_directory;
 use crate::support::nodes::{quick_cluster, replicated, wait_until_in_sync};
 
 #[test]

@@ -9,14 +9,14 @@ use kafka_protocol::messages::{
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
-use crate::support::memory_directory;
+use crate::support::files::memory_directory;
 use crate::support::nodes::{partitions, quick_cluster, wait_until_in_sync};
-use crate::support::queue::{Copies, Queue, SELECTING, create_group, settings};
+use crate::support::queues::queue::{Copies, Queue, SELECTING, create_group, settings};
 use crate::support::random::seed;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, text};
-use crate::support::share_nodes::{GROUP, internal_topics, start_broker, state_topic, topics};
-use crate::support::share_session::settings_request;
+use crate::support::queues::share_nodes::{GROUP, internal_topics, start_broker, state_topic, topics};
+use crate::support::queues::share_session::settings_request;
 use crate::support::wait_until;
 
 #[test]

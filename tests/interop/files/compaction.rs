@@ -9,7 +9,7 @@ use crate::external::java::Tools;
 use crate::files::dump_log::{Gaps, closed_files, dump_without_problems};
 use crate::support::batch::{Batch, GZIP, LZ4, Record, SNAPPY, ZSTD};
 use crate::support::broker::Broker;
-use crate::support::cleaner::wait_until_cleaned;
+use crate::support::files::cleaner::wait_until_cleaned;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_producer, produce_at, set};
 

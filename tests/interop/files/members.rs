@@ -12,7 +12,7 @@ use crate::files::dump_log::decoded_groups;
 use crate::files::wait_until;
 use crate::support::broker::Broker;
 use crate::support::group_member::{GroupMember, HEARTBEAT};
-use crate::support::handover::assert_done;
+use crate::support::programs::handover::assert_done;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, text};
 

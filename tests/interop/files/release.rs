@@ -16,8 +16,8 @@ use crate::files::workload::{SETTINGS, Written, fill};
 use crate::support::acls::{self, DENY, DESCRIBE, Grant, PREFIXED};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::directory::contents;
-use crate::support::handover::assert_done;
+use crate::support::files::directory::contents;
+use crate::support::programs::handover::assert_done;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, describe_settings, fetch, init_producer_request, produce, produce_at};
 

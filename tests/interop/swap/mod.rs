@@ -11,9 +11,9 @@ use crate::external::commands::DUMP_LOG;
 use crate::external::java::Tools;
 use crate::support::batch::Batch;
 use crate::support::cluster::Node;
-use crate::support::directory::{contents, log};
-use crate::support::handover::{assert_done, klamm};
-use crate::support::memory_directory;
+use crate::support::files::directory::{contents, log};
+use crate::support::programs::handover::{assert_done, klamm};
+use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{
     self, Topic, create_request_on, init_producer_request, metadata_request, new_name, produce_at, wait_until_led,

@@ -11,7 +11,7 @@ use crate::external::apache_kafka::ApacheKafka;
 use crate::external::python::program_in;
 use crate::external::worker::Worker;
 use crate::support::cluster::Node;
-use crate::support::memory_directory;
+use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, new_name};
 use crate::support::wait_until_within;

@@ -1,7 +1,7 @@
 //! `klamm debug`.
 
 use crate::support::broker::Broker;
-use crate::support::shell::Shell;
+use crate::support::programs::shell::Shell;
 
 const PROPERTIES: &str = r#"# old password: sesame-1
 listeners=SASL_SSL://:9093

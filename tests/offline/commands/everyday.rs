@@ -1,8 +1,8 @@
 //! Settings with units, aliases, the order of options, output on terminals, and completion.
 
 use crate::support::broker::Broker;
-use crate::support::shell::Shell;
-use crate::support::tasks::{has_setting, list_topics_by_size, set_values_with_units};
+use crate::support::programs::shell::Shell;
+use crate::support::programs::tasks::{has_setting, list_topics_by_size, set_values_with_units};
 
 #[test]
 fn settings_have_units_and_topics_have_sizes() {

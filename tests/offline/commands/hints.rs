@@ -1,7 +1,7 @@
 //! Hints after mistakes, and the wording of messages.
 
 use crate::support::broker::Broker;
-use crate::support::shell::Shell;
+use crate::support::programs::shell::Shell;
 
 #[test]
 fn words_of_other_tools_get_a_fitting_tip() {

@@ -5,7 +5,7 @@ use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
 use crate::support::console::start;
 use crate::support::requests::{Topic, commit_request, create_request_on, new_group, topic_name};
-use crate::support::shell::Shell;
+use crate::support::programs::shell::Shell;
 use crate::support::wait_until;
 use kafka_protocol::messages::FindCoordinatorRequest;
 use kafka_protocol::protocol::StrBytes;

@@ -1,7 +1,7 @@
 //! Profiles for several clusters.
 
 use crate::support::broker::Broker;
-use crate::support::shell::Shell;
+use crate::support::programs::shell::Shell;
 use serde_json::json;
 
 #[test]

@@ -1,8 +1,8 @@
 //! `klamm consume` by pattern, and the last records of a topic.
 
 use crate::support::broker::Broker;
-use crate::support::shell::Shell;
-use crate::support::tasks::{QUICK_GROUPS, read_by_pattern, read_the_last_records};
+use crate::support::programs::shell::Shell;
+use crate::support::programs::tasks::{QUICK_GROUPS, read_by_pattern, read_the_last_records};
 
 #[test]
 fn the_last_records_of_a_topic_come_from_all_partitions() {

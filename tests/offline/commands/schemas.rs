@@ -2,8 +2,8 @@
 
 use crate::support::broker::Broker;
 use crate::support::registry::FakeRegistry;
-use crate::support::shell::Shell;
-use crate::support::tasks::QUICK_GROUPS;
+use crate::support::programs::shell::Shell;
+use crate::support::programs::tasks::QUICK_GROUPS;
 use serde_json::json;
 
 const ORDER: &str =

@@ -5,7 +5,7 @@ use crate::support::broker::Broker;
 use crate::support::console::Console;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_request, text};
-use crate::support::shell::Shell;
+use crate::support::programs::shell::Shell;
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use kafka_protocol::messages::TransactionalId;

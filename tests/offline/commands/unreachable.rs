@@ -1,7 +1,7 @@
 //! Commands whose peers fail: the leader of a partition does not respond, or the reader of their output is gone.
 
 use crate::support::broker::Broker;
-use crate::support::shell::Shell;
+use crate::support::programs::shell::Shell;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 

@@ -9,7 +9,7 @@ use crate::support::console::{Console, each, query};
 use crate::support::group_member::GroupMember;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, text};
-use crate::support::share_session::{ShareSession, VERSION, acquired, start_request};
+use crate::support::queues::share_session::{ShareSession, VERSION, acquired, start_request};
 use crate::support::transactions::{Transactor, find_coordinator, init, partitions};
 use crate::support::wait_until;
 use kafka_protocol::messages::{GroupId, TransactionalId};

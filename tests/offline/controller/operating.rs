@@ -14,8 +14,8 @@ use crate::support::nodes::quick_cluster;
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
 use crate::support::requests::{create_request_on, metadata_request, topic_name};
-use crate::support::shell::Shell;
-use crate::support::terminal::Terminal;
+use crate::support::programs::shell::Shell;
+use crate::support::programs::terminal::Terminal;
 use crate::support::wait_until;
 
 fn klamm(brokers: &str, line: &str, timeout: Duration) -> Finished {

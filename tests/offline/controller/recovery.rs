@@ -15,7 +15,8 @@ use crate::support::nodes::{
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_producer, set, values};
-use crate::support::{directory, wait_until};
+use crate::support::files::directory;
+use crate::support::wait_until;
 
 const QUICK: [&str; 3] =
     ["broker.session.timeout.ms=1500", "broker.heartbeat.interval.ms=200", "controller.quorum.fetch.timeout.ms=800"];

@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster};
-use crate::support::directory::{EARLIEST, offset, records};
+use crate::support::files::directory::{EARLIEST, offset, records};
 use crate::support::nodes::{partitions, quick_cluster};
 use crate::support::process::run;
 use crate::support::raw::Client;

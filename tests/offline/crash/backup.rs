@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use super::{entries_of, wait_until};
 use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::{self, Broker};
-use crate::support::directory::{LATEST, offset, records};
+use crate::support::files::directory::{LATEST, offset, records};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
 use crate::support::transactions::{

@@ -27,7 +27,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use crate::support::broker::{self, Broker};
-use crate::support::damage::{entries_of, files_in, logical_bytes, simulate_machine_crash};
+use crate::support::files::damage::{entries_of, files_in, logical_bytes, simulate_machine_crash};
 use crate::support::refusal::refusal;
 use crate::support::wait_until;
 

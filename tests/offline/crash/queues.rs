@@ -1,7 +1,7 @@
 //! A broker is killed while a share group works: no record is skipped, and none comes back after it was reported finished.
 
 use crate::support::broker::Broker;
-use crate::support::queue::{Queue, create_group, settings};
+use crate::support::queues::queue::{Queue, create_group, settings};
 use crate::support::random::seed;
 use crate::support::raw::Client;
 use crate::support::requests::Topic;

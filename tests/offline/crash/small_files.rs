@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::directory::{contents, copy};
+use crate::support::files::directory::{contents, copy};
 use crate::support::mark_as_original;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, text};

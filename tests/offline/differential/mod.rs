@@ -14,7 +14,7 @@ use crate::scenarios::scenario::Scenario;
 use crate::scenarios::{SETTINGS, epochs, ranges, run_all, target};
 use crate::support::acls;
 use crate::support::broker::Broker;
-use crate::support::memory_directory;
+use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::wait_until_led;
 use klamm::wire::ApiKey;

@@ -70,7 +70,7 @@ use crate::support::batch::{Batch, CONTROL, Record, TRANSACTIONAL, ZSTD};
 use crate::support::random::Random;
 use crate::support::raw::{as_known, with_length};
 use crate::support::requests::{Topic, fetch_request, metadata_request, produce_request, text, topic_name};
-use crate::support::share_requests::StateKeys;
+use crate::support::queues::share_requests::StateKeys;
 
 /// The APIs that a broker serves.
 pub fn apis_of_brokers() -> Vec<&'static Api> {

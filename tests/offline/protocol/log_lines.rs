@@ -12,8 +12,8 @@ use crate::support::acls::{self, ALLOW, CLUSTER, Grant, LITERAL, allow_only_loca
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, new_name, set, text};
-use crate::support::shell::Shell;
-use crate::support::tasks::QUICK_GROUPS;
+use crate::support::programs::shell::Shell;
+use crate::support::programs::tasks::QUICK_GROUPS;
 
 /// Returns the first log line that contains all of these parts.
 fn line(broker: &Broker, parts: &[&str]) -> Option<String> {

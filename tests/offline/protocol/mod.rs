@@ -5,36 +5,23 @@
 //! * All tests also run against Apache Kafka (`KLAMM_TEST_BOOTSTRAP`, see `docs/internals/testing.md`). Where Klamm differs on purpose, the
 //!   test calls `Broker::is_klamm` and gives the reason.
 
-mod acls;
 mod alterations;
 mod api_versions;
 mod cluster;
-mod compaction;
-mod configs;
 mod connections;
-mod dynamic_configs;
-mod epochs;
 mod failures;
 mod features;
-mod fetch;
-mod fetch_sessions;
-mod flush;
 mod groups;
 mod internal_topics;
-mod list_offsets;
 mod log_dirs;
 mod log_lines;
-mod logins;
 mod metadata;
 mod offsets;
 mod placement;
-mod produce;
-mod producers;
 mod quorum;
-mod quota_limits;
-mod quotas;
-mod recompression;
-mod scram_credentials;
+mod records;
+mod security;
+mod settings;
 mod share_groups;
 mod topics;
 mod transactions;

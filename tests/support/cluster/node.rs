@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::{Place, Role, under};
 use crate::support::broker::{Broker, DATA, program};
-use crate::support::directory;
+use crate::support::files::directory;
 use crate::support::process::run;
 
 /// It owns a temporary directory, unless it comes from [`Node::at`].

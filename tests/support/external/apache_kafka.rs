@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use super::java::Tools;
 use crate::support::cluster::{Role, reserve_port};
-use crate::support::memory_directory;
+use crate::support::files::memory_directory;
 use crate::support::process::run;
 use crate::support::raw::Client;
 

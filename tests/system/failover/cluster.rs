@@ -14,7 +14,8 @@ use crate::failover::nodes::{Node, Program, klamm};
 use crate::support::cluster::{self as builder, Role};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, metadata_request, new_name};
-use crate::support::{memory_directory, wait_until_within};
+use crate::support::files::memory_directory;
+use crate::support::wait_until_within;
 
 /// The release of Apache Kafka.
 pub const RELEASE: &str = "4.4.0";

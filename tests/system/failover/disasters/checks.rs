@@ -13,7 +13,7 @@ use super::writer::Writer;
 use crate::failover::ledger::are_metadata_logs_equal;
 use crate::failover::network::address;
 use crate::support::batch::Stored;
-use crate::support::directory::{EARLIEST, LATEST};
+use crate::support::files::directory::{EARLIEST, LATEST};
 use crate::support::requests::{Topic, batches, describe_settings, fetch_request, metadata_request, text, topic_name};
 
 /// The reasons why a state is not reached yet.

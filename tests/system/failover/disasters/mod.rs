@@ -22,7 +22,7 @@ use std::time::Instant;
 use crate::failover::cluster::OUTSIDE;
 use crate::failover::network::Network;
 use crate::failover::{ONE_AT_A_TIME, variable};
-use crate::support::memory_directory;
+use crate::support::files::memory_directory;
 use crate::support::random::{Random, seed};
 use deployment::Deployment;
 use plan::Plan;

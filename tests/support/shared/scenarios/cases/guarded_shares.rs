@@ -10,7 +10,7 @@ use crate::scenarios::scenario::Run;
 use crate::support::acls::operation::CLUSTER_ACTION;
 use crate::support::batch::Batch;
 use crate::support::requests::{Topic, produce_request};
-use crate::support::share_requests::{self as requests, ACCEPT, ShareSession, StateKeys, join};
+use crate::support::queues::share_requests::{self as requests, ACCEPT, ShareSession, StateKeys, join};
 
 /// The position of the topic and the group for which everything is allowed.
 const OPEN: usize = 2;

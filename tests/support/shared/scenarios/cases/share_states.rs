@@ -7,7 +7,7 @@ use kafka_protocol::protocol::Request;
 
 use crate::scenarios::scenario::Run;
 use crate::support::requests::{Topic, text};
-use crate::support::share_requests::StateKeys;
+use crate::support::queues::share_requests::StateKeys;
 
 const AVAILABLE: i8 = 0;
 const ACKNOWLEDGED: i8 = 2;

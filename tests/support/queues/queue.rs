@@ -9,12 +9,12 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kafka_protocol::messages::FindCoordinatorRequest;
 
-use super::batch::{self, Batch};
-use super::random::Random;
-use super::raw::Client;
-use super::requests::{Topic, fetch_request, metadata_request, produce_request, text};
+use crate::support::batch::{self, Batch};
+use crate::support::random::Random;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, fetch_request, metadata_request, produce_request, text};
 use super::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
-use super::{wait_until, wait_until_within};
+use crate::support::{wait_until, wait_until_within};
 
 pub const RELEASE: i8 = 2;
 pub const REJECT: i8 = 3;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::requests::Topic;
-use super::wait_until;
+use crate::support::requests::Topic;
+use crate::support::wait_until;
 
 /// Waits until `cleaner-offset-checkpoint` shows that partition 0 is clean up to its active segment.
 pub fn wait_until_cleaned(data: &Path, topic: &Topic) {

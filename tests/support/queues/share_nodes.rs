@@ -1,9 +1,9 @@
 //! Brokers and topics for share groups in a cluster.
 
-use super::broker::Broker;
-use super::cluster::{Cluster, reserve_address};
-use super::raw::Client;
-use super::requests::{Topic, create_request, topic_name};
+use crate::support::broker::Broker;
+use crate::support::cluster::{Cluster, reserve_address};
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, create_request, topic_name};
 
 pub const GROUP: &str = "workers";
 

@@ -10,7 +10,7 @@ use kafka_protocol::messages::DeleteTopicsRequest;
 
 use crate::support::batch::{Batch, Record};
 use crate::support::broker::Broker;
-use crate::support::cleaner::{cleaned_to, segments, wait_until_cleaned};
+use crate::support::files::cleaner::{cleaned_to, segments, wait_until_cleaned};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, produce, produce_at, set, values};
 use crate::support::wait_until;

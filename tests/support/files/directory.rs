@@ -8,8 +8,8 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest, ListOffsetsRequest};
 use klamm::record::BatchView;
 
-use super::raw::Client;
-use super::requests::{self, Topic, text, topic_name};
+use crate::support::raw::Client;
+use crate::support::requests::{self, Topic, text, topic_name};
 
 pub const EARLIEST: i64 = -2;
 pub const LATEST: i64 = -1;

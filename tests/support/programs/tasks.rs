@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::shell::Shell;
-use super::wait_until;
+use crate::support::wait_until;
 
 pub const QUICK_GROUPS: &str = "group.initial.rebalance.delay.ms=0";
 

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::batch::Batch;
-use super::broker::Broker;
-use super::raw::Client;
-use super::requests::{Topic, produce_at};
+use crate::support::batch::Batch;
+use crate::support::broker::Broker;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, produce_at};
 
 /// The files with this ending in all partitions of a data directory, sorted by path.
 pub fn files_in(data: &Path, ending: &str) -> Vec<PathBuf> {

@@ -1,6 +1,6 @@
 //! Runs command lines in bash, with pipes or on a terminal.
 
-use super::process::{Finished, run};
+use crate::support::process::{Finished, run};
 use super::terminal::Terminal;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;

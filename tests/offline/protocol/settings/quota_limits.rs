@@ -21,7 +21,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 use uuid::Uuid;
 
-use crate::protocol::quotas::{CONNECTIONS, CONSUMER, Entity, MUTATIONS, PRODUCER, REQUESTS, Values, alter};
+use crate::protocol::settings::quotas::{CONNECTIONS, CONSUMER, Entity, MUTATIONS, PRODUCER, REQUESTS, Values, alter};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
@@ -42,7 +42,7 @@ fn limit(client: &mut Client, id: &str, values: Values<'_>) {
     let words = [vec![format!("client-id={id}")], present.collect()].concat();
     let expected = if words.len() > 1 { vec![words.join(" ")] } else { vec![] };
     let expected: Vec<&str> = expected.iter().map(String::as_str).collect();
-    crate::protocol::quotas::expect(client, 1, &[("client-id", 0, Some(id))], true, &expected);
+    crate::protocol::settings::quotas::expect(client, 1, &[("client-id", 0, Some(id))], true, &expected);
 }
 
 /// Calls `step` for this time without a pause, and returns the sum of its results: bytes or requests.

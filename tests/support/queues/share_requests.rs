@@ -20,7 +20,7 @@ use klamm::wire::messages::{
 };
 use uuid::Uuid;
 
-use super::requests::{Topic, text};
+use crate::support::requests::{Topic, text};
 
 /// The types of acknowledgements.
 pub const GAP: i8 = 0;

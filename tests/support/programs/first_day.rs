@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::process::{Finished, run};
-use super::requests::new_name;
+use crate::support::process::{Finished, run};
+use crate::support::requests::new_name;
 
 /// Enables ACLs. Unauthenticated clients are super users.
 pub const WITH_ACLS: [&str; 3] = [

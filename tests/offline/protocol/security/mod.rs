@@ -1,0 +1,5 @@
+//! Logins, credentials and ACLs.
+
+mod acls;
+mod logins;
+mod scram_credentials;
