@@ -4,9 +4,9 @@
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use klamm::types::{TargetCompression, TimestampType};
 use klamm::record::{BatchBuilder, Compression, Rules, Strictness, recompress};
 use klamm::types::{Offset, TimestampMs};
+use klamm::types::{TargetCompression, TimestampType};
 use std::hint::black_box;
 use std::time::Duration;
 

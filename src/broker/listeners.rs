@@ -1,8 +1,8 @@
 //! The broker's listeners: opens them, and describes them to clients and to the cluster.
 
 use super::Error;
-use crate::http::Admin;
 use crate::config::{self, ADMIN, BrokerConfig, HostPort, Protocol};
+use crate::http::Admin;
 use crate::kraft::controller::BrokerRegistration;
 use crate::metadata::{Endpoint, SecurityProtocol};
 use crate::net::Listener;

@@ -4,10 +4,10 @@
 //! of such a transaction too.
 
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
-use crate::server::api::Services;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
+use crate::server::api::Services;
 use std::time::Duration;
 use tokio::time::timeout;
 use tracing::warn;

@@ -34,23 +34,23 @@ mod tests;
 mod threads;
 mod users;
 
-use crate::http::{Admin, Parts};
 use crate::config::{self, ClusterConfig};
+use crate::http::{Admin, Parts};
 use crate::kraft::controller::{ConfigRules, Controller, Defaults, NewTopic};
-use crate::server::api::Services;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
+use crate::kraft::quorum::{self, Quorum};
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
-use crate::kraft::quorum::{self, Quorum};
 use crate::quota::ClientQuotas;
 use crate::replication::{Replication, await_confirmation};
 use crate::security::{ListenerSecurity, Sasl};
 use crate::server::Server;
+use crate::server::api::Services;
 use crate::storage::{self, DataDirectory};
 use crate::types::METADATA_FOLDER;
+use controllers::own_controller::OwnController;
 use error::add_hint;
 use listeners::{bind, listener_security, serve_admin};
-use controllers::own_controller::OwnController;
 use roles::{Node, Roles};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -62,8 +62,8 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 pub use crate::config::BrokerConfig;
-pub use crate::server::api::Fault;
 pub use crate::runtime::{Clock, Disk};
+pub use crate::server::api::Fault;
 pub use crate::types::ClusterId;
 pub use crate::wire::{ApiKey, ErrorCode};
 pub use builder::{BuildError, Builder};
@@ -233,7 +233,9 @@ impl Broker {
         }
         if let (Some(member), Some(cluster)) = (broker.member.as_ref(), &broker.config.cluster) {
             membership::cluster_warnings::warn_about_min_insync_replicas(&broker.config, &member.image());
-            broker.supervisor.run(membership::cluster_warnings::watch_addresses(broker.config.node_id, member.subscribe()));
+            broker
+                .supervisor
+                .run(membership::cluster_warnings::watch_addresses(broker.config.node_id, member.subscribe()));
             // The broker must accept requests before it can lead partitions.
             if !leads_early {
                 broker.lead(member, cluster).await?;

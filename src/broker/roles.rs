@@ -6,22 +6,22 @@
 //! * a node whose controller has other brokers does not start unless they can reach it.
 
 use super::controllers::identity::formatted;
+use super::controllers::own_controller::{OwnController, controller_access};
+use super::controllers::{cluster_controller, takeover};
+use super::listeners::{Opened, registration};
+use super::membership::bootstrap_address;
 use super::membership::direct::DirectMembership;
 use super::membership::kraft::KraftMembership;
-use super::listeners::{Opened, registration};
-use super::controllers::own_controller::{OwnController, controller_access};
 use super::supervisor::Supervisor;
 use super::{Error, controller, initial_metadata, membership, new_cluster_id, open_directory, users};
-use super::membership::bootstrap_address;
-use super::controllers::{cluster_controller, takeover};
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{BrokerRegistration, Controller};
-use crate::server::api::ClusterAccess;
 use crate::kraft::membership::ClusterMembership;
+use crate::kraft::quorum::{Found, Quorum, QuorumConfig};
 use crate::metadata::SUPPORTED_FEATURES;
 use crate::partition::PartitionManager;
-use crate::kraft::quorum::{Found, Quorum, QuorumConfig};
 use crate::runtime::{Clock, Disk};
+use crate::server::api::ClusterAccess;
 use crate::storage::{DataDirectory, MetadataOwner};
 use crate::types::{ClusterId, TopicId};
 use crate::wire::api::NodeRole;

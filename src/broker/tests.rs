@@ -13,8 +13,8 @@ mod transactions;
 
 use super::*;
 use crate::kraft::controller::{self, BrokerRegistration};
-use crate::metadata::records::{FeatureLevelRecord, MetadataRecord};
 use crate::kraft::quorum::Change;
+use crate::metadata::records::{FeatureLevelRecord, MetadataRecord};
 use crate::quota::MutationQuota;
 use crate::record::BatchBuilder;
 use crate::types::{BrokerId, TimestampMs};

@@ -5,10 +5,10 @@
 use super::Error;
 use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, SaslMechanism, read_text};
 use crate::kraft::controller::{self, Controller, ScramChange};
-use crate::server::api::Services;
 use crate::metadata::{ClusterImage, ScramMechanism};
 use crate::security::sasl::scram::{is_password, of_password};
 use crate::security::{ListenerSecurity, Principal, unmatched_acls};
+use crate::server::api::Services;
 use std::sync::Arc;
 use tracing::{info, warn};
 

@@ -22,47 +22,57 @@ mod tables;
 mod tests;
 mod warnings;
 
+pub use crate::types::{TargetCompression, TimestampType};
+pub use dynamic::client_metrics::check as check_client_metrics;
+pub use dynamic::describe::{
+    ConfigEntry, ConfigSource, ConfigSynonym, broker_entries, client_metrics_entries, default_broker_entries,
+    group_entries, topic_entries,
+};
+pub use dynamic::stored::{DynamicLevel, DynamicSettings};
+pub use dynamic::{DynamicRefusal, broker_list_default};
+pub use error::{Error, Given, Place, Warning};
 pub use model::admin::{ADMIN, AdminConfig, PartitionMetrics};
 pub use model::authorizer::AuthorizerConfig;
-pub use model::broker::{AnswersConfig, BrokerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig, TopicsConfig, TransactionsConfig};
-pub use tables::broker_table::all as broker_settings;
-pub use tables::check::Check;
-pub use dynamic::client_metrics::check as check_client_metrics;
+pub use model::broker::{
+    AnswersConfig, BrokerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig, TopicsConfig,
+    TransactionsConfig,
+};
 pub use model::cluster::{ClusterConfig, ReplicasConfig};
 pub use model::compression::CompressedBatches;
-pub use crate::types::{TargetCompression, TimestampType};
-pub use dynamic::describe::{ConfigEntry, ConfigSource, ConfigSynonym, broker_entries, client_metrics_entries, default_broker_entries, group_entries, topic_entries};
-pub use tables::document::configuration_document;
-pub use dynamic::{DynamicRefusal, broker_list_default};
-pub use dynamic::stored::{DynamicLevel, DynamicSettings};
-pub use sources::environment::Environment;
-pub use error::{Error, Given, Place, Warning};
-pub use tables::first_offset::FirstOffset;
-pub use sources::flags::Flags;
-pub use tables::group_table::{SETTINGS as GROUP_SETTINGS, check as check_group_configs, check_anywhere as check_group_config_anywhere};
 pub use model::groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig};
+pub use model::listeners::listener::{HostPort, Listener, Protocol};
+pub use model::listeners::outgoing::{LoginConfig, OutgoingConfig};
+pub use model::listeners::password::Password;
+pub use model::listeners::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
+pub use model::listeners::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
+pub use model::log::{Compaction, LogConfig};
+pub use model::mask::{Mask, MaskedField};
+pub use model::roles::ControllerConfig;
+pub use model::schema_registry::RegistryConfig;
+pub use model::share_settings::{
+    Backoff, DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
+};
+pub(crate) use model::single_bootstrap::SingleBootstrap;
+pub use model::throttles::Throttled;
+pub use model::topic::{check_topic_configs, topic_list_default};
+pub use model::voters::parse_voters;
+pub use sources::environment::Environment;
+pub use sources::flags::Flags;
 pub use sources::import::{Imported, import_file, import_properties};
 pub use sources::initial_controllers::parse as parse_initial_controllers;
 pub use sources::jaas::{LoginModule, parse as parse_login_module};
-pub use model::listeners::listener::{HostPort, Listener, Protocol};
-pub use model::log::{Compaction, LogConfig};
-pub use model::mask::{Mask, MaskedField};
-pub use tables::names::{is_known_name, unknown_name};
-pub use model::listeners::outgoing::{LoginConfig, OutgoingConfig};
-pub use model::listeners::password::Password;
 pub use sources::properties::{Property, read as read_properties};
 pub use sources::references::Providers;
-pub use model::roles::ControllerConfig;
-pub use model::listeners::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
-pub use model::schema_registry::RegistryConfig;
-pub use tables::setting::{Disposition, InvalidConfig, Setting, Update, Visibility};
-pub use model::share_settings::{Backoff, DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings};
-pub(crate) use model::single_bootstrap::SingleBootstrap;
 pub use sources::text::read as read_text;
-pub use model::throttles::Throttled;
-pub use model::listeners::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
-pub use model::topic::{check_topic_configs, topic_list_default};
+pub use tables::broker_table::all as broker_settings;
+pub use tables::check::Check;
+pub use tables::document::configuration_document;
+pub use tables::first_offset::FirstOffset;
+pub use tables::group_table::{
+    SETTINGS as GROUP_SETTINGS, check as check_group_configs, check_anywhere as check_group_config_anywhere,
+};
+pub use tables::names::{is_known_name, unknown_name};
+pub use tables::setting::{Disposition, InvalidConfig, Setting, Update, Visibility};
 pub use tables::topic_table::SETTINGS as TOPIC_SETTINGS;
 pub use tables::units::{Unit, can_be_unlimited, to_number, unit_hint, without_unit};
 pub use tables::value::Kind;
-pub use model::voters::parse_voters;

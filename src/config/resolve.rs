@@ -1,22 +1,25 @@
 //! Turns merged settings into a [`BrokerConfig`] and checks that they agree with each other.
 
-use super::model::admin::{ADMIN, AdminConfig};
-use super::model::authorizer::AuthorizerConfig;
-use super::model::broker::{AnswersConfig, BrokerConfig, CleanerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig, TopicsConfig, TransactionsConfig};
 use super::dynamic::stored::DynamicSettings;
 use super::error::Error;
+use super::model::admin::{ADMIN, AdminConfig};
+use super::model::authorizer::AuthorizerConfig;
+use super::model::broker::{
+    AnswersConfig, BrokerConfig, CleanerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig,
+    TopicsConfig, TransactionsConfig,
+};
 use super::model::groups::GroupsConfig;
-use super::model::log::{self, LogConfig};
-use super::tables::native_table::Native;
 use super::model::listeners::node_listeners::{ListenersFor, listeners};
-use super::model::own_controller;
-use super::tables::setting::Setting;
-use super::sources::settings::Settings;
-use super::model::single_bootstrap::SingleBootstrap;
-use super::{Warning, warnings};
-use super::tables::broker_table;
-use super::model::{cluster, roles, voters};
 use super::model::listeners::security;
+use super::model::log::{self, LogConfig};
+use super::model::own_controller;
+use super::model::single_bootstrap::SingleBootstrap;
+use super::model::{cluster, roles, voters};
+use super::sources::settings::Settings;
+use super::tables::broker_table;
+use super::tables::native_table::Native;
+use super::tables::setting::Setting;
+use super::{Warning, warnings};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::PathBuf;

@@ -5,14 +5,14 @@
 //! * only values that were set cause warnings, never defaults. A warning says what happens instead and what to change.
 
 use super::BrokerConfig;
-use super::model::admin::ADMIN;
-use super::tables::broker_table::setting;
-use super::model::cluster::ClusterConfig;
 use super::error::Warning;
+use super::model::admin::ADMIN;
+use super::model::cluster::ClusterConfig;
 use super::model::listeners::listener::{self, Listener};
-use super::tables::names::LISTENER_PREFIX;
 use super::model::listeners::sasl_config::SaslMechanism;
 use super::model::listeners::security::ignores_client_auth;
+use super::tables::broker_table::setting;
+use super::tables::names::LISTENER_PREFIX;
 use std::time::Duration;
 
 /// The size of offset and length before a batch. Kafka's default of `message.max.bytes` is 1 MiB plus these bytes, so it exceeds a

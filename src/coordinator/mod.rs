@@ -24,16 +24,18 @@ mod tests;
 pub mod transaction;
 
 pub use crate::types::GroupKind;
-pub use group::classic::{Claim, DescribedMember, GroupState, JoinReply, JoinRequest, LeavingMember, Protocol, SyncRequest};
+pub use group::DescribedGroup;
+pub use group::classic::{
+    Claim, DescribedMember, GroupState, JoinReply, JoinRequest, LeavingMember, Protocol, SyncRequest,
+};
 pub use group::consumer::{DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest};
 pub use group::error::{DetailedGroupError, GroupError};
-pub use group::DescribedGroup;
-pub use group::shard::{Commit, ListedGroup, OFFSETS_TOPIC};
-pub use group::offsets::requests::Stability;
 pub use group::offsets::TopicOffsets;
+pub use group::offsets::requests::Stability;
 pub use group::schema::CommittedOffset;
-pub use runtime::shard::Unavailable;
+pub use group::shard::{Commit, ListedGroup, OFFSETS_TOPIC};
 pub use group::share::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};
+pub use runtime::shard::Unavailable;
 
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -43,8 +45,8 @@ use crate::types::{GroupId, Offset, PartitionIndex, TopicId, TopicName, TopicPar
 use arc_swap::ArcSwap;
 use group::classic::{ClassicGroupContext, PendingReply};
 use group::completion::GroupResult;
-use group::{Group, GroupContext};
 use group::shard::Groups;
+use group::{Group, GroupContext};
 use runtime::journal::Writer;
 use runtime::result::CoordinatorResult;
 use runtime::{Done, Runtime, Slot};

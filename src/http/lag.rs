@@ -5,10 +5,10 @@
 //! * the timestamp of each first unread record is read from the log only once.
 
 use crate::client::admin::{GroupLag, ONLY_MARKERS, PartitionLag};
-use crate::types::TimestampType;
 use crate::coordinator::{GroupCoordinator, ListedGroup};
 use crate::partition::{Bound, HostedTopics, Partition, Read, ReadError, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::types::TimestampType;
 use crate::types::{BrokerId, GroupId, Offset, TimestampMs, TopicPartition};
 use crate::wire::assigned_partitions;
 use std::collections::{BTreeMap, HashMap};

@@ -29,13 +29,13 @@ mod without_console;
 use crate::client;
 use crate::config::AdminConfig;
 use crate::kraft::controller::{Controller, QuorumState};
-use crate::server::api::Services;
 use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
-#[cfg(feature = "console")]
-use crate::tools::schema::{self, Registry, RegistryConfig};
 use crate::security::ListenerSecurity;
 use crate::server::Server;
+use crate::server::api::Services;
+#[cfg(feature = "console")]
+use crate::tools::schema::{self, Registry, RegistryConfig};
 use access::{Access, guard, only_operators};
 use axum::Router;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};

@@ -9,9 +9,9 @@
 //!
 //! Source: `DelayedDeleteRecords`, `Partition.lowWatermarkIfLeader` (KIP-107). Kafka does not wait for the disk.
 
-use super::replicas::follower_state::Follower;
 use super::hosted::{Partition, Unacknowledged};
 use super::manager::PartitionManager;
+use super::replicas::follower_state::Follower;
 use crate::runtime::timeout_at;
 use crate::storage::{self, LogReadError};
 use crate::types::{LeaderEpoch, Offset};

@@ -11,11 +11,11 @@ mod reading;
 
 use super::availability::{AtomicEpoch, Availability};
 use super::durability::{ALL_SYNCED, Durability, SyncNeed};
+use super::leadership::Leadership;
 use super::maintenance::flushes::{FlushQueue, FlushState, Flushable};
 use super::replicas::follower_state::Followers;
 use super::replicas::full_copy::FullCopy;
 use super::replicas::isr_queue::IsrQueue;
-use super::leadership::Leadership;
 use super::usage::Usage;
 use super::waits::Waits;
 use super::{AppendError, ReadError};

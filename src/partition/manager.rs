@@ -10,9 +10,9 @@
 //! Source: `kafka.server.ReplicaManager`, `BrokerMetadataPublisher`.
 
 use super::availability::Availability;
-use super::maintenance::flushes::FlushQueue;
 use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
+use super::maintenance::flushes::FlushQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};

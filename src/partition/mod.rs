@@ -34,15 +34,15 @@ pub use crate::storage::{
     Truncation,
 };
 pub use error::{AppendError, Error, LookupError, ReadError};
-pub use waits::fetch::FetchWait;
-pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
-pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
-pub use replicas::isr_queue::IsrCriteria;
 pub use leadership::Leadership;
 pub use maintenance::Maintenance;
 pub use manager::PartitionManager;
-pub use waits::session::SessionWait;
-pub use transactions::MarkerError;
+pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
+pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
+pub use replicas::isr_queue::IsrCriteria;
 pub use replicas::truncation::FollowerTruncation;
+pub use transactions::MarkerError;
+pub use waits::fetch::FetchWait;
+pub use waits::session::SessionWait;

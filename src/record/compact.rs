@@ -12,8 +12,8 @@
 use super::header::crc_of;
 use super::rewriter::Rewriter;
 use super::{Attributes, BatchInfo, BatchView, Compression, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
-use crate::types::TimestampType;
 use crate::types::TimestampMs;
+use crate::types::TimestampType;
 
 /// The result of compacting a batch.
 #[derive(Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use super::compression::Compression;
 use super::header::BatchInfo;
 use super::malformed::Malformed;
 use super::varint::{Cursor, put_varint, put_varlong, varint_bytes, varlong_bytes};
-use crate::types::TimestampType;
 use crate::types::TimestampMs;
+use crate::types::TimestampType;
 use bytes::BytesMut;
 use std::io::{self, Read};
 

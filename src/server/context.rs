@@ -1,17 +1,17 @@
 //! The parts of the broker that handlers use.
 
+use super::api::cluster::observers::Observers;
 use super::api::failures::Failures;
 use super::api::faults::Faults;
 use super::api::records::fetch::FetchSessions;
-use super::api::cluster::observers::Observers;
 use super::api::records::produce::{AppendSpeed, recompression_permits};
 use super::api::transactions::producer_ids::ProducerIds;
 use crate::client::Router;
 use crate::config::{BrokerConfig, QuotasConfig};
-use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
+use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
 use crate::kraft::membership::NewerLeaders;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;

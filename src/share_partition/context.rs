@@ -3,8 +3,8 @@
 use super::batch_cache::BatchCache;
 use super::window::{Now, WaitingMemory};
 use crate::client::Router;
-use crate::kraft::controller::Membership;
 use crate::coordinator::share::StateStore;
+use crate::kraft::controller::Membership;
 use crate::partition::PartitionManager;
 use crate::runtime::{BlockingPermits, Clock};
 use std::sync::Arc;

@@ -23,14 +23,14 @@ mod window;
 
 pub use error::ShareError;
 pub use fetch::FetchLimits;
-pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, SessionError, ShareConsumer};
 pub use partition::{AcquiredRecords, FetchBudget};
+pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, SessionError, ShareConsumer};
 pub use window::{AckError, AckType, Acknowledgement, AcquireMode, AcquiredRange};
 
 use crate::client::Router;
 use crate::config::ShareGroupSettings;
-use crate::kraft::controller::Membership;
 use crate::coordinator::share::{ShareKey, StateStore};
+use crate::kraft::controller::Membership;
 use crate::metadata::{ClusterImage, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use crate::partition::{Partition, PartitionManager, ReadError};
 use crate::runtime::{BlockingPermits, Clock, Task};
@@ -40,8 +40,8 @@ use batch_cache::BatchCache;
 use context::ShareContext;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use sessions::Sessions;
 use partition::SharePartition;
+use sessions::Sessions;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -71,13 +71,13 @@ pub(super) mod tail;
 
 use crate::config::LogConfig;
 use crate::runtime::Disk;
-use crate::storage::producer::aborted_transactions::AbortedTransaction;
-use crate::storage::log::epochs::LeaderEpochs;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
+use crate::storage::log::epochs::LeaderEpochs;
+use crate::storage::producer::aborted_transactions::AbortedTransaction;
 use crate::storage::producer::producers::Producers;
+use crate::storage::segment::headers::Headers;
+use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};

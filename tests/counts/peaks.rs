@@ -1,7 +1,6 @@
 //! Input from the network must not make the broker allocate more than a small multiple of its size, whatever its length fields
 //! claim.
 
-use klamm::types::{TargetCompression, TimestampType};
 use klamm::metadata::records::ClientQuotaRecord;
 use klamm::metadata::{ClusterImage, EntityName, QuotaEntity, QuotaValue};
 use klamm::quota::{ClientIdentity, ClientQuotas, QuotaKind, QuotaStrictness, Windows};
@@ -9,6 +8,7 @@ use klamm::record::{
     BatchBuilder, BatchView, Compression, InvalidBatch, Rules, Strictness, recompress, validate_produced,
 };
 use klamm::types::{ClusterId, Offset, TimestampMs};
+use klamm::types::{TargetCompression, TimestampType};
 use klamm::wire::{fetch, produce};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};

@@ -3,9 +3,9 @@
 use crate::allocations::Counted;
 use crate::support::batch::{Batch, SNAPPY};
 use crate::support::queues::queue::{SELECTING, create_group};
+use crate::support::queues::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
-use crate::support::queues::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired};
 
 const DELIVERIES: i64 = 21;
 

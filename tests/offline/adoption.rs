@@ -8,7 +8,10 @@ use std::process::{Command, Output};
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
-use crate::support::files::directory::{EARLIEST, OF_ALL_BROKERS, OF_BROKER, OF_CLIENT_METRICS, OF_TOPIC, config, config_of, contents, copy, offset, records, topic};
+use crate::support::files::directory::{
+    EARLIEST, OF_ALL_BROKERS, OF_BROKER, OF_CLIENT_METRICS, OF_TOPIC, config, config_of, contents, copy, offset,
+    records, topic,
+};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, text, topic_name};
 use crate::support::wait_until;

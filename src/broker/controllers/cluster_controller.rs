@@ -7,16 +7,16 @@
 
 use super::addresses::{advertise_voter_address, peer_settings};
 use super::identity::{Identity, Starting, formatted};
-use crate::broker::listeners::{Opened, registration};
 use super::other_controllers::OtherControllers;
+use super::takeover;
+use crate::broker::listeners::{Opened, registration};
 use crate::broker::supervisor::Supervisor;
 use crate::broker::{Error, controller, initial_metadata, users};
-use super::takeover;
 use crate::client::text;
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
-use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
 use crate::kraft::quorum::{Leader, Quorum};
+use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{DataDirectory, RestoreMark};
 use crate::types::{ClusterId, Offset};
@@ -108,7 +108,11 @@ pub(in crate::broker) fn expect_no_other_nodes(config: &BrokerConfig, image: &Cl
 
 impl ClusterController {
     /// Starts the background work. The only voter of a quorum is active when this returns.
-    pub(in crate::broker) async fn start(self, mut users: Vec<(String, Password)>, supervisor: &Supervisor) -> Result<(), Error> {
+    pub(in crate::broker) async fn start(
+        self,
+        mut users: Vec<(String, Password)>,
+        supervisor: &Supervisor,
+    ) -> Result<(), Error> {
         let mut leaders = self.quorum.subscribe_leader();
         let mut registered_with = self.quorum.leader().filter(|leader| leader.id == self.registration.id);
         if let Some(leader) = &registered_with {

@@ -6,12 +6,12 @@
 //! * a node without metadata and partitions takes the cluster ID of the others, unless the operator has set its own;
 //! * a damaged log is set aside, and only when the other controllers work without it.
 
-use crate::broker::listeners::Opened;
 use super::unopened_controller::{Delay, respond_during};
+use crate::broker::listeners::Opened;
 use crate::broker::{Error, METADATA_FOLDER, new_cluster_id, open_directory};
 use crate::config::BrokerConfig;
-use crate::metadata::ClusterImage;
 use crate::kraft::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
+use crate::metadata::ClusterImage;
 use crate::runtime::Disk;
 use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata, Tuning};
 use crate::types::{ClusterId, Offset, TopicId};

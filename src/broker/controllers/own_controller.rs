@@ -4,13 +4,13 @@ use crate::broker::membership::direct::DirectMembership;
 use crate::broker::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::Controller;
-use crate::server::api::{ClusterAccess, Services};
 use crate::kraft::membership::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
+use crate::kraft::quorum::Quorum;
 use crate::metadata::CLUSTER_FEATURES;
 use crate::partition::PartitionManager;
-use crate::kraft::quorum::Quorum;
 use crate::runtime::Clock;
 use crate::server::Server;
+use crate::server::api::{ClusterAccess, Services};
 use crate::wire::api::NodeRole;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -23,7 +23,11 @@ pub(in crate::broker) struct OwnController {
 }
 
 /// The place of a controller's listeners in the cluster.
-pub(in crate::broker) fn controller_access(config: &BrokerConfig, clock: &Clock, controller: Arc<Controller>) -> ClusterAccess {
+pub(in crate::broker) fn controller_access(
+    config: &BrokerConfig,
+    clock: &Clock,
+    controller: Arc<Controller>,
+) -> ClusterAccess {
     let membership = DirectMembership::new(controller.clone(), config.node_id, clock.clone(), CLUSTER_FEATURES);
     ClusterAccess { role: NodeRole::Controller, membership: Arc::new(membership), controller: Some(controller) }
 }

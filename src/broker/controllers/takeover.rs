@@ -1,7 +1,7 @@
 //! Starts and ends a controller's takeover from Apache Kafka. The temporary quorum has a folder of its own, which is removed afterwards.
 
-use crate::broker::Error;
 use super::other_controllers::{OtherControllers, connection_settings};
+use crate::broker::Error;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::{Controller, Takeover};
 use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig};

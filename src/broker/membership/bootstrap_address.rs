@@ -3,10 +3,10 @@
 //! Invariant: a new node founds a cluster only if the address is its own, or if it is declared to be the only voter. An address that is
 //! silent, or has no IP address yet, may belong to an existing cluster.
 
+use super::{connection_settings, fetch_cluster_id};
 use crate::broker::Error;
 use crate::broker::controllers::identity::stored_state;
 use crate::broker::listeners::host_name;
-use super::{connection_settings, fetch_cluster_id};
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
 use crate::kraft::membership::RepeatedErrors;
 use crate::kraft::quorum::{Found, Quorum};

@@ -4,11 +4,11 @@
 
 use crate::client::Transport;
 use crate::kraft::controller::{Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState};
-use crate::server::api::describe_active_quorum;
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
 use crate::metadata::{Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
+use crate::server::api::describe_active_quorum;
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use bytes::Bytes;

@@ -15,9 +15,12 @@ use super::controllers::identity::formatted;
 use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::kraft::controller::BrokerRegistration;
-use crate::kraft::membership::{CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog, describe_controllers, refusal_of_brokers};
-use crate::metadata::Replay;
+use crate::kraft::membership::{
+    CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog,
+    describe_controllers, refusal_of_brokers,
+};
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};
+use crate::metadata::Replay;
 use crate::runtime::Disk;
 use crate::storage::{self, DataDirectory, MetadataOwner, StoredMetadata};
 use crate::types::{ClusterId, Offset, TopicId};

@@ -3,9 +3,9 @@
 use super::*;
 use crate::broker::secured::Identity;
 use crate::coordinator::{Claim, Commit, CommittedOffset};
-use crate::server::api::{Client, produce_one};
 use crate::record::BatchBuilder;
 use crate::security::Authorizer;
+use crate::server::api::{Client, produce_one};
 use crate::types::{Generation, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;

@@ -6,11 +6,11 @@
 //!   omission);
 //! * a batch is built once and sent repeatedly, so that the benchmark measures the cluster and not the client.
 
-use super::topic::create::{NewTopic, create};
 use super::connection::offline::{Offline, partitions_of};
-use super::output::Table;
-use super::{ClusterCommand, Failure, report_retries, report_wait, usage, with_cluster};
 use super::input::position;
+use super::output::Table;
+use super::topic::create::{NewTopic, create};
+use super::{ClusterCommand, Failure, report_retries, report_wait, usage, with_cluster};
 use crate::client::{
     Cluster, Connection, Destination, Error, IfMissing, Message, OffsetSpec, Partition, Producer, Reader, Sent, check,
     topic_name,

@@ -6,10 +6,10 @@
 //! * a part that fails leaves its error in the archive, because the command is for brokers that do not work;
 //! * an existing file is never overwritten.
 
+use super::cluster::nodes;
 use super::output::secrets::{Secrets, without_secrets};
 use super::settings::{ResourceType, Setting, settings_of};
 use super::{ConnectionOptions, Failure, run_to_end, usage};
-use super::cluster::nodes;
 use crate::cli::{health, printable, units};
 use crate::client::{Cluster, Settings};
 use crate::config::{BrokerConfig, Environment, Property, is_known_name, read_properties, read_text};

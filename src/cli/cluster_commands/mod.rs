@@ -27,8 +27,8 @@ pub(super) mod user;
 
 pub(super) use connection::options::ConnectionOptions;
 pub(super) use consume::{Arguments as Consume, run as consume};
-pub(super) use output::format::{Format, PrintedRecord};
 pub(super) use names::{NameKind, names};
+pub(super) use output::format::{Format, PrintedRecord};
 pub(super) use produce::{Arguments as Produce, run as produce};
 
 use super::{FAILED, USAGE, printable};

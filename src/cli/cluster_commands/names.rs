@@ -1,7 +1,7 @@
 //! The names that the shell completes.
 
-use super::{ConnectionOptions, Failure};
 use super::connection::profile_files;
+use super::{ConnectionOptions, Failure};
 use crate::client::Cluster;
 use std::time::Duration;
 

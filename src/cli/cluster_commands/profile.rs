@@ -6,11 +6,11 @@
 //! * no password is printed.
 
 use super::connection::options::{VARIABLES, named_protocol};
-use super::output::{Table, report_done};
-use super::output::secrets::{HIDDEN, is_secret, without_credentials};
-use super::{ClusterCommand, Confirmation, Failure, run_to_end, usage};
-use super::input::password_input;
 use super::connection::profile_files;
+use super::input::password_input;
+use super::output::secrets::{HIDDEN, is_secret, without_credentials};
+use super::output::{Table, report_done};
+use super::{ClusterCommand, Confirmation, Failure, run_to_end, usage};
 use crate::client::Settings;
 use crate::config::{Property, read_properties, read_text, to_number};
 use clap::Subcommand;

@@ -1,7 +1,7 @@
 //! `klamm config show` and `klamm config set`: settings of topics, brokers and groups in a running cluster.
 
-use super::output::{Output, Table, report_done};
 use super::output::secrets::{HIDDEN, is_secret};
+use super::output::{Output, Table, report_done};
 use super::{ConnectionOptions, Failure, usage, with_cluster};
 use crate::cli::{printable, units};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};

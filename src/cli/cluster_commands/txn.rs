@@ -1,9 +1,9 @@
 //! `klamm txn`: lists transactions, and finds and aborts hanging ones, which block consumers that read committed records.
 
 use super::connection::offline::{Offline, await_transaction_coordinators, missing_transactions};
+use super::input::position;
 use super::output::{Output, Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
-use super::input::position;
 use crate::client::admin::Suspects;
 use crate::client::{Cluster, Error, check};
 use crate::types::{TimestampMs, parse_duration};

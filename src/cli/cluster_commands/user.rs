@@ -4,9 +4,9 @@
 //! * a password is never a command-line argument, because other users of the machine can read these;
 //! * only the salted hash of a password is sent to the cluster.
 
+use super::input::password_input;
 use super::output::{Table, report_done};
 use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
-use super::input::password_input;
 use crate::cli::printable;
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use clap::Subcommand;

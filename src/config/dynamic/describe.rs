@@ -6,12 +6,12 @@
 //!   come before defaults, and values for a single broker before those for all. The list is empty or begins with the requested name;
 //! * a value is normalized; a broker's synonym is shown as it was set.
 
+use super::client_metrics;
 use crate::config::tables::broker_table::setting;
 use crate::config::tables::setting::{Family, Setting, Update, Visibility};
 use crate::config::tables::value::Kind;
-use crate::config::{BrokerConfig, dynamic};
 use crate::config::tables::{broker_table, group_table, topic_table};
-use super::client_metrics;
+use crate::config::{BrokerConfig, dynamic};
 use std::collections::BTreeMap;
 
 /// The source of a value (`DescribeConfigsResponse.ConfigSource`).

@@ -16,14 +16,14 @@ mod reload;
 pub(super) mod stored;
 mod topic_defaults;
 
-use super::sources::assignment::{Assignment, Layer};
-use super::model::broker::BrokerConfig;
-use super::tables::broker_table;
-use stored::{DynamicLevel, DynamicSettings};
 use super::error::{Error, Place};
+use super::model::broker::BrokerConfig;
+use super::sources::assignment::{Assignment, Layer};
+use super::tables::broker_table;
 use super::tables::names::has_listener_prefix;
 use super::tables::setting::{Setting, Update};
 use super::tables::value::Kind;
+use stored::{DynamicLevel, DynamicSettings};
 
 use std::collections::BTreeMap;
 

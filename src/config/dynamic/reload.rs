@@ -1,11 +1,11 @@
 //! Applies a changed configuration while the broker runs.
 
 use super::is_fixed_at_start;
-use crate::config::error::Error;
-use crate::config::tables::setting::Update;
-use crate::config::sources::settings::Settings;
 use crate::config::BrokerConfig;
+use crate::config::error::Error;
+use crate::config::sources::settings::Settings;
 use crate::config::tables::broker_table;
+use crate::config::tables::setting::Update;
 
 impl BrokerConfig {
     /// This configuration with all values of `read` that can change at run time, and the names of those that need a restart.

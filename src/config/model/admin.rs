@@ -1,9 +1,9 @@
 //! Settings of the console, metrics and health checks.
 
 use super::listeners::listener::HostPort;
-use super::mask::Mask;
 use super::listeners::password::Password;
 use super::listeners::tls_config::TlsConfig;
+use super::mask::Mask;
 
 /// The name of its listener in TLS settings, as in `listener.name.admin.ssl.keystore.location`.
 pub const ADMIN: &str = "ADMIN";

@@ -4,9 +4,9 @@
 //! * `process.roles=broker,controller` means a broker with its own controller (`own_controller.rs`);
 //! * brokers reach each other on one listener, which has the same name on all of them.
 
-use crate::config::error::Error;
 use super::listeners::listener::{self, Listener, Protocol};
 use super::listeners::outgoing::{self, OutgoingConfig};
+use crate::config::error::Error;
 use crate::config::sources::settings::Settings;
 use std::time::Duration;
 
@@ -56,7 +56,10 @@ pub struct ReplicasConfig {
 ///
 /// # Errors
 /// Settings that describe none of them.
-pub(in crate::config) fn of_broker(settings: &Settings, listeners: &[Listener]) -> Result<Option<ClusterConfig>, Error> {
+pub(in crate::config) fn of_broker(
+    settings: &Settings,
+    listeners: &[Listener],
+) -> Result<Option<ClusterConfig>, Error> {
     if super::roles::is_controller(settings) {
         return Ok(None);
     }

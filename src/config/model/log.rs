@@ -2,14 +2,14 @@
 //!
 //! Names, defaults and meanings are Kafka's (`org.apache.kafka.common.config.TopicConfig`).
 
-use crate::types::TargetCompression;
-use crate::config::tables::setting::InvalidConfig;
-use crate::config::sources::settings::Settings;
 use super::throttles::Throttled;
+use crate::config::sources::settings::Settings;
+use crate::config::tables::setting::InvalidConfig;
 use crate::config::tables::topic_table;
 use crate::config::tables::value::Value;
-use std::collections::BTreeMap;
+use crate::types::TargetCompression;
 use crate::types::TimestampType;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How a log is compacted.

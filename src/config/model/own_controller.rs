@@ -9,13 +9,13 @@
 
 use super::broker::BrokerConfig;
 use super::cluster::{self, ClusterConfig};
-use crate::config::error::Error;
 use super::listeners::listener::{HostPort, Listener};
 use super::listeners::node_listeners::{ListenersFor, listeners};
-use super::roles::{self, ControllerConfig};
-use crate::config::sources::settings::Settings;
 use super::listeners::tls_config::ClientAuth;
+use super::roles::{self, ControllerConfig};
 use super::voters;
+use crate::config::error::Error;
+use crate::config::sources::settings::Settings;
 
 /// How to open an unprotected listener on purpose.
 const IN_PRIVATE_NETWORK: &str = "This node also joins no other one. To form a cluster in a private network, set \

@@ -4,11 +4,11 @@
 //!
 //! Source: `KafkaConfig.validateValues`, `QuorumConfig`.
 
-use crate::config::error::Error;
 use super::listeners::listener::{Listener, Protocol};
 use super::listeners::outgoing::{self, OutgoingConfig};
-use crate::config::sources::settings::Settings;
 use super::voters;
+use crate::config::error::Error;
+use crate::config::sources::settings::Settings;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -55,7 +55,10 @@ pub(in crate::config) fn is_controller(settings: &Settings) -> bool {
 ///
 /// # Errors
 /// A listener is not for controllers, or the voters are invalid.
-pub(in crate::config) fn controller(settings: &Settings, listeners: &[Listener]) -> Result<Option<ControllerConfig>, Error> {
+pub(in crate::config) fn controller(
+    settings: &Settings,
+    listeners: &[Listener],
+) -> Result<Option<ControllerConfig>, Error> {
     if !is_controller(settings) {
         return Ok(None);
     }

@@ -3,8 +3,8 @@
 use super::listeners::listener::Listener;
 use super::listeners::outgoing::OutgoingConfig;
 use super::roles::ControllerConfig;
-use crate::config::sources::settings::Settings;
 use super::voters::VOTERS;
+use crate::config::sources::settings::Settings;
 
 /// An address that may be this node's own, as in Kafka's example files, or that of a cluster to join.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,11 @@ pub(crate) struct SingleBootstrap {
 
 impl SingleBootstrap {
     /// `None` unless the settings have exactly one address.
-    pub(in crate::config) fn read(settings: &Settings, listeners: &[Listener], controller: &ControllerConfig) -> Option<Self> {
+    pub(in crate::config) fn read(
+        settings: &Settings,
+        listeners: &[Listener],
+        controller: &ControllerConfig,
+    ) -> Option<Self> {
         let [address] = <[String; 1]>::try_from(settings.list("controller.quorum.bootstrap.servers")).ok()?;
         Some(SingleBootstrap { address, listeners: listeners.to_vec(), controller: controller.clone() })
     }

@@ -1,10 +1,10 @@
 //! One topic's settings: validation, and resolution against the broker's.
 
 use super::broker::BrokerConfig;
-use crate::config::dynamic::stored::DynamicSettings;
 use super::log::{Layers, LogConfig};
-use crate::config::tables::setting::InvalidConfig;
 use super::throttles::Throttled;
+use crate::config::dynamic::stored::DynamicSettings;
+use crate::config::tables::setting::InvalidConfig;
 use crate::config::tables::topic_table;
 use crate::config::tables::value::Kind;
 use std::collections::BTreeMap;

@@ -4,11 +4,11 @@
 //! `controller.quorum.bootstrap.servers` has several addresses, or one that it shall join. Kafka's own file names the node itself, and
 //! starts a standalone broker.
 
-use crate::config::sources::assignment::Assignment;
-use crate::config::tables::broker_table::setting;
-use crate::config::error::Error;
 use super::listeners::listener;
+use crate::config::error::Error;
+use crate::config::sources::assignment::Assignment;
 use crate::config::sources::settings::Settings;
+use crate::config::tables::broker_table::setting;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 

@@ -12,11 +12,11 @@
 //! Source: `kafka.docker.KafkaDockerWrapper`.
 
 use super::assignment::{Assignment, Layer};
-use crate::config::error::{Error, Place, Warning};
 use super::login_file::LoginFile;
+use super::{initial_controllers, text};
+use crate::config::error::{Error, Place, Warning};
 use crate::config::tables::names::{self, unknown_kafka_name};
 use crate::config::tables::native_table::{KEYS, Native, NativeKey};
-use super::{initial_controllers, text};
 use crate::types::ClusterId;
 
 const PREFIX: &str = "KAFKA_";

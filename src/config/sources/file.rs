@@ -9,15 +9,15 @@
 //! In `[kafka]`, `"num.partitions" = 3` and `num.partitions = 3` are the same: TOML reads the latter as nested tables.
 
 use super::assignment::{Assignment, Layer};
-use crate::config::tables::broker_table::setting;
+use super::properties;
+use super::references::{Providers, check_unresolved};
 use crate::config::error::{Error, Place, Warning};
+use crate::config::model::listeners::listener;
+use crate::config::tables::broker_table::setting;
 use crate::config::tables::names::{misplaced_name, unknown_kafka_name, unknown_name};
 use crate::config::tables::native_table::{KEYS, LISTENER_KEYS, Native, NativeKey, SECTIONS, whole_number};
-use super::references::{Providers, check_unresolved};
 use crate::config::tables::value::Kind;
 use crate::config::tables::{broker_table, names};
-use crate::config::model::listeners::listener;
-use super::properties;
 use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};

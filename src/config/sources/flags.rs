@@ -1,12 +1,12 @@
 //! Settings from the command line of `klamm serve`.
 
 use super::assignment::{Assignment, Layer};
-use crate::config::tables::broker_table::setting;
+use super::settings::Settings;
 use crate::config::error::{Error, Place};
 use crate::config::model::listeners::listener;
+use crate::config::tables::broker_table::setting;
 use crate::config::tables::names::{self, unknown_kafka_name};
 use crate::config::tables::native_table::Native;
-use super::settings::Settings;
 
 /// The configuration flags of `klamm serve`, as they were given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,16 +8,16 @@
 //! * the importer reports all errors, not only the first.
 
 use super::assignment::{Assignment, Layer};
-use crate::config::error::{Error, Warning};
-use crate::config::tables::native_table::Native;
 use super::properties::{self, Line};
 use super::properties_file::read;
 use super::references::Providers;
-use crate::config::tables::setting::Setting;
 use super::settings::Settings;
-use crate::config::tables::value::Value;
-use crate::config::BrokerConfig;
 use super::{references, text};
+use crate::config::BrokerConfig;
+use crate::config::error::{Error, Warning};
+use crate::config::tables::native_table::Native;
+use crate::config::tables::setting::Setting;
+use crate::config::tables::value::Value;
 use std::path::Path;
 
 /// The result of an import.

@@ -2,12 +2,12 @@
 //!
 //! Invariant: the directory IDs in the list are ignored. A script that formats a replaced disk must not give it the lost one's identity.
 
-use crate::config::BrokerConfig;
 use super::assignment::Assignment;
-use crate::config::tables::broker_table::setting;
-use crate::config::error::{Error, Place, Warning};
 use super::settings::Settings;
+use crate::config::BrokerConfig;
+use crate::config::error::{Error, Place, Warning};
 use crate::config::model::voters::{self, VOTERS, parse_voters};
+use crate::config::tables::broker_table::setting;
 use crate::types::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;

@@ -2,15 +2,15 @@
 //!
 //! Called by `cli`, by tests and by programs that embed a broker.
 
-use crate::config::model::broker::BrokerConfig;
 use super::environment::Environment;
-use crate::config::error::Error;
 use super::file::{self, File};
 use super::flags::Flags;
-use crate::config::model::listeners::listener::HostPort;
 use super::references::Providers;
 use super::settings::Settings;
 use super::{initial_controllers, properties, properties_file, text};
+use crate::config::error::Error;
+use crate::config::model::broker::BrokerConfig;
+use crate::config::model::listeners::listener::HostPort;
 use std::path::Path;
 
 impl BrokerConfig {

@@ -7,11 +7,11 @@
 //! Source: `org.apache.kafka.common.security.JaasContext`, `sun.security.util.PropertyExpander`.
 
 use super::assignment::Assignment;
-use crate::config::tables::broker_table::setting;
-use crate::config::error::{Place, Warning};
 use super::jaas::{self, LoginModule};
-use crate::config::model::listeners::sasl_config::SaslMechanism;
 use super::text;
+use crate::config::error::{Place, Warning};
+use crate::config::model::listeners::sasl_config::SaslMechanism;
+use crate::config::tables::broker_table::setting;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -51,7 +51,12 @@ impl LoginFile {
     }
 
     /// The login module for a mechanism on a listener, as the value of `sasl.jaas.config`.
-    pub(in crate::config) fn module(&self, listener: &str, scope: &str, mechanism: SaslMechanism) -> Option<Assignment> {
+    pub(in crate::config) fn module(
+        &self,
+        listener: &str,
+        scope: &str,
+        mechanism: SaslMechanism,
+    ) -> Option<Assignment> {
         let own = self.sections.get(&format!("{}.{SECTION}", listener.to_lowercase()));
         let class = match mechanism {
             SaslMechanism::OAuthBearer => "OAuthBearerLoginModule",

@@ -5,8 +5,8 @@
 //! * blanks are spaces, tabs and form feeds, as in Java;
 //! * an incomplete or invalid escape stands for itself.
 
-use crate::config::error::Error;
 use super::text;
+use crate::config::error::Error;
 use std::path::Path;
 
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];

@@ -5,12 +5,12 @@
 //! * the reader reports all errors, not only the first.
 
 use super::assignment::Assignment;
-use crate::config::error::{Error, Place, Warning};
 use super::file::File;
-use crate::config::tables::names::{self, unknown_kafka_name};
 use super::properties::{self, Line, Property};
 use super::references::check_unresolved;
 use super::text;
+use crate::config::error::{Error, Place, Warning};
+use crate::config::tables::names::{self, unknown_kafka_name};
 
 /// Reads the text of a `server.properties`; `file` is the file's name in messages.
 ///

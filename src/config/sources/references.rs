@@ -10,10 +10,10 @@
 //! Source: `org.apache.kafka.common.config.ConfigTransformer`, `org.apache.kafka.common.config.provider`.
 
 use super::assignment::{Assignment, Layer};
+use super::{properties, text};
 use crate::config::error::{Error, Warning};
 use crate::config::tables::setting::Setting;
 use crate::config::tables::value::Kind;
-use super::{properties, text};
 use regex::{Captures, Regex};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};

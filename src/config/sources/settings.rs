@@ -7,12 +7,12 @@
 //! * within a source, Klamm's own keys and flags never contradict Kafka's names.
 
 use super::assignment::{Assignment, Layer};
-use crate::config::tables::broker_table::setting;
+use super::login_file::LoginFile;
 use crate::config::error::{Error, Given, Warning};
 use crate::config::model::listeners::listener;
-use super::login_file::LoginFile;
-use crate::config::tables::names::LISTENER_PREFIX;
 use crate::config::model::listeners::sasl_config::SaslMechanism;
+use crate::config::tables::broker_table::setting;
+use crate::config::tables::names::LISTENER_PREFIX;
 use crate::config::tables::setting::{Family, Setting};
 use crate::config::tables::value::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,10 +1,10 @@
 //! The text of `docs/reference/configuration.md`, rendered from the tables of settings. A test compares it with the committed file.
 
 use super::check::Check;
-use crate::config::dynamic::is_fixed_at_start;
 use super::native_table::{KEYS, LISTENER_KEYS};
 use super::setting::{Disposition, Setting, Update, Visibility};
 use super::{broker_table, group_table, topic_table};
+use crate::config::dynamic::is_fixed_at_start;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 

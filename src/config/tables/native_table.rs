@@ -2,14 +2,14 @@
 //!
 //! Invariants: a key with a `name` sets Kafka's setting with that name. The others have no equivalent in Kafka.
 
-use crate::config::model::admin::{AdminConfig, PartitionMetrics};
 use super::broker_table::setting;
-use crate::config::model::compression::CompressedBatches;
-use crate::config::model::listeners::listener::HostPort;
-use crate::config::model::mask::Mask;
-use crate::config::model::listeners::password::Password;
 use super::setting::Setting;
 use super::units;
+use crate::config::model::admin::{AdminConfig, PartitionMetrics};
+use crate::config::model::compression::CompressedBatches;
+use crate::config::model::listeners::listener::HostPort;
+use crate::config::model::listeners::password::Password;
+use crate::config::model::mask::Mask;
 use std::path::PathBuf;
 use std::time::Duration;
 use toml::de::{DeInteger, DeValue};

@@ -1,8 +1,8 @@
 //! Odd texts, which have the meaning here that they have in Kafka: `tests/golden/kafka-4.3-texts.tsv`.
 
+use crate::config::Providers;
 use crate::config::sources::jaas::{self, LoginModule};
 use crate::config::sources::properties::{self, Line};
-use crate::config::Providers;
 use crate::config::sources::{login_file, text};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;

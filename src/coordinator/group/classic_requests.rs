@@ -1,8 +1,8 @@
 //! Requests of members with the classic protocol. If their group is a consumer group, `consumer_requests.rs` handles them.
 
+use super::GroupContext;
 use super::classic::{Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, SyncReply, SyncRequest};
 use super::completion::GroupResult;
-use super::GroupContext;
 use super::shard::Groups;
 use crate::coordinator::runtime::Done;
 use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};

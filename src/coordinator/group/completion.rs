@@ -6,8 +6,8 @@
 
 use super::classic::{ClassicGroupCompletion, ClassicGroupContext};
 use super::consumer::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
-use crate::coordinator::runtime::result::CoordinatorResult;
 use super::schema::Record;
+use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::Unavailable;
 use crate::types::GroupId;
 

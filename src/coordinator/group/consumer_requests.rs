@@ -2,12 +2,12 @@
 //!
 //! Invariant: regular expressions are resolved without a lock, before the heartbeat that needs them.
 
+use super::GroupContext;
 use super::classic::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
 use super::consumer::{ConsumerGroupContext, DescribedConsumerGroup, HeartbeatRequest};
 use super::expressions::resolve;
-use super::GroupContext;
-use super::shard::Groups;
 use super::modern::HeartbeatReply;
+use super::shard::Groups;
 use crate::coordinator::{DetailedGroupError, GroupCoordinator, GroupError};
 use crate::types::{GroupId, MemberEpoch, MemberId};
 use tracing::info;

@@ -1,10 +1,10 @@
 //! The tasks that remove expired members and offsets.
 
-use crate::coordinator::GroupCoordinator;
-use crate::coordinator::runtime::grace::GracePeriod;
 use super::shard::Groups;
-use crate::coordinator::runtime::reminders::Wake;
+use crate::coordinator::GroupCoordinator;
 use crate::coordinator::runtime::Done;
+use crate::coordinator::runtime::grace::GracePeriod;
+use crate::coordinator::runtime::reminders::Wake;
 use crate::coordinator::runtime::shard::Shard as _;
 use std::sync::Arc;
 use tokio::time::Instant;

@@ -24,18 +24,18 @@ pub(super) mod shard;
 pub(super) mod share;
 mod share_requests;
 
+use super::runtime::shard::{Now, Unavailable};
+use crate::config::{BrokerConfig, GroupsConfig};
+use crate::metadata::ClusterImage;
+use crate::types::{GroupId, GroupKind};
 use classic::{CONSUMERS, ClassicGroup, ClassicGroupContext, DescribedMember, GroupState};
 use completion::{GroupCompletion, GroupResult};
 use consumer::record::ConsumerGroupRecord;
 use consumer::{ConsumerGroup, ConsumerGroupContext};
 use error::GroupError;
 use schema::Record;
-use super::runtime::shard::{Now, Unavailable};
 use share::record::ShareGroupRecord;
 use share::{SHARE, SHARE_ASSIGNOR, ShareGroup, ShareGroupContext};
-use crate::config::{BrokerConfig, GroupsConfig};
-use crate::metadata::ClusterImage;
-use crate::types::{GroupId, GroupKind};
 use tokio::time::Instant;
 
 #[derive(Debug)]

@@ -1,7 +1,10 @@
 //! How each kind of group handles the requests that clients may send to any group: those of the classic protocol, and those for offsets.
 
 use super::{Group, GroupContext};
-use crate::coordinator::group::classic::{Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender, SyncReply, SyncRequest};
+use crate::coordinator::group::classic::{
+    Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender, SyncReply,
+    SyncRequest,
+};
 use crate::coordinator::group::consumer::Admitted;
 use crate::coordinator::group::error::GroupError;
 use crate::coordinator::runtime::shard::Now;

@@ -6,9 +6,9 @@
 //! Source: `group-coordinator/src/main/resources/common/message/*.json`, `GroupCoordinatorRecordHelpers`.
 
 use super::consumer::record::ConsumerGroupRecord;
+use super::share::record::{ShareGroupRecord, UntaggedHash};
 use crate::coordinator::runtime::record_table::{UnreadTags, Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
-use super::share::record::{ShareGroupRecord, UntaggedHash};
 use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};
 use crate::wire::codec::{WithTags, conversions, layouts};
 use bytes::Bytes;

@@ -13,14 +13,14 @@
 use super::classic::ClassicGroupContext;
 use super::completion::{GroupCompletion, GroupResult};
 use super::error::GroupError;
-use super::{Group, GroupContext, RecordEffect};
-use super::offsets::{Offsets, tombstone};
 use super::offsets::pending::PendingOffsets;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use super::schema::{CommittedOffset, Record};
-use crate::coordinator::runtime::shard::{JavaHash, Now, Shard, Unavailable};
 use super::offsets::unreplicated::UnreplicatedOffsets;
+use super::offsets::{Offsets, tombstone};
+use super::schema::{CommittedOffset, Record};
+use super::{Group, GroupContext, RecordEffect};
 use crate::config::GroupsConfig;
+use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::coordinator::runtime::shard::{JavaHash, Now, Shard, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
@@ -262,7 +262,10 @@ impl Groups {
     ///
     /// # Errors
     /// The group does not exist or has members.
-    pub(in crate::coordinator) fn delete_group(&self, id: &GroupId) -> Result<CoordinatorResult<Record, ()>, GroupError> {
+    pub(in crate::coordinator) fn delete_group(
+        &self,
+        id: &GroupId,
+    ) -> Result<CoordinatorResult<Record, ()>, GroupError> {
         let entry = self.find(id)?;
         // A group with states was created since the caller checked for them.
         if !entry.group.is_empty() || entry.group.has_partition_states() {

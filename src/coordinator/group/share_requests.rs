@@ -5,17 +5,17 @@
 //!   members already read;
 //! * a member that joins gets its partitions in the first response: their states are initialized while it waits.
 
-use super::shard::Groups;
-use crate::coordinator::runtime::journal::Writer;
 use super::modern::{HeartbeatReply, Partitions};
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::Done;
 use super::schema::Record;
+use super::shard::Groups;
 use super::share::record::ShareGroupRecord;
 use super::share::{DescribedShareGroup, ShareGroup, ShareGroupContext, ShareHeartbeat};
+use crate::config::{LogConfig, RecordSelection};
+use crate::coordinator::runtime::Done;
+use crate::coordinator::runtime::journal::Writer;
+use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::share::{ShareKey, ShareState, StateError, StateStore};
 use crate::coordinator::{DetailedGroupError, GroupCoordinator, GroupError, Unavailable};
-use crate::config::{LogConfig, RecordSelection};
 use crate::metadata::ClusterImage;
 use crate::types::{GroupId, MemberEpoch, Offset, PartitionIndex, TopicId};
 use futures_util::{StreamExt, stream};
@@ -205,7 +205,11 @@ impl GroupCoordinator {
     }
 
     /// Warns of the retention of their topics if groups of this coordinator have delayed records now, which they had not `before`.
-    pub(in crate::coordinator) fn report_new_delays(&self, before: &BTreeMap<String, BTreeMap<String, String>>, image: &ClusterImage) {
+    pub(in crate::coordinator) fn report_new_delays(
+        &self,
+        before: &BTreeMap<String, BTreeMap<String, String>>,
+        image: &ClusterImage,
+    ) {
         let has_delays = |configs| RecordSelection::of(configs).time_header.is_some();
         let new =
             image.group_configs.iter().filter(|(id, now)| has_delays(now) && !before.get(*id).is_some_and(has_delays));

@@ -2,9 +2,9 @@
 
 use super::schema::TransactionRecord;
 use super::{TransactionCoordinator, TransactionError, result};
+use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::reminders::Wake;
 use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::Done;
 use std::sync::Arc;
 use tokio::time::sleep;
 use tracing::info;

@@ -32,8 +32,8 @@ pub use state::{ProducerIdAndEpoch, Transaction, TransactionProtocol, Transactio
 
 use super::GroupCoordinator;
 use super::runtime::result::CoordinatorResult;
-use super::runtime::{Done, Runtime};
 use super::runtime::shard::Now;
+use super::runtime::{Done, Runtime};
 use crate::client::Router;
 use crate::config::TransactionsConfig;
 use crate::metadata::ClusterImage;

@@ -1,13 +1,13 @@
 //! Connected clients, grouped by address, user, software and listener.
 
 use super::html::layout::{Head, Section, empty, live, name_filter};
-use super::page::Page;
-use super::problem::Problem;
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, name};
+use super::page::Page;
+use super::problem::Problem;
 use super::visit::Visit;
-use crate::server::api::Client;
 use crate::security::{Operation, Resource};
+use crate::server::api::Client;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;

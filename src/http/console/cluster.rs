@@ -1,15 +1,15 @@
 //! The nodes of the cluster: their roles, lag and disk use, whether each may restart, and what a rebalance would move.
 
-use super::overview::cluster_findings::min_isr;
 use super::html::layout::{Head, Section, Tone, badge, live};
-use super::page::{self, Page};
-use super::problem::Problem;
 use super::html::table::{Column, first, table};
 use super::html::text::{bytes, count, counted, list};
+use super::overview::cluster_findings::min_isr;
+use super::page::{self, Page};
+use super::problem::Problem;
 use super::visit::Visit;
-use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
+use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
 use crate::types::{BrokerId, PartitionIndex};
 use crate::wire::api::NodeRole;
 use axum::http::StatusCode;

@@ -3,9 +3,9 @@
 use super::address::{encoded, of_group};
 use super::groups;
 use super::html::layout::{Head, Section};
+use super::html::text::name;
 use super::page::Page;
 use super::problem::Problem;
-use super::html::text::name;
 use super::visit::Visit;
 use crate::config::broker_entries;
 use crate::security::{Operation, Resource};

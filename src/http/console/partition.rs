@@ -5,9 +5,9 @@
 use super::brokers;
 use super::problem::Problem;
 use super::visit::Visit;
-use crate::http::lag;
 use crate::client::admin::{BatchRead, partition_key};
 use crate::client::{Isolation, OffsetSpec};
+use crate::http::lag;
 use crate::metadata::Topic;
 use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};
 use crate::record::{BatchInfo, HEADER_BYTES};

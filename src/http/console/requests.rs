@@ -6,8 +6,8 @@
 use super::problem::Problem;
 use super::visit::Visit;
 use crate::client::Destination;
-use crate::server::api::Client;
 use crate::security::Authorizer;
+use crate::server::api::Client;
 use crate::types::Offset;
 use crate::wire::{ErrorCode, NONE, name_of};
 use axum::http::StatusCode;

@@ -1,10 +1,10 @@
 //! The broker's settings with their sources, and the row that shows a setting of the broker or of a topic.
 
 use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
-use super::page::Page;
-use super::problem::Problem;
 use super::html::table::{Column, table};
 use super::html::text::bytes;
+use super::page::Page;
+use super::problem::Problem;
 use super::visit::Visit;
 use crate::config::{ConfigEntry, ConfigSource, broker_entries};
 use crate::security::{Operation, Resource};

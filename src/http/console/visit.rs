@@ -2,11 +2,11 @@
 
 use super::address::{Address, Fields};
 use super::problem::Problem;
+use crate::client::admin::Admin;
 use crate::http::viewer::Viewer;
 use crate::http::{AdminState, RunningBroker};
-use crate::client::admin::Admin;
-use crate::server::api::Services;
 use crate::security::{Operation, Resource};
+use crate::server::api::Services;
 use crate::types::{BrokerId, TimestampMs};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;

@@ -2,8 +2,8 @@
 
 use super::super::RunningBroker;
 use super::{NoLabels, Page};
-use crate::server::api::TopicAccess;
 use crate::server::RequestStatistics;
+use crate::server::api::TopicAccess;
 use crate::wire::name_of;
 use prometheus_client::metrics::MetricType;
 use std::collections::BTreeMap;

@@ -31,7 +31,9 @@ mod topic;
 #[cfg(test)]
 mod tests;
 
-pub use crate::kraft::quorum::{Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError};
+pub use crate::kraft::quorum::{
+    Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError,
+};
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use broker::BrokerRegistration;
 pub use cluster::ClusterSettings;
@@ -47,9 +49,9 @@ pub use takeover::Takeover;
 pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete};
 
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings};
+use crate::kraft::quorum::Change;
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};
 use crate::metadata::{Acl, CLUSTER_FEATURES, ClusterImage, SUPPORTED_FEATURES};
-use crate::kraft::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};

@@ -16,8 +16,8 @@ pub(crate) mod release;
 pub use grow::{grow, plan_growth};
 pub use release::{Released, plan_release, release};
 
-use crate::metadata::{ClusterImage, Replay, ReplayError};
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};
+use crate::metadata::{ClusterImage, Replay, ReplayError};
 use crate::runtime::Disk;
 use crate::storage::{self, KafkaDirectory};
 use crate::types::{BrokerId, ClusterId, TopicId};

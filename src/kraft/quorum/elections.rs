@@ -8,8 +8,8 @@
 //! * a quorum of one node has no timers.
 
 use super::engine::{Membership, Vote, vote_for};
-use super::peers::messages::{Request, Status};
 use super::node::{Node, is_majority, is_voter};
+use super::peers::messages::{Request, Status};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::raft::VoteRequest;

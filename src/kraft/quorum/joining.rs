@@ -6,10 +6,10 @@
 //!   have to [wait for all of them](super::PeerSettings::awaits_bootstrap);
 //! * a process asks for a vote only until it has had one, so that a running voter can be removed.
 
-use super::peers::discovery::{NO_FOUNDER, SILENT_BOOTSTRAP, Waiting, ask_all, check_node_id};
 use super::engine::{Voter, node_id};
-use super::peers::messages::{Joined, Request, Status};
 use super::node::Node;
+use super::peers::discovery::{NO_FOUNDER, SILENT_BOOTSTRAP, Waiting, ask_all, check_node_id};
+use super::peers::messages::{Joined, Request, Status};
 use super::settings::FailureKind;
 use crate::runtime::Clock;
 use crate::storage::LogOrigin;

@@ -29,24 +29,23 @@ mod voters;
 #[cfg(test)]
 mod tests;
 
-pub use store::committed_log::Fetched;
-pub use peers::discovery::{ask_cluster_id, find_cluster_id, wait_for_leader};
 pub use engine::{Voter, VoterEndpoint};
 pub use error::{Error, ProposeError, VoterError};
 pub use node::{Leader, QuorumMember};
+pub use peers::discovery::{ask_cluster_id, find_cluster_id, wait_for_leader};
 pub use recovery::{Losses, Recovery};
 pub use settings::{PeerSettings, Transport, without_cluster};
+pub use store::committed_log::Fetched;
 
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, Published};
-use crate::runtime::metrics::{Distribution, Histogram};
 use crate::record::BatchBuilder;
 use crate::runtime::Disk;
+use crate::runtime::metrics::{Distribution, Histogram};
 use crate::storage::{self, QuorumStateFile, StoredMetadata};
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs};
 use bytes::Bytes;
 use engine::{Proposal, Retention, Verdict, node_id};
-use store::files::{read_files, read_state};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node::Node;
@@ -57,6 +56,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use store::files::{read_files, read_state};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -213,7 +213,11 @@ impl Quorum {
     /// # Errors
     /// As [`Quorum::open`].
     pub fn read_voters(path: &Path, config: &QuorumConfig) -> Result<Vec<BrokerId>, Error> {
-        Ok(if store::json_log::owner(path)?.is_some() { vec![config.node_id] } else { read_files(path, config)?.voters })
+        Ok(if store::json_log::owner(path)?.is_some() {
+            vec![config.node_id]
+        } else {
+            read_files(path, config)?.voters
+        })
     }
 
     async fn open_retaining(

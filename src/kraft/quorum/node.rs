@@ -6,10 +6,10 @@
 //!   that still use it;
 //! * a follower names a leader only while it receives messages from it.
 
-use super::store::committed_log::CommittedLog;
 use super::engine::{Ending, Membership, Raft, StoredMembership, Vote, Voter, node_id};
 use super::peers::messages::Status;
 use super::peers::network::Peers;
+use super::store::committed_log::CommittedLog;
 use super::supervision::Failure;
 use crate::metadata::Published;
 use crate::storage::MetadataSnapshots;

@@ -10,9 +10,9 @@
 //! * an interrupted recovery can be repeated.
 
 use super::QuorumConfig;
-use super::store::batches::{log_id, to_batch};
 use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;
+use super::store::batches::{log_id, to_batch};
 use super::store::files::{OpenedFiles, read_files_unchecked};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration};

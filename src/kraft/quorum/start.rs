@@ -1,17 +1,17 @@
 //! Starts and stops openraft and the tasks of the quorum.
 
-use super::peers::addresses::Addresses;
+use super::QuorumConfig;
 use super::engine::{self, Raft, Retention, Voter};
 use super::error::Error;
-use super::store::files::open_files;
+use super::node::{Node, Role};
+use super::peers::addresses::Addresses;
 use super::peers::messages::Sender;
 use super::peers::namesakes::Namesakes;
 use super::peers::network::Peers;
-use super::node::{Node, Role};
 use super::settings::PeerSettings;
-use super::supervision::Failure;
-use super::QuorumConfig;
+use super::store::files::open_files;
 use super::store::json_log;
+use super::supervision::Failure;
 use crate::runtime::{timeout_at, with_awaited_syncs};
 use futures_util::future::join4;
 use std::collections::BTreeMap;

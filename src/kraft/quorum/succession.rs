@@ -3,9 +3,9 @@
 //! Invariant: after the record that names the successors, other nodes learn of no later record and no later epoch. The successors elect
 //! their own leaders in those epochs.
 
-use super::store::batches::{log_id, snapshot_header, successors_batch};
 use super::engine::{Membership, SnapshotMeta, StoredMembership, Vote, Voter, node_id};
 use super::error::ProposeError;
+use super::store::batches::{log_id, snapshot_header, successors_batch};
 use super::store::state_machine::snapshot_of;
 use super::{Leader, Quorum};
 use crate::metadata::{ClusterImage, SnapshotWriter};

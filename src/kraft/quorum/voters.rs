@@ -6,11 +6,11 @@
 //! * a leader never removes itself: its successor does;
 //! * a new leader completes a change that its predecessor has left unfinished.
 
-use super::store::batches::void_proposal;
 use super::engine::{Membership, Voter, node_id};
 use super::error::VoterError;
-use super::peers::messages::{Joined, Request};
 use super::node::{Node, is_voter};
+use super::peers::messages::{Joined, Request};
+use super::store::batches::void_proposal;
 use crate::types::{BrokerId, TopicId};
 use openraft::ChangeMembers;
 use openraft::error::{ClientWriteError, RaftError};

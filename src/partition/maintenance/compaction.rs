@@ -8,9 +8,9 @@
 //!
 //! Runs on the broker's cleaner threads, which may block for minutes. Source: Kafka's `LogCleanerManager`.
 
+use super::Maintenance;
 use super::compaction_state::{Claim, Key, key};
 use crate::partition::hosted::Partition;
-use super::Maintenance;
 use crate::storage::{self, CompactionBacklog};
 use crate::types::{Offset, TopicPartition};
 use std::cmp::Reverse;

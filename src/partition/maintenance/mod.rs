@@ -8,12 +8,12 @@ mod compaction;
 mod compaction_state;
 pub(super) mod flushes;
 
-use compaction_state::CompactionState;
-use flushes::DueFlushes;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use crate::storage::{self, evict_folder_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
+use compaction_state::CompactionState;
+use flushes::DueFlushes;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::error;

@@ -16,8 +16,8 @@
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
-use crate::partition::durability::SyncNeed;
 use super::full_copy::{self, FullCopy};
+use crate::partition::durability::SyncNeed;
 use crate::partition::hosted::Partition;
 use crate::partition::manager::PartitionManager;
 use crate::record::BatchView;

@@ -10,9 +10,9 @@
 //!
 //! Source: `Partition.maybeExpandIsr`, `maybeShrinkIsr`, `maybeIncrementLeaderHW`, `Replica` (KIP-497, KIP-903).
 
-use crate::partition::ReadError;
 use super::follower_state::{Fetcher, Follower, IsrChange, IsrChangeResult, Proposal};
 use super::full_copy::FULL_COPY_PAUSE_MAX;
+use crate::partition::ReadError;
 use crate::partition::hosted::{Partition, Read, ReadOutcome};
 use crate::partition::leadership::Leadership;
 use crate::storage::{self, Bound, Position};
@@ -263,8 +263,8 @@ mod tests {
     use crate::config::LogConfig;
     use crate::metadata;
     use crate::partition::hosted::Background;
-    use crate::partition::{Acks, IsrCriteria, Minimum, Replica};
     use crate::partition::maintenance::flushes::FlushQueue;
+    use crate::partition::{Acks, IsrCriteria, Minimum, Replica};
     use crate::record::{BatchBuilder, BatchInfo};
     use crate::runtime::{Clock, Reach};
     use crate::storage::{DataDirectory, LeaderBatch};

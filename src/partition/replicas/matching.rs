@@ -4,9 +4,9 @@
 //! divergence, or if it matched the previous leader and the election was clean. The metadata does not record earlier unclean elections, so
 //! a replica that has missed some changes, or has seen the partition without a leader, must compare its log again.
 
+use crate::metadata::PartitionRegistration;
 use crate::partition::hosted::Partition;
 use crate::partition::leadership::Leadership;
-use crate::metadata::PartitionRegistration;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 
 impl Partition {

@@ -4,11 +4,11 @@
 //!
 //! Source: `LogManager.truncateTo`, `LogManager.truncateFullyAndStartAt`.
 
+use crate::metadata::PartitionRegistration;
 use crate::partition::hosted::Partition;
 use crate::partition::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use crate::partition::manager::PartitionManager;
 use crate::partition::opening::offline;
-use crate::metadata::PartitionRegistration;
 use crate::storage::{self, Log, Truncated, Truncation};
 use crate::types::{LeaderEpoch, TopicId, TopicPartition};
 use std::collections::HashMap;

@@ -7,8 +7,8 @@
 //!   another read;
 //! * a [`FetchWait`] is registered with its partitions as long as it lives.
 
-use crate::partition::hosted::Partition;
 use super::MissingBytes;
+use crate::partition::hosted::Partition;
 use crate::storage::Bound;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -52,8 +52,8 @@ impl Drop for FetchWait {
 
 #[cfg(test)]
 mod tests {
-    use crate::partition::waits::Waits;
     use super::*;
+    use crate::partition::waits::Waits;
     use std::time::Duration;
 
     /// By how many bytes the high watermark and the last stable offset have advanced.

@@ -7,8 +7,8 @@
 //!   costs each partition one mark;
 //! * a session holds no partition, so it keeps no file open.
 
-use crate::partition::hosted::Partition;
 use super::SessionMarks;
+use crate::partition::hosted::Partition;
 use crate::storage::Bound;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -58,8 +58,8 @@ impl Drop for Waiting<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::partition::waits::Waits;
     use super::*;
+    use crate::partition::waits::Waits;
     use std::time::Duration;
 
     #[test]

@@ -1,8 +1,8 @@
 //! Converts errors of other modules to Kafka's error codes, with one exhaustive `match` for each type.
 
-use crate::kraft::controller::{self, ProposeError, TopicError};
 use crate::coordinator::transaction::TransactionError;
 use crate::coordinator::{GroupError, Unavailable};
+use crate::kraft::controller::{self, ProposeError, TopicError};
 use crate::partition::{AppendError, LookupError, ProducerRefusal, ReadError, Unacknowledged};
 use crate::record::InvalidBatch;
 use crate::wire::ErrorCode;

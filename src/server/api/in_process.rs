@@ -34,7 +34,11 @@ pub(in crate::server) struct InProcess {
 }
 
 impl InProcess {
-    pub(in crate::server) async fn send(&self, timeout: Duration, request: RawRequest<'_>) -> Result<RawResponse, Error> {
+    pub(in crate::server) async fn send(
+        &self,
+        timeout: Duration,
+        request: RawRequest<'_>,
+    ) -> Result<RawResponse, Error> {
         let services = self.services.upgrade().ok_or_else(|| unreachable("the broker has stopped"))?;
         let api = ApiKey::from_code(request.api_key).filter(|api| !NEED_CONNECTION.contains(api));
         let served = api.map(ApiKey::api).filter(|api| api.is_served_by(services.role)).map(|api| &api.versions);

@@ -40,13 +40,13 @@ use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+pub use super::context::{ClusterAccess, Services};
 pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};
 pub use cluster::describe_quorum::describe_active_quorum;
 pub use faults::Fault;
 pub use forward::{forward, is_forwarded};
 pub use produce_one::produce_one;
-pub use super::context::{ClusterAccess, Services};
 
 /// Why the broker closes a connection instead of responding.
 #[derive(Debug, thiserror::Error)]
@@ -124,7 +124,9 @@ async fn handle<'a>(services: &Services, call: &Call<'_>, body: &'a [u8]) -> Res
         (@server $name:ident $part:ident) => { unreachable!(concat!("the server's ", stringify!($part), " handles it")) };
     }
     if call.api == ApiKey::Fetch && services.role == NodeRole::Controller {
-        return Ok(AnyResponse::Fetch(cluster::metadata_log::fetch(services, call, wire::decode(call.version, body)?).await));
+        return Ok(AnyResponse::Fetch(
+            cluster::metadata_log::fetch(services, call, wire::decode(call.version, body)?).await,
+        ));
     }
     Ok(each_api!(dispatch))
 }

@@ -8,14 +8,14 @@
 //!
 //! Source: `SaslServerAuthenticator`, `SslTransportLayer`.
 
-use crate::server::Server;
-use crate::server::requests::Answered;
 use super::session::{self, Progress, Session};
-use crate::server::api::{Call, Client, respond};
 use crate::net::{FrameError, HandshakeError, Stream, send};
 use crate::runtime::{Outgoing, timeout_at};
 use crate::security::sasl::LoginError;
 use crate::security::{ListenerSecurity, Principal};
+use crate::server::Server;
+use crate::server::api::{Call, Client, respond};
+use crate::server::requests::Answered;
 use crate::wire::{self, ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};

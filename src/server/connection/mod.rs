@@ -19,18 +19,20 @@ pub(super) mod session;
 
 use super::Server;
 use super::requests::{Answered, Requests};
-use session::Session;
-use crate::server::api::finish::finish_sending;
-use crate::server::api::records::produce::DelayedProduce;
-use crate::server::api::{Call, Client, RequestError, Services, envelope, forward, is_forwarded, respond, waits_for_others};
-use crate::server::api::records::fetch;
 use crate::net::{Budget, Expects, FrameError, Input, Sent, Stream, send, send_at_once};
 use crate::quota::QuotaKind;
 use crate::runtime::{Outgoing, missed_by, polled, sleep_until, timeout_at};
 use crate::security::sasl;
+use crate::server::api::finish::finish_sending;
+use crate::server::api::records::fetch;
+use crate::server::api::records::produce::DelayedProduce;
+use crate::server::api::{
+    Call, Client, RequestError, Services, envelope, forward, is_forwarded, respond, waits_for_others,
+};
 use crate::wire::api::NodeRole;
 use crate::wire::{ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
 use bytes::Bytes;
+use session::Session;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;

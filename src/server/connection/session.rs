@@ -7,9 +7,9 @@
 //! Source: `SaslServerAuthenticator`. Clients get the same texts.
 
 use crate::config::SaslMechanism;
-use crate::server::api::Services;
 use crate::security::sasl::{Login, LoginError, LoginStep};
 use crate::security::{ListenerSecurity, Principal, Sasl};
+use crate::server::api::Services;
 use crate::wire::ErrorCode;
 use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse};
@@ -63,7 +63,10 @@ impl Session {
     /// # Errors
     /// The mechanism is not enabled, or differs from that of the first login. The response lists the enabled mechanisms. The caller must
     /// send it and close the connection.
-    pub(in crate::server) fn begin(&mut self, request: &SaslHandshakeRequest) -> (SaslHandshakeResponse, Result<(), LoginError>) {
+    pub(in crate::server) fn begin(
+        &mut self,
+        request: &SaslHandshakeRequest,
+    ) -> (SaslHandshakeResponse, Result<(), LoginError>) {
         let wanted = request.mechanism.as_str();
         let names: Vec<&str> = self.sasl().mechanisms().collect();
         let response = SaslHandshakeResponse::default()
@@ -93,7 +96,11 @@ impl Session {
     ///
     /// # Errors
     /// The login failed. The caller must close the connection.
-    pub(in crate::server) async fn authenticate(&mut self, message: &[u8], services: &Services) -> Result<Progress, LoginError> {
+    pub(in crate::server) async fn authenticate(
+        &mut self,
+        message: &[u8],
+        services: &Services,
+    ) -> Result<Progress, LoginError> {
         let Some(mut login) = self.login.take() else {
             let reason = "received a SASL token without a preceding SaslHandshake".to_owned();
             return Err(LoginError { user: None, client_message: reason.clone(), reason });

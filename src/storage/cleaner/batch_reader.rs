@@ -4,9 +4,9 @@
 
 use crate::record::{BatchInfo, BatchView, HEADER_BYTES, Malformed};
 use crate::storage::Error;
+use crate::storage::log::Log;
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::{self, Index};
-use crate::storage::log::Log;
 use crate::storage::segment::{self, Segment};
 use crate::types::Offset;
 use bytes::BytesMut;

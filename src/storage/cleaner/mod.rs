@@ -25,12 +25,12 @@ mod throttle;
 
 use crate::config::{CleanerLimits, Compaction};
 use crate::storage::Error;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index;
 use crate::storage::log::Log;
-use crate::storage::segment::{self, Segment};
 use crate::storage::log::segment_limits::{milliseconds, segment_bytes};
 use crate::storage::log::segment_list::index_of;
+use crate::storage::segment::headers::Headers;
+use crate::storage::segment::index;
+use crate::storage::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs};
 use aborted_records::AbortedRecords;
 use batch_reader::BatchReader;

@@ -13,13 +13,13 @@
 //! ([`Segment::keep_readable`]). Source: Kafka's `LocalLog.replaceSegments`, `LogLoader`.
 
 use crate::runtime::Disk;
+use crate::storage::directory::partition_folder;
+use crate::storage::log::Log;
 use crate::storage::producer::aborted_transactions::write_index;
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::IndexProgress;
-use crate::storage::log::Log;
 use crate::storage::segment::{self, ENDINGS, Segment};
 use crate::storage::{Error, checkpoint, page_cache};
-use crate::storage::directory::partition_folder;
 use crate::types::Offset;
 use std::collections::BTreeSet;
 use std::fs::File;

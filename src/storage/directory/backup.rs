@@ -17,12 +17,12 @@
 use crate::runtime::Disk;
 use crate::storage::directory::boot::{self, BootRecord};
 use crate::storage::directory::checkpoint_files::{self, CheckpointFiles};
-use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::recovery::tail::{self, Tail};
-use crate::storage::{Error, segment};
 use crate::storage::metadata_log::directory;
+use crate::storage::recovery::tail::{self, Tail};
+use crate::storage::segment::headers::{Fault, Headers};
+use crate::storage::{Error, segment};
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};

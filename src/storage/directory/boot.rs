@@ -16,8 +16,8 @@
 
 use crate::runtime::Disk;
 use crate::storage::directory::last_stop::LastStop;
-use crate::storage::{Error, checkpoint};
 use crate::storage::directory::original;
+use crate::storage::{Error, checkpoint};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use std::collections::BTreeMap;
 use std::fs;

@@ -49,7 +49,12 @@ impl CheckpointFiles {
     }
 
     /// Writes the files whose contents have changed.
-    pub(in crate::storage) fn replace(&mut self, disk: &Disk, now: CheckpointFiles, folder: &Path) -> Result<(), Error> {
+    pub(in crate::storage) fn replace(
+        &mut self,
+        disk: &Disk,
+        now: CheckpointFiles,
+        folder: &Path,
+    ) -> Result<(), Error> {
         if self.recovery_points != now.recovery_points
             && let Some(offsets) = now.recovery_points
         {

@@ -15,8 +15,8 @@
 
 use crate::runtime::Disk;
 use crate::storage::directory::checkpoint_files::HIGH_WATERMARKS;
-use crate::storage::{Error, checkpoint};
 use crate::storage::directory::{original, partition_folder, properties};
+use crate::storage::{Error, checkpoint};
 use crate::types::{TopicId, TopicPartition};
 use std::collections::BTreeSet;
 use std::io;
@@ -37,7 +37,10 @@ pub struct Registration {
 
 impl Registration {
     /// Reads the file of a data directory; `None` if it proves nothing.
-    pub(in crate::storage) fn read(directory: &Path, is_in_checkpoint: impl Fn(&TopicPartition) -> bool) -> Option<Registration> {
+    pub(in crate::storage) fn read(
+        directory: &Path,
+        is_in_checkpoint: impl Fn(&TopicPartition) -> bool,
+    ) -> Option<Registration> {
         let path = directory.join(FILE_NAME);
         let lines = checkpoint::read_lines(&path).ok()?;
         let (first, topics) = lines.split_first()?;

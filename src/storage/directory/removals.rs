@@ -1,8 +1,8 @@
 //! Removes partitions from the data directory: their folders are renamed at once, and deleted later or kept.
 
 use super::DataDirectory;
-use crate::storage::log::Log;
 use crate::storage::directory::partition_folder::{self, DELETE, FoundPartition, STRAY};
+use crate::storage::log::Log;
 use crate::storage::{Error, checkpoint};
 use crate::types::{TimestampMs, TopicId, TopicPartition};
 use std::path::{Path, PathBuf};

@@ -12,10 +12,10 @@
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
 use crate::runtime::{Clock, Parallel, in_parallel};
-use crate::storage::log::cut::Cut;
 use crate::storage::directory::last_stop::LastStop;
-use crate::storage::log::Log;
 use crate::storage::directory::partition_folder::{self, TRUNCATED, UNCOMMITTED};
+use crate::storage::log::Log;
+use crate::storage::log::cut::Cut;
 use crate::storage::segment::LOST;
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};

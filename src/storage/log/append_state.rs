@@ -1,12 +1,12 @@
 //! The part of a log that only the holder of the append lock uses.
 
 use crate::config::LogConfig;
-use crate::storage::segment::index::IndexProgress;
 use crate::storage::log::positions::Positions;
-use crate::storage::producer::producers::{PendingProducers, Producers};
-use crate::storage::segment::Segment;
 use crate::storage::log::segment_limits::{SegmentLimits, milliseconds, segment_bytes};
+use crate::storage::producer::producers::{PendingProducers, Producers};
 use crate::storage::producer::unstable_transactions::UnstableTransactions;
+use crate::storage::segment::Segment;
+use crate::storage::segment::index::IndexProgress;
 use crate::storage::segment::writer::Writer;
 use crate::types::TimestampMs;
 use std::sync::Arc;

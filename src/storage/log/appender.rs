@@ -9,20 +9,20 @@
 //! * a disk failure takes the log offline. A full disk does not: bytes that were not published are cut off.
 
 use crate::config::LogConfig;
-use crate::types::TimestampType;
 use crate::record::{self, HEADER_BYTES, TransactionEnd};
 use crate::runtime::is_disk_full;
-use crate::storage::producer::aborted_transactions::AbortedTransaction;
-use crate::storage::log::append_state::{AppendState, random_jitter};
-use crate::storage::segment::index::{self, Index};
-use crate::storage::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 use crate::storage::log::Log;
-use crate::storage::producer::producers::Verdict;
-use crate::storage::segment::{self, Segment};
+use crate::storage::log::append_state::{AppendState, random_jitter};
+use crate::storage::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 use crate::storage::log::segment_limits::segment_bytes;
-use crate::storage::segment::writer::{Origin, Writer};
-use crate::storage::{AppendError, Error, LogReadError, Position, Positions};
+use crate::storage::producer::aborted_transactions::AbortedTransaction;
+use crate::storage::producer::producers::Verdict;
 use crate::storage::producer::snapshot;
+use crate::storage::segment::index::{self, Index};
+use crate::storage::segment::writer::{Origin, Writer};
+use crate::storage::segment::{self, Segment};
+use crate::storage::{AppendError, Error, LogReadError, Position, Positions};
+use crate::types::TimestampType;
 use crate::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use parking_lot::MutexGuard;
 use std::fs::File;

@@ -8,11 +8,11 @@
 //! Called by the data directory, which opens the log again afterwards.
 
 use crate::runtime::Disk;
-use crate::storage::segment::headers::Headers;
 use crate::storage::log::Log;
-use crate::storage::recovery::set_aside::copy_part;
-use crate::storage::segment::{self, Segment};
 use crate::storage::log::segment_list::index_of;
+use crate::storage::recovery::set_aside::copy_part;
+use crate::storage::segment::headers::Headers;
+use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
 use std::fs::File;

@@ -6,8 +6,8 @@
 //!
 //! This file only keeps the state; [`sync`](super::sync) does the work.
 
-use crate::storage::segment::index_files::SavedIndex;
 use crate::storage::log::positions::Position;
+use crate::storage::segment::index_files::SavedIndex;
 use crate::types::{Offset, TimestampMs};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};

@@ -13,10 +13,10 @@
 use crate::runtime::{FileReader, Reach};
 use crate::storage::LogReadError;
 use crate::storage::log::Log;
-use crate::storage::log::read::{FoundRecord, LogRead, Minimum};
 use crate::storage::log::positions::{Bound, Positions};
-use crate::storage::segment::Segment;
+use crate::storage::log::read::{FoundRecord, LogRead, Minimum};
 use crate::storage::log::segment_list::index_of;
+use crate::storage::segment::Segment;
 use crate::storage::segment::reader::SegmentReader;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 

@@ -8,11 +8,11 @@
 //! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
 
 use crate::runtime::{Disk, is_disk_full};
-use crate::storage::log::appender::Appender;
 use crate::storage::log::Log;
+use crate::storage::log::appender::Appender;
+use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::page_cache;
 use crate::storage::segment::{self, Segment};
-use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::{Error, LogReadError, Position, checkpoint};
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::io;

@@ -10,13 +10,13 @@
 //! The state to write with the recovery point is copied under the append lock, and written without it. Everything here blocks.
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
-use crate::storage::segment::index_files::{SavedIndex, Unsaved};
-use crate::storage::log::Log;
-use crate::storage::segment::{self, Segment};
-use crate::storage::log::segment_list::index_of;
-use crate::storage::{Error, Position, checkpoint};
 use crate::storage::directory::partition_folder;
+use crate::storage::log::Log;
+use crate::storage::log::segment_list::index_of;
 use crate::storage::producer::snapshot;
+use crate::storage::segment::index_files::{SavedIndex, Unsaved};
+use crate::storage::segment::{self, Segment};
+use crate::storage::{Error, Position, checkpoint};
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::fs::File;
 use std::io;

@@ -7,9 +7,9 @@
 //! * a log in the data directory itself counts, whatever that file says.
 
 use crate::runtime::Disk;
+use crate::storage::directory::lock;
 use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA};
 use crate::storage::{Error, checkpoint};
-use crate::storage::directory::lock;
 use std::path::{Path, PathBuf};
 
 /// The file in the data directory with the absolute path of the other directory.
@@ -63,7 +63,11 @@ pub(in crate::storage) fn expect_log(data: &Path, configured: Option<&MetadataDi
 }
 
 /// Records durably where the metadata log is.
-pub(in crate::storage) fn record(disk: &Disk, data: &Path, configured: Option<&MetadataDirectory>) -> Result<(), Error> {
+pub(in crate::storage) fn record(
+    disk: &Disk,
+    data: &Path,
+    configured: Option<&MetadataDirectory>,
+) -> Result<(), Error> {
     let file = data.join(FILE_NAME);
     if recorded(data)?.as_ref() == configured.map(|directory| &directory.path) {
         return Ok(());

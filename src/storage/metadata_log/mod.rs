@@ -18,8 +18,8 @@ pub(super) mod snapshots;
 
 use crate::record::BatchView;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
-use crate::storage::metadata_log::snapshots::MetadataSnapshots;
 use crate::storage::directory::partition_folder::{self, METADATA};
+use crate::storage::metadata_log::snapshots::MetadataSnapshots;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch, TopicId};
 use std::fs::{self, File};

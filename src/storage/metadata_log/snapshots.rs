@@ -3,8 +3,8 @@
 //! Invariants: a snapshot is complete and durable before it gets its name. Only the newest one is kept.
 
 use crate::runtime::Disk;
-use crate::storage::{Error, checkpoint};
 use crate::storage::directory::partition_folder;
+use crate::storage::{Error, checkpoint};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use parking_lot::Mutex;
 use std::fs::{self, File};
@@ -22,7 +22,11 @@ pub struct MetadataSnapshots {
 }
 
 impl MetadataSnapshots {
-    pub(in crate::storage) fn open(disk: Disk, folder: &Path, newest: Option<OffsetAndEpoch>) -> Result<MetadataSnapshots, Error> {
+    pub(in crate::storage) fn open(
+        disk: Disk,
+        folder: &Path,
+        newest: Option<OffsetAndEpoch>,
+    ) -> Result<MetadataSnapshots, Error> {
         let snapshots = MetadataSnapshots { disk, folder: folder.to_owned(), newest: Mutex::new(newest) };
         newest.map_or(Ok(()), |newest| snapshots.remove_except(newest))?;
         Ok(snapshots)

@@ -6,10 +6,10 @@
 //! Source: Kafka's `Formatter`, `BootstrapMetadata` (KIP-778, KIP-1170).
 
 use crate::runtime::Disk;
+use crate::storage::directory::lock;
 use crate::storage::directory::partition_folder::CLUSTER_METADATA;
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::{Error, checkpoint};
-use crate::storage::directory::lock;
 use crate::types::{BrokerId, ClusterId};
 use std::fs;
 use std::io;

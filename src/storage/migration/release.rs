@@ -10,13 +10,13 @@
 //! Source: Kafka's `LogManager`, `UnifiedLog.parseTopicPartitionName`, `BootstrapDirectory`.
 
 use crate::runtime::Disk;
-use crate::storage::migration::foreign::KEPT_METADATA_FOLDER;
-use crate::storage::migration::new_controller::BOOTSTRAP;
 use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA, FoundPartition};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::{Error, checkpoint};
 use crate::storage::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
 use crate::storage::metadata_log::{directory, position};
+use crate::storage::migration::foreign::KEPT_METADATA_FOLDER;
+use crate::storage::migration::new_controller::BOOTSTRAP;
+use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;

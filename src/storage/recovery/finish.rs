@@ -5,14 +5,14 @@
 
 use super::folder::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
-use crate::storage::producer::aborted_transactions::AbortedTransactions;
-use crate::storage::log::epochs::LeaderEpochs;
-use crate::storage::segment::index::{Index, IndexProgress};
-use crate::storage::segment::index_files::SavedIndex;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
+use crate::storage::log::epochs::LeaderEpochs;
 use crate::storage::log::positions::Positions;
+use crate::storage::producer::aborted_transactions::AbortedTransactions;
 use crate::storage::producer::producers::Producers;
+use crate::storage::segment::index::{Index, IndexProgress};
+use crate::storage::segment::index_files::SavedIndex;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, Position, checkpoint};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};

@@ -6,9 +6,9 @@
 use super::synced_part::SyncedPart;
 use crate::record::BatchInfo;
 use crate::storage::Error;
+use crate::storage::segment::Segment;
 use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::segment::index::{Index, IndexProgress};
-use crate::storage::segment::Segment;
 use crate::types::{Offset, TimestampMs};
 use bytes::BytesMut;
 use std::fs::File;

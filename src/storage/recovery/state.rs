@@ -6,13 +6,13 @@
 use super::folder::Folder;
 use crate::record::BatchInfo;
 use crate::storage::log::epochs::{self, LeaderEpochs};
+use crate::storage::log::segment_list::index_of;
+use crate::storage::producer::producers::Producers;
+use crate::storage::producer::snapshot;
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::Index;
-use crate::storage::producer::producers::Producers;
 use crate::storage::segment::{self, Segment};
-use crate::storage::log::segment_list::index_of;
 use crate::storage::{Error, checkpoint};
-use crate::storage::producer::snapshot;
 use crate::types::Offset;
 use std::collections::BTreeSet;
 use std::sync::Arc;

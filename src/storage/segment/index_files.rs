@@ -3,7 +3,9 @@
 //! Invariant: files are not trusted. Reading stops at the first invalid entry, and the caller completes the index from the log.
 
 use crate::runtime::Disk;
-use crate::storage::segment::index::{Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry};
+use crate::storage::segment::index::{
+    Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry,
+};
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TimestampMs};
 use std::fs::File;
@@ -30,7 +32,12 @@ impl Index {
     }
 
     /// As [`write_synced`](Self::write_synced), but ignores a full disk: the files are rebuilt when they are needed.
-    pub(in crate::storage) fn write_synced_unless_full(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
+    pub(in crate::storage) fn write_synced_unless_full(
+        &self,
+        disk: &Disk,
+        offsets: &Path,
+        times: &Path,
+    ) -> Result<(), Error> {
         match self.write_synced(disk, offsets, times) {
             Err(error) if error.is_disk_full() => {
                 warn!(%error, "disk full; writing the index files of a segment later");

@@ -96,7 +96,12 @@ impl MapWriter {
     ///
     /// # Errors
     /// The operating system refuses to map the file, or the file is shorter than `allocated`.
-    pub(in crate::storage) fn new(file: &Arc<File>, length: u64, readable: u64, allocated: u64) -> io::Result<Option<MapWriter>> {
+    pub(in crate::storage) fn new(
+        file: &Arc<File>,
+        length: u64,
+        readable: u64,
+        allocated: u64,
+    ) -> io::Result<Option<MapWriter>> {
         let Some(permit) = Permit::take() else { return Ok(None) };
         let length = usize::try_from(length).map_err(io::Error::other)?;
         let raw = MmapOptions::new().len(length).map_raw(file.as_ref())?;

@@ -4,9 +4,9 @@
 
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX};
 use crate::runtime::{FileReader, FileSlice, Presence, Reach};
-use crate::storage::segment::headers::Headers;
 use crate::storage::log::Log;
 use crate::storage::log::read::{FoundRecord, Minimum, Slice};
+use crate::storage::segment::headers::Headers;
 use crate::storage::segment::{self, Segment, SegmentSource};
 use crate::storage::{Error, LogReadError};
 use crate::types::{Offset, TimestampMs};

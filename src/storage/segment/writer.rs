@@ -12,8 +12,8 @@
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
 use crate::storage::Allocation;
 use crate::storage::directory::disk_reserve::Grant;
-use crate::storage::segment::map::MapWriter;
 use crate::storage::segment::Segment;
+use crate::storage::segment::map::MapWriter;
 use crate::storage::shared::Shared;
 use crate::types::TimestampMs;
 use std::fs::File;
@@ -157,7 +157,11 @@ impl Writer {
     /// # Errors
     /// The write failed, perhaps partly. [`trim`](Writer::trim) removes what was written.
     #[inline(always)]
-    pub(in crate::storage) fn store<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>, bytes: u64) -> io::Result<()> {
+    pub(in crate::storage) fn store<'a>(
+        &mut self,
+        pieces: impl Iterator<Item = &'a [u8]>,
+        bytes: u64,
+    ) -> io::Result<()> {
         let end = self.end + bytes;
         match &mut self.map {
             MapState::Mapped(map) if bytes < self.shared.tuning.map_below_bytes && map.reaches(end) => {

@@ -1,9 +1,9 @@
 //! One log without crashes: appends, reads, rolls, retention, producers.
 
 use super::*;
-use crate::types::TimestampType;
 use crate::record::BatchView;
 use crate::storage::{LogReadError, ProducerRefusal};
+use crate::types::TimestampType;
 use std::fs;
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::runtime::{Change, Disk as Seam, DiskWatcher};
-use crate::storage::segment;
 use crate::storage::producer::snapshot;
+use crate::storage::segment;
 use std::fs;
 use std::io;
 

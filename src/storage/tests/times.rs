@@ -1,9 +1,9 @@
 //! Offsets by timestamp.
 
 use super::*;
-use crate::types::TimestampType;
 use crate::record::Compression;
 use crate::storage::FoundRecord;
+use crate::types::TimestampType;
 
 fn found(log: &Log, at: i64) -> Option<(i64, i64)> {
     let found = log.offset_for_timestamp(TimestampMs(at), Bound::HighWatermark).unwrap();

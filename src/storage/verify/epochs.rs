@@ -5,8 +5,8 @@
 
 use super::findings::{Finding, Severity, reason};
 use crate::record::BatchInfo;
-use crate::storage::log::epochs::{self, EpochStart};
 use crate::storage::directory::last_stop::LastStop;
+use crate::storage::log::epochs::{self, EpochStart};
 use crate::types::{LeaderEpoch, Offset};
 use std::path::{Path, PathBuf};
 

@@ -8,7 +8,10 @@ use crate::external::require;
 use crate::support::broker::Broker;
 use crate::support::programs::first_day::{WITH_ACLS, manage_acls, use_a_cluster};
 use crate::support::programs::shell::Shell;
-use crate::support::programs::tasks::{check_seconds, export_and_import, list_topics_by_size, read_by_pattern, read_the_last_records, set_values_with_units};
+use crate::support::programs::tasks::{
+    check_seconds, export_and_import, list_topics_by_size, read_by_pattern, read_the_last_records,
+    set_values_with_units,
+};
 use crate::support::wait_until;
 
 #[test]

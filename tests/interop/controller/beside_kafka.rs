@@ -5,10 +5,10 @@ use kafka_protocol::messages::MetadataResponse;
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
+use crate::support::files::memory_directory;
 use crate::support::nodes::{batch, quick_cluster, replicated, wait_until_in_sync};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce, produce_request, values};
-use crate::support::files::memory_directory;
 use crate::support::wait_until;
 
 const KAFKA_ID: i32 = 2;

@@ -12,11 +12,11 @@ use crate::support::cluster::CONTROLLER;
 use crate::support::files::memory_directory;
 use crate::support::nodes::{partitions, quick_cluster, wait_until_in_sync};
 use crate::support::queues::queue::{Copies, Queue, SELECTING, create_group, settings};
+use crate::support::queues::share_nodes::{GROUP, internal_topics, start_broker, state_topic, topics};
+use crate::support::queues::share_session::settings_request;
 use crate::support::random::seed;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, text};
-use crate::support::queues::share_nodes::{GROUP, internal_topics, start_broker, state_topic, topics};
-use crate::support::queues::share_session::settings_request;
 use crate::support::wait_until;
 
 #[test]

@@ -9,9 +9,9 @@ use crate::support::batch::Batch;
 use crate::support::broker::{self, Broker};
 use crate::support::cluster::Node;
 use crate::support::files::directory::{OF_TOPIC, config, contents, records, topic};
+use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, produce_at, wait_until_led};
-use crate::support::files::memory_directory;
 use crate::support::wait_until;
 use crate::swap::{ALONE, FEATURES, Producer, are_in_sync, assert_done, assert_rejected, log};
 

@@ -12,8 +12,8 @@ use crate::external::java::Tools;
 use crate::support::batch::Batch;
 use crate::support::cluster::Node;
 use crate::support::files::directory::{contents, log};
-use crate::support::programs::handover::{assert_done, klamm};
 use crate::support::files::memory_directory;
+use crate::support::programs::handover::{assert_done, klamm};
 use crate::support::raw::Client;
 use crate::support::requests::{
     self, Topic, create_request_on, init_producer_request, metadata_request, new_name, produce_at, wait_until_led,

@@ -3,10 +3,10 @@
 use crate::support::broker::Broker;
 use crate::support::console;
 use crate::support::group_member::GroupMember;
-use crate::support::raw::Client;
-use crate::support::requests::{new_group, subscription, text, topic_name};
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::{QUICK_GROUPS, check_seconds, export_and_import};
+use crate::support::raw::Client;
+use crate::support::requests::{new_group, subscription, text, topic_name};
 use crate::support::wait_until;
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;

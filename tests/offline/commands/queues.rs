@@ -3,10 +3,10 @@
 use crate::support::batch::{Batch, GZIP, Record};
 use crate::support::broker::Broker;
 use crate::support::console::{record, start};
-use crate::support::raw::Client;
-use crate::support::requests::{Topic, produce_at};
 use crate::support::programs::shell::Shell;
 use crate::support::programs::terminal::Terminal;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, produce_at};
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use serde_json::json;

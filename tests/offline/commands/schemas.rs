@@ -1,9 +1,9 @@
 //! Schemas in `klamm produce` and `klamm consume`.
 
 use crate::support::broker::Broker;
-use crate::support::registry::FakeRegistry;
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::QUICK_GROUPS;
+use crate::support::registry::FakeRegistry;
 use serde_json::json;
 
 const ORDER: &str =

@@ -3,9 +3,9 @@
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::console::Console;
+use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_request, text};
-use crate::support::programs::shell::Shell;
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use kafka_protocol::messages::TransactionalId;

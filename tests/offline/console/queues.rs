@@ -3,10 +3,12 @@
 use crate::console::{record, start, topic_with};
 use crate::support::batch::{BINARY_NAME, with_binary_header_name};
 use crate::support::console::{Console, each, query};
+use crate::support::programs::shell::Shell;
+use crate::support::queues::share_session::{
+    Acquired, ShareSession, VERSION, acquired, settings_request, start_request,
+};
 use crate::support::raw::Client;
 use crate::support::requests::{fetch, new_group, produce_at};
-use crate::support::queues::share_session::{Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
-use crate::support::programs::shell::Shell;
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::wait_until;
 use serde_json::{Value, json};

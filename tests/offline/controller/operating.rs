@@ -12,10 +12,10 @@ use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
 use crate::support::nodes::quick_cluster;
 use crate::support::process::{Finished, run};
-use crate::support::raw::Client;
-use crate::support::requests::{create_request_on, metadata_request, topic_name};
 use crate::support::programs::shell::Shell;
 use crate::support::programs::terminal::Terminal;
+use crate::support::raw::Client;
+use crate::support::requests::{create_request_on, metadata_request, topic_name};
 use crate::support::wait_until;
 
 fn klamm(brokers: &str, line: &str, timeout: Duration) -> Finished {

@@ -3,10 +3,10 @@
 use crate::support::cluster::CONTROLLER;
 use crate::support::nodes::{id_of, partitions, quick_cluster, wait_until_in_sync};
 use crate::support::queues::queue::{Queue, create_group, settings};
-use crate::support::random::seed;
-use crate::support::raw::Client;
 use crate::support::queues::share_nodes::{GROUP, start_broker, state_topic, topics};
 use crate::support::queues::share_session::settings_request;
+use crate::support::random::seed;
+use crate::support::raw::Client;
 use crate::support::wait_until;
 
 #[test]

@@ -8,6 +8,7 @@ use tempfile::TempDir;
 
 use crate::support::broker::{Broker, DATA, command};
 use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently, reserve_address};
+use crate::support::files::directory;
 use crate::support::nodes::{
     CONTROLLER_SETTINGS, id_of, membership, partitions, quick_cluster, replicated, start_broker, start_controller,
     wait_until_in_sync, write,
@@ -15,7 +16,6 @@ use crate::support::nodes::{
 use crate::support::process::{Finished, run};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_producer, set, values};
-use crate::support::files::directory;
 use crate::support::wait_until;
 
 const QUICK: [&str; 3] =

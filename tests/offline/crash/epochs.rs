@@ -10,11 +10,11 @@ use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, OffsetForLeaderE
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::files::damage::{before_power_failure, simulate_machine_crash};
+use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, batches, fetch_request, metadata_request, produce_at, the_partition, topic_name, values, wait_until_led,
 };
-use crate::support::programs::shell::Shell;
 use crate::support::wait_until;
 
 /// The leader epoch and end offset of a successful response.

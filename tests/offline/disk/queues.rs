@@ -7,10 +7,10 @@ use super::image::{self, Crash};
 use super::recorder::Recorder;
 use super::{memory_directory, rounds};
 use crate::support::queues::queue::{RELEASE, create_group, timed_batch};
+use crate::support::queues::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired};
 use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at, set, topic_name};
-use crate::support::queues::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired};
 
 const POINTS: usize = 30;
 const RECORDS: i64 = 80;

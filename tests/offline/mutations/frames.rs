@@ -67,10 +67,10 @@ use klamm::wire::messages::{
 use crate::mutations::node_frames::frame_for_controllers;
 use crate::mutations::share_frames::frame_for_share_groups;
 use crate::support::batch::{Batch, CONTROL, Record, TRANSACTIONAL, ZSTD};
+use crate::support::queues::share_requests::StateKeys;
 use crate::support::random::Random;
 use crate::support::raw::{as_known, with_length};
 use crate::support::requests::{Topic, fetch_request, metadata_request, produce_request, text, topic_name};
-use crate::support::queues::share_requests::StateKeys;
 
 /// The APIs that a broker serves.
 pub fn apis_of_brokers() -> Vec<&'static Api> {

@@ -6,9 +6,11 @@ use klamm::wire::ApiKey;
 use klamm::wire::messages::share_fetch_request::ForgottenTopic;
 
 use crate::mutations::frames::encode;
+use crate::support::queues::share_requests::{
+    self as requests, ACCEPT, Ack, CLOSING, GAP, REJECT, RELEASE, RENEW, ShareSession, StateKeys,
+};
 use crate::support::random::Random;
 use crate::support::requests::{Topic, text};
-use crate::support::queues::share_requests::{self as requests, ACCEPT, Ack, CLOSING, GAP, REJECT, RELEASE, RENEW, ShareSession, StateKeys};
 
 const ACKS: &[Ack] = &[(0, 1, &[ACCEPT]), (2, 5, &[RELEASE, REJECT, GAP, ACCEPT]), (6, 6, &[RENEW])];
 

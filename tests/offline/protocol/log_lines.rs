@@ -10,10 +10,10 @@ use kafka_protocol::messages::{
 use crate::protocol::wait_until;
 use crate::support::acls::{self, ALLOW, CLUSTER, Grant, LITERAL, allow_only_localhost, operation};
 use crate::support::broker::Broker;
-use crate::support::raw::Client;
-use crate::support::requests::{Topic, metadata_request, new_name, set, text};
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::QUICK_GROUPS;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, metadata_request, new_name, set, text};
 
 /// Returns the first log line that contains all of these parts.
 fn line(broker: &Broker, parts: &[&str]) -> Option<String> {

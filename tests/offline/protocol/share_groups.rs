@@ -9,12 +9,14 @@ use klamm::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
 
 use crate::support::batch::Batch;
 use crate::support::broker::{Broker, DATA, command};
+use crate::support::programs::shell::Shell;
 use crate::support::queues::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
+use crate::support::queues::share_requests::describe_offsets;
+use crate::support::queues::share_session::{
+    ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request,
+};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values, wait_until_led};
-use crate::support::queues::share_requests::describe_offsets;
-use crate::support::queues::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
-use crate::support::programs::shell::Shell;
 use crate::support::wait_until;
 
 const SETTINGS: [&str; 3] = [

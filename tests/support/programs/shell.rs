@@ -1,7 +1,7 @@
 //! Runs command lines in bash, with pipes or on a terminal.
 
-use crate::support::process::{Finished, run};
 use super::terminal::Terminal;
+use crate::support::process::{Finished, run};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use std::io::{BufRead, BufReader};

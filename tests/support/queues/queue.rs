@@ -9,11 +9,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kafka_protocol::messages::FindCoordinatorRequest;
 
+use super::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
 use crate::support::batch::{self, Batch};
 use crate::support::random::Random;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch_request, metadata_request, produce_request, text};
-use super::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
 use crate::support::{wait_until, wait_until_within};
 
 pub const RELEASE: i8 = 2;

@@ -12,9 +12,9 @@ use crate::external::java::Tools;
 use crate::failover::network::{Network, address, place};
 use crate::failover::nodes::{Node, Program, klamm};
 use crate::support::cluster::{self as builder, Role};
+use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, metadata_request, new_name};
-use crate::support::files::memory_directory;
 use crate::support::wait_until_within;
 
 /// The release of Apache Kafka.

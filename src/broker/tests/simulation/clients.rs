@@ -2,9 +2,9 @@
 
 use super::world::{Process, TIMEOUT, World};
 use crate::kraft::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
+use crate::kraft::quorum::{Fetched, Quorum};
 use crate::metadata::Replay;
 use crate::partition::{Acks, LeaderBatch};
-use crate::kraft::quorum::{Fetched, Quorum};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::types::{Offset, TimestampMs};
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use super::ledger::Ledger;
 use crate::kraft::controller::Controller;
-use crate::partition::{Partition, PartitionManager};
 use crate::kraft::quorum::{Quorum, Transport};
+use crate::partition::{Partition, PartitionManager};
 use crate::runtime::Clock;
 use crate::types::{BrokerId, PartitionIndex};
 use bytes::Bytes;

@@ -20,7 +20,9 @@ pub(super) async fn describe_quorum(cluster: &mut Cluster) -> Result<DescribeQuo
 }
 
 /// The leader, the voters and the observers.
-pub(in crate::cli::cluster_commands) async fn members(cluster: &mut Cluster) -> Result<describe_quorum_response::PartitionData, Failure> {
+pub(in crate::cli::cluster_commands) async fn members(
+    cluster: &mut Cluster,
+) -> Result<describe_quorum_response::PartitionData, Failure> {
     let found = describe_quorum(cluster).await?.topics.into_iter().flat_map(|topic| topic.partitions).next();
     let found = found.ok_or_else(|| Error::Usage(NOT_DESCRIBED.into()))?;
     check(found.error_code, found.error_message.as_deref(), NOT_DESCRIBED)?;

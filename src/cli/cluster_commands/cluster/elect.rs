@@ -47,7 +47,11 @@ struct Offline {
     logs: Vec<ReplicaLog>,
 }
 
-pub(in crate::cli::cluster_commands) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+pub(in crate::cli::cluster_commands) async fn run(
+    cluster: &mut Cluster,
+    arguments: &Arguments,
+    output: Output,
+) -> Result<ExitCode, Failure> {
     let mut offline = find_offline(cluster, arguments).await?;
     cluster.limit_timeout(RESPONSE_TIMEOUT);
     for broker in cluster.brokers().into_iter().map(BrokerId).filter(|_| !offline.is_empty()).collect::<Vec<_>>() {

@@ -11,12 +11,12 @@ mod recover;
 mod throttle;
 mod unregister;
 
-use controllers::describe_quorum;
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, run_to_end, with_cluster};
 use crate::client::{Cluster, Destination, check, text};
 use crate::types::parse_duration;
 use clap::{Args, Subcommand};
+use controllers::describe_quorum;
 use kafka_protocol::messages::ApiVersionsRequest;
 use std::process::ExitCode;
 use std::time::Duration;

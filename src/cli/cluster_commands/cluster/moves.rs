@@ -2,12 +2,12 @@
 
 use super::elect::AFTER_LOSS;
 use super::nodes::{partition_states, topic_setting};
+use super::throttle;
 use crate::cli::cluster_commands::output::{Output, Table};
 use crate::cli::cluster_commands::{Confirmation, Failure, usage};
-use super::throttle;
-use crate::tools::balance::{Move, PartitionState};
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
+use crate::tools::balance::{Move, PartitionState};
 use crate::wire::ErrorCode;
 use clap::Args;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};

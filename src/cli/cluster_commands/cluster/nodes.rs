@@ -1,11 +1,11 @@
 //! `klamm cluster nodes` and `klamm cluster ready-to-restart`.
 
 use super::controllers::members;
+use crate::cli::FAILED;
 use crate::cli::cluster_commands::output::{Output, Table};
 use crate::cli::cluster_commands::{Failure, usage};
-use crate::tools::balance::{BrokerState, Overview, PartitionState};
-use crate::cli::FAILED;
 use crate::client::{Cluster, Destination, Error, Partition, check, text};
+use crate::tools::balance::{BrokerState, Overview, PartitionState};
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;

@@ -3,13 +3,13 @@
 //! Invariant: the command keeps no state. If it is interrupted, the moves continue, and the next run waits for them and removes the throttle.
 
 use super::moves::{self, CHANGES_PER_REQUEST};
+use super::{nodes, throttle};
+use crate::cli::FAILED;
 use crate::cli::cluster_commands::output::{Output, Table};
 use crate::cli::cluster_commands::{Confirmation, Failure, usage};
-use super::{nodes, throttle};
-use crate::tools::balance::{Goals, Move, Overview, plan};
-use crate::cli::FAILED;
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
+use crate::tools::balance::{Goals, Move, Overview, plan};
 use crate::types::parse_duration;
 use bytesize::ByteSize;
 use clap::Args;
@@ -44,7 +44,11 @@ pub(in crate::cli) struct Arguments {
     confirmation: Confirmation,
 }
 
-pub(in crate::cli::cluster_commands) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+pub(in crate::cli::cluster_commands) async fn run(
+    cluster: &mut Cluster,
+    arguments: &Arguments,
+    output: Output,
+) -> Result<ExitCode, Failure> {
     if arguments.throttle.0 == 0 {
         return Err(usage("--throttle must be more than 0"));
     }

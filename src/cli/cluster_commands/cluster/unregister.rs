@@ -6,8 +6,8 @@
 
 use super::controllers::{find, members};
 use super::nodes::partition_states;
-use crate::cli::cluster_commands::{Confirmation, Failure};
 use crate::cli::FAILED;
+use crate::cli::cluster_commands::{Confirmation, Failure};
 use crate::cli::units::plural;
 use crate::client::{Cluster, Destination, check};
 use crate::wire::ErrorCode;
@@ -30,7 +30,10 @@ pub(in crate::cli) struct Arguments {
     confirmation: Confirmation,
 }
 
-pub(in crate::cli::cluster_commands) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub(in crate::cli::cluster_commands) async fn run(
+    cluster: &mut Cluster,
+    arguments: &Arguments,
+) -> Result<ExitCode, Failure> {
     let Arguments { id, confirmation } = *arguments;
     if is_running(cluster, id).await? {
         return Ok(refuse_running(id));

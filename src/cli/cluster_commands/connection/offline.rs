@@ -2,8 +2,8 @@
 //!
 //! Invariant: a command whose result lacks such a partition exits with 1.
 
-use crate::cli::cluster_commands::Failure;
 use crate::cli::FAILED;
+use crate::cli::cluster_commands::Failure;
 use crate::cli::units::counted;
 use crate::client::admin::Admin;
 use crate::client::{Cluster, Error, Partition, check};
@@ -33,7 +33,10 @@ impl FromIterator<Partition> for Offline {
 
 impl Offline {
     /// Those of these partitions that have no leader.
-    pub(in crate::cli::cluster_commands) async fn among(cluster: &mut Cluster, partitions: &[Partition]) -> Result<Offline, Failure> {
+    pub(in crate::cli::cluster_commands) async fn among(
+        cluster: &mut Cluster,
+        partitions: &[Partition],
+    ) -> Result<Offline, Failure> {
         let deadline = Instant::now() + ELECTION_TIME;
         loop {
             let leaders = cluster.leaders(partitions.iter()).await?;
@@ -83,7 +86,10 @@ impl Offline {
 }
 
 /// All partitions of a topic, in their order.
-pub(in crate::cli::cluster_commands) async fn partitions_of(cluster: &mut Cluster, topic: &str) -> Result<Vec<Partition>, Failure> {
+pub(in crate::cli::cluster_commands) async fn partitions_of(
+    cluster: &mut Cluster,
+    topic: &str,
+) -> Result<Vec<Partition>, Failure> {
     let count = cluster.current_topic(topic).await?.partitions.len();
     Ok((0..).take(count).map(|index| (topic.to_owned(), index)).collect())
 }
@@ -104,7 +110,10 @@ pub(in crate::cli::cluster_commands) async fn await_group_coordinators(cluster: 
 }
 
 /// Like [`await_group_coordinators`], for transactions. The next request of `admin` reports the brokers that have failed.
-pub(in crate::cli::cluster_commands) async fn await_transaction_coordinators(cluster: &mut Cluster, admin: &Admin) -> Result<(), Failure> {
+pub(in crate::cli::cluster_commands) async fn await_transaction_coordinators(
+    cluster: &mut Cluster,
+    admin: &Admin,
+) -> Result<(), Failure> {
     let _ = admin.all_transactions().await;
     await_leaders(cluster, TRANSACTIONS_TOPIC).await
 }
@@ -131,7 +140,10 @@ pub(in crate::cli::cluster_commands) async fn missing_transactions(cluster: &mut
 }
 
 /// Checks that the partition that stores a group has a leader.
-pub(in crate::cli::cluster_commands) async fn check_coordinator(cluster: &mut Cluster, group: &str) -> Result<(), Failure> {
+pub(in crate::cli::cluster_commands) async fn check_coordinator(
+    cluster: &mut Cluster,
+    group: &str,
+) -> Result<(), Failure> {
     let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
     let hash = GroupId::from(group).java_hash().checked_abs().unwrap_or(0) as usize;
     let Some(at) = hash.checked_rem(partitions.len()) else { return Ok(()) };

@@ -121,7 +121,9 @@ fn use_named_protocol(settings: &mut Settings, is_protocol_set: bool) -> Result<
 ///
 /// # Errors
 /// They have different ones.
-pub(in crate::cli::cluster_commands) fn named_protocol<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Option<String>, Error> {
+pub(in crate::cli::cluster_commands) fn named_protocol<'a>(
+    addresses: impl Iterator<Item = &'a str>,
+) -> Result<Option<String>, Error> {
     const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
     let names = addresses.filter_map(|address| Some(address.split_once("://")?.0.trim().to_ascii_uppercase()));
     let mut named: BTreeSet<String> = names.filter(|name| PROTOCOLS.contains(&name.as_str())).collect();

@@ -5,8 +5,8 @@
 //! * the search goes back until each partition has enough matching records, so conditions, compaction and transactions do not shorten
 //!   the result.
 
-use crate::cli::cluster_commands::input::position::{Position, offsets_at};
 use super::renderer::Renderer;
+use crate::cli::cluster_commands::input::position::{Position, offsets_at};
 use crate::cli::cluster_commands::{Failure, PrintedRecord, report_wait};
 use crate::client::{Cluster, OffsetSpec, Partition, Reader};
 use std::cmp::Reverse;

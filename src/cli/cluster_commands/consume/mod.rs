@@ -8,11 +8,9 @@ mod last_records;
 mod renderer;
 mod starts;
 
-use super::input::encoding::RegistryOption;
 use super::connection::offline::{Offline, check_coordinator};
+use super::input::encoding::RegistryOption;
 use super::input::position::Position;
-use renderer::{Renderer, Schemas};
-use starts::Starts;
 use super::input::subscription::{Subscription, Syntax};
 use super::{ConnectionOptions, Failure, Format, PrintedRecord, report_wait, usage, with_cluster};
 use crate::cli::FAILED;
@@ -20,6 +18,8 @@ use crate::client::{Chunk, Cluster, Error, Member, MemberState, OffsetSpec, Part
 use crate::tools::filter::Filter;
 use crate::wire::ErrorCode;
 use clap::Args;
+use renderer::{Renderer, Schemas};
+use starts::Starts;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 use std::ops::ControlFlow;

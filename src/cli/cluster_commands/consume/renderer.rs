@@ -7,8 +7,8 @@
 
 use crate::cli::cluster_commands::output::format::{DecodedFields, Format, PrintedRecord};
 use crate::cli::cluster_commands::{Failure, printable, usage};
-use crate::tools::filter::Filter;
 use crate::record::RecordView;
+use crate::tools::filter::Filter;
 use crate::tools::schema::{self, Decoded, Part, Registry, Supplement, Tag, Tagged, schema_id};
 use std::collections::HashSet;
 use std::io::Write;
@@ -39,7 +39,11 @@ pub(in crate::cli::cluster_commands) struct Renderer {
 
 impl Renderer {
     /// Writes a record if it matches all conditions. Returns whether it does.
-    pub(in crate::cli::cluster_commands) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
+    pub(in crate::cli::cluster_commands) fn write(
+        &mut self,
+        out: &mut impl Write,
+        shown: &PrintedRecord<'_>,
+    ) -> Result<bool, Failure> {
         let original = shown.record;
         let mut decoded = DecodedFields {
             key: self.decode(shown, Part::Key, original.key)?,

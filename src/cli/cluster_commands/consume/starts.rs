@@ -65,7 +65,10 @@ impl Starts {
     }
 
     /// If a check is due, the starts of the partitions that have got a leader.
-    pub(in crate::cli::cluster_commands) async fn returned(&mut self, cluster: &mut Cluster) -> Result<BTreeMap<Partition, i64>, Failure> {
+    pub(in crate::cli::cluster_commands) async fn returned(
+        &mut self,
+        cluster: &mut Cluster,
+    ) -> Result<BTreeMap<Partition, i64>, Failure> {
         if self.pending.is_empty() || Instant::now() < self.check_at {
             return Ok(BTreeMap::new());
         }

@@ -1,16 +1,20 @@
 //! `klamm group describe`, for classic, consumer and share groups.
 
-use crate::cli::cluster_commands::output::group_lag::{add_times_if_allowed, report_gaps, seconds};
-use crate::cli::cluster_commands::output::{Output, Table};
 use crate::cli::cluster_commands::Failure;
 use crate::cli::cluster_commands::input::position;
+use crate::cli::cluster_commands::output::group_lag::{add_times_if_allowed, report_gaps, seconds};
 use crate::cli::cluster_commands::output::share_group;
+use crate::cli::cluster_commands::output::{Output, Table};
 use crate::client::Cluster;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::types::{GroupKind, TimestampMs};
 use std::collections::HashMap;
 
-pub(in crate::cli::cluster_commands) async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(), Failure> {
+pub(in crate::cli::cluster_commands) async fn describe(
+    cluster: &mut Cluster,
+    output: Output,
+    name: &str,
+) -> Result<(), Failure> {
     let admin = cluster.admin();
     let group = admin.describe_group(name).await?;
     let mut about = Table::new(&["group", "state", "assignor", "members"]);

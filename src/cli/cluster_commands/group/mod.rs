@@ -4,8 +4,6 @@ mod describe;
 mod offsets;
 mod offsets_file;
 
-use describe::describe;
-use offsets::{ResetOptions, delete_offsets, export, import, seek};
 use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
 use super::output::{Output, Table, named, report_done};
 use super::{ClusterCommand, Confirmation, Failure, with_cluster};
@@ -14,6 +12,8 @@ use crate::cli::units::plural;
 use crate::client::Cluster;
 use crate::tools::redrive;
 use clap::Subcommand;
+use describe::describe;
+use offsets::{ResetOptions, delete_offsets, export, import, seek};
 use std::path::PathBuf;
 use std::process::ExitCode;
 

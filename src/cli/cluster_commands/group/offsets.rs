@@ -1,11 +1,11 @@
 //! The commands of `klamm group` that read and change committed offsets.
 
-use crate::cli::cluster_commands::output::group_lag::check_exists;
-use crate::cli::cluster_commands::output::{Output, Table, report_done};
+use super::offsets_file;
 use crate::cli::cluster_commands::input::position::{Position, offsets_at};
 use crate::cli::cluster_commands::input::previewed::PreviewedTopics;
+use crate::cli::cluster_commands::output::group_lag::check_exists;
+use crate::cli::cluster_commands::output::{Output, Table, report_done};
 use crate::cli::cluster_commands::{Confirmation, Failure, usage};
-use super::offsets_file;
 use crate::cli::printable;
 use crate::cli::units::{counted, plural};
 use crate::client::admin::Group;

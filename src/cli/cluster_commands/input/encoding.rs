@@ -61,7 +61,11 @@ pub(in crate::cli::cluster_commands) struct Encoders {
 
 impl EncodingOptions {
     /// Reads the schemas from the registry.
-    pub(in crate::cli::cluster_commands) fn encoders(&self, settings: &Settings, topic: &str) -> Result<Encoders, Failure> {
+    pub(in crate::cli::cluster_commands) fn encoders(
+        &self,
+        settings: &Settings,
+        topic: &str,
+    ) -> Result<Encoders, Failure> {
         if self.schema.is_none() && self.key_schema.is_none() {
             return match self.registry.registry {
                 Some(_) => Err(usage("--registry needs --schema or --key-schema")),
@@ -88,7 +92,10 @@ impl Encoders {
     }
 
     /// Checks that a decoded key or value has a schema, and warns once if it is another one.
-    pub(in crate::cli::cluster_commands) fn check_covers(&self, decodings: &[Option<Decoding>; 2]) -> Result<(), Failure> {
+    pub(in crate::cli::cluster_commands) fn check_covers(
+        &self,
+        decodings: &[Option<Decoding>; 2],
+    ) -> Result<(), Failure> {
         for (at, decoding) in decodings.iter().enumerate() {
             let Some(decoding) = decoding else { continue };
             let Some(encoder) = &self.by_part[at] else {
@@ -111,7 +118,10 @@ impl Encoders {
     }
 
     /// Checks that no header names a schema for a field that gets an id in front. Readers would take that id for data.
-    pub(in crate::cli::cluster_commands) fn check_headers(&self, headers: &[(&str, Option<&[u8]>)]) -> Result<(), Failure> {
+    pub(in crate::cli::cluster_commands) fn check_headers(
+        &self,
+        headers: &[(&str, Option<&[u8]>)],
+    ) -> Result<(), Failure> {
         for (encoder, part) in self.by_part.iter().zip([Part::Key, Part::Value]) {
             if encoder.is_some() && headers.iter().any(|(name, _)| *name == part.header()) {
                 let header = part.header();

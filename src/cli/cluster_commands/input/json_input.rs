@@ -200,8 +200,8 @@ fn headers(field: Value) -> Result<Vec<Header>, String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::cli::cluster_commands::output::format::{Format, PrintedRecord};
     use super::*;
+    use crate::cli::cluster_commands::output::format::{Format, PrintedRecord};
     use crate::record::{BatchBuilder, BatchView};
     use crate::types::test_caps::{Caps, hostile_json};
     use crate::types::{Offset, TimestampMs};

@@ -11,7 +11,10 @@ pub(in crate::cli::cluster_commands) struct PreviewedTopics(BTreeMap<String, Uui
 
 impl PreviewedTopics {
     /// Missing topics are left out.
-    pub(in crate::cli::cluster_commands) async fn look_up(cluster: &mut Cluster, names: Vec<&str>) -> Result<PreviewedTopics, Failure> {
+    pub(in crate::cli::cluster_commands) async fn look_up(
+        cluster: &mut Cluster,
+        names: Vec<&str>,
+    ) -> Result<PreviewedTopics, Failure> {
         let found = cluster.metadata(Some(names)).await?.topics.into_iter().filter(|topic| !topic.topic_id.is_nil());
         Ok(PreviewedTopics(found.filter_map(|topic| Some((topic.name?.to_string(), topic.topic_id))).collect()))
     }

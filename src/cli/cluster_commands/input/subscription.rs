@@ -92,7 +92,10 @@ impl Subscription {
     ///
     /// # Errors
     /// The cluster has not responded for the client's timeout.
-    pub(in crate::cli::cluster_commands) async fn refresh(&mut self, cluster: &mut Cluster) -> Result<Option<Vec<Partition>>, Failure> {
+    pub(in crate::cli::cluster_commands) async fn refresh(
+        &mut self,
+        cluster: &mut Cluster,
+    ) -> Result<Option<Vec<Partition>>, Failure> {
         if !self.has_patterns() || Instant::now() < self.refresh_at {
             return Ok(None);
         }

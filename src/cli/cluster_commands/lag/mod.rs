@@ -4,13 +4,12 @@
 
 mod trend;
 
-use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, seconds};
-use trend::{History, MEASURING_TIME_MAX, Sample};
 use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
+use super::input::position;
+use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, seconds};
+use super::output::share_group;
 use super::output::{Output, Table};
 use super::{ConnectionOptions, Failure, with_cluster};
-use super::input::position;
-use super::output::share_group;
 use crate::cli::{FAILED, printable, units};
 use crate::client::admin::{Admin, GroupLag, PartitionLag, ShareStatuses};
 use crate::config::Unit;
@@ -22,6 +21,7 @@ use std::collections::HashMap;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
+use trend::{History, MEASURING_TIME_MAX, Sample};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);

@@ -71,7 +71,10 @@ pub(in crate::cli::cluster_commands) fn seconds(lag: &PartitionLag, now: Timesta
 /// Adds the times of the first unread records, or leaves them unknown if a broker refuses or throttles the fetch.
 ///
 /// Call it after all other requests. A broker does not read from a throttled connection, so the remaining groups are skipped.
-pub(in crate::cli::cluster_commands) async fn add_times_if_allowed(admin: &Admin, groups: Vec<&mut GroupLag>) -> Result<(), Error> {
+pub(in crate::cli::cluster_commands) async fn add_times_if_allowed(
+    admin: &Admin,
+    groups: Vec<&mut GroupLag>,
+) -> Result<(), Error> {
     let admin = admin.with_quota_wait(QUOTA_WAIT);
     for lag in groups {
         match admin.add_times(lag).await {

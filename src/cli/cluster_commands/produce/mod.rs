@@ -7,15 +7,15 @@
 
 mod delivery_time;
 
-use delivery_time::DeliveryOptions;
 use super::input::encoding::{Encoders, EncodingOptions};
 use super::input::json_input::{Decoding, JsonRecord};
+use super::input::position;
 use super::settings::message_bytes_max;
 use super::{ConnectionOptions, Failure, report_retries, usage, with_cluster};
-use super::input::position;
 use crate::cli::units::plural;
 use crate::client::{Cluster, Error, Message, Producer, compression};
 use clap::Args;
+use delivery_time::DeliveryOptions;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::PathBuf;

@@ -13,9 +13,9 @@ mod targets;
 mod transactions;
 
 use super::connection::offline::{Offline, check_coordinator, partitions_of};
-use super::output::{Output, Table, report_done};
 use super::input::position::{Position, offsets_at};
 use super::input::previewed::PreviewedTopics;
+use super::output::{Output, Table, report_done};
 use super::{Confirmation, ConnectionOptions, Failure, usage, with_cluster};
 use crate::cli::FAILED;
 use crate::cli::units::counted;

@@ -5,10 +5,10 @@
 //! * records that are committed at the start are copied with their keys, headers and timestamps; later ones are not.
 
 use super::create::{NewTopic, create};
+use crate::cli::FAILED;
 use crate::cli::cluster_commands::connection::offline::{Offline, partitions_of};
 use crate::cli::cluster_commands::settings::{ResourceType, Setting, message_bytes_max, settings_of};
 use crate::cli::cluster_commands::{Failure, report_retries, report_wait, usage};
-use crate::cli::FAILED;
 use crate::cli::units::plural;
 use crate::client::{Cluster, Isolation, Message, OffsetSpec, Partition, Producer, Reader};
 use crate::wire::ErrorCode;
@@ -47,7 +47,10 @@ pub(in crate::cli) struct Arguments {
     only: Vec<i32>,
 }
 
-pub(in crate::cli::cluster_commands) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub(in crate::cli::cluster_commands) async fn run(
+    cluster: &mut Cluster,
+    arguments: &Arguments,
+) -> Result<ExitCode, Failure> {
     let Arguments { from, to, changes, partitions, only } = arguments;
     if from == to {
         return Err(usage("cannot copy a topic to itself"));

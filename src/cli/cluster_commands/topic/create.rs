@@ -21,7 +21,10 @@ pub(in crate::cli::cluster_commands) struct NewTopic<'a> {
 }
 
 /// Returns the number of partitions, which old brokers do not report.
-pub(in crate::cli::cluster_commands) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Result<Option<usize>, Failure> {
+pub(in crate::cli::cluster_commands) async fn create(
+    cluster: &mut Cluster,
+    topic: &NewTopic<'_>,
+) -> Result<Option<usize>, Failure> {
     let config = |config: &String| {
         let config = without_unit(config);
         let (name, value) = config.split_once('=').ok_or_else(|| usage(format!("'{config}': expected NAME=VALUE")))?;

@@ -1,9 +1,9 @@
 //! `klamm topic list`, and the sizes of partitions.
 
-use crate::cli::cluster_commands::output::{Output, Table};
-use crate::cli::cluster_commands::input::subscription::pattern;
-use crate::cli::cluster_commands::{Failure, printable};
 use crate::cli::cluster_commands::cluster::nodes;
+use crate::cli::cluster_commands::input::subscription::pattern;
+use crate::cli::cluster_commands::output::{Output, Table};
+use crate::cli::cluster_commands::{Failure, printable};
 use crate::cli::units::counted;
 use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
 use clap::{Args, ValueEnum};
@@ -45,7 +45,11 @@ enum Order {
     Size,
 }
 
-pub(in crate::cli::cluster_commands) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<(), Failure> {
+pub(in crate::cli::cluster_commands) async fn run(
+    cluster: &mut Cluster,
+    arguments: &Arguments,
+    output: Output,
+) -> Result<(), Failure> {
     let wanted = arguments.pattern.as_deref().map(pattern).transpose()?;
     let mut topics = cluster.metadata(None).await?.topics;
     topics.retain(|topic| {

@@ -1,8 +1,8 @@
 //! The listeners of a node, each for clients or for controllers.
 
-use crate::config::error::Error;
 use super::listener::{self, Listener};
 use super::security;
+use crate::config::error::Error;
 use crate::config::sources::settings::Settings;
 
 /// Selects listeners in the value of `listeners`.

@@ -6,13 +6,13 @@
 //!
 //! Source: `ChannelBuilders.clientChannelBuilder`, `JaasContext.loadServerContext`, `KafkaConfig.validateValues`.
 
-use crate::config::error::Error;
 use super::listener::Protocol;
 use super::password::Password;
 use super::sasl_config::SaslMechanism;
 use super::security;
-use crate::config::sources::settings::Settings;
 use super::tls_config::Store;
+use crate::config::error::Error;
+use crate::config::sources::settings::Settings;
 
 /// How to connect to a listener of other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]

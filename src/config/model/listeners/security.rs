@@ -8,13 +8,13 @@
 //!
 //! Source: `SslConfigs`, `SaslConfigs`, `BrokerSecurityConfigs`, `ListenerName.configPrefix`.
 
-use crate::config::error::Error;
-use crate::config::sources::jaas::{self, LoginModule};
 use super::listener::{Listener, Protocol, protocol_of};
 use super::password::Password;
 use super::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
-use crate::config::sources::settings::Settings;
 use super::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
+use crate::config::error::Error;
+use crate::config::sources::jaas::{self, LoginModule};
+use crate::config::sources::settings::Settings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;

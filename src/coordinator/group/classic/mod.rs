@@ -36,10 +36,10 @@ pub use message::{Claim, JoinReply, JoinRequest, JoinedMember, Protocol, SyncRep
 pub(in crate::coordinator) use completion::ClassicGroupCompletion;
 pub(in crate::coordinator) use message::{PendingReply, ReplySender};
 
-use crate::coordinator::GroupError;
 use super::schema::{StoredGroup, StoredMember};
-use crate::coordinator::runtime::shard::Now;
 use crate::config::GroupsConfig;
+use crate::coordinator::GroupError;
+use crate::coordinator::runtime::shard::Now;
 use crate::types::{Generation, GroupId, MemberId, TimestampMs};
 use bytes::Bytes;
 use indexmap::IndexMap;

@@ -10,7 +10,9 @@ use super::completion::ConsumerGroupResult;
 use super::member::ConsumerMember;
 use super::record::ClassicMember;
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
-use crate::coordinator::group::classic::{CONSUMERS, Claim, JoinReply, JoinRequest, LeavingMember, Protocol, SyncReply, SyncRequest};
+use crate::coordinator::group::classic::{
+    CONSUMERS, Claim, JoinReply, JoinRequest, LeavingMember, Protocol, SyncReply, SyncRequest,
+};
 use crate::coordinator::group::consumer_protocol::{assignment, read_subscription};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::modern::Partitions;

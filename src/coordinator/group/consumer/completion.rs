@@ -2,8 +2,8 @@
 
 use super::member::AssignmentAck;
 use super::record::ConsumerGroupRecord;
-use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::group::schema::StoredGroup;
+use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::types::MemberId;
 
 pub(in crate::coordinator) type ConsumerGroupResult<T> =

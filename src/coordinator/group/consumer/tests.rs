@@ -8,8 +8,8 @@ use crate::coordinator::group::classic::{Claim, JoinReply, JoinRequest, Protocol
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::expressions::resolve;
 use crate::coordinator::group::modern::{HeartbeatReply, Partitions};
-use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::group::schema::Record;
+use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::{LogRecord, Now};
 use crate::metadata::records::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};

@@ -45,7 +45,10 @@ impl PendingOffsets {
     }
 
     /// Commits a producer's transaction. Returns the offsets that take effect.
-    pub(in crate::coordinator) fn commit(&mut self, producer: ProducerId) -> Vec<(GroupId, TopicPartition, CommittedOffset)> {
+    pub(in crate::coordinator) fn commit(
+        &mut self,
+        producer: ProducerId,
+    ) -> Vec<(GroupId, TopicPartition, CommittedOffset)> {
         let mut committed = Vec::new();
         for key in self.producers.remove(&producer).unwrap_or_default() {
             let Some(offsets) = self.offsets.get_mut(&key) else { continue };
@@ -83,7 +86,10 @@ impl PendingOffsets {
     }
 
     /// The partitions whose offsets an open transaction may change.
-    pub(in crate::coordinator) fn partitions<'a>(&'a self, group: &'a GroupId) -> impl Iterator<Item = &'a TopicPartition> {
+    pub(in crate::coordinator) fn partitions<'a>(
+        &'a self,
+        group: &'a GroupId,
+    ) -> impl Iterator<Item = &'a TopicPartition> {
         self.offsets.keys().filter(move |(owner, _)| owner == group).map(|(_, partition)| partition)
     }
 }

@@ -1,11 +1,11 @@
 //! Requests to commit, fetch and delete offsets.
 
-use crate::coordinator::group::classic::Claim;
-use crate::coordinator::group::shard::{Commit, Groups, ShardContext};
-use crate::coordinator::runtime::journal::Writer;
 use super::TopicOffsets;
-use crate::coordinator::runtime::Done;
+use crate::coordinator::group::classic::Claim;
 use crate::coordinator::group::schema::CommittedOffset;
+use crate::coordinator::group::shard::{Commit, Groups, ShardContext};
+use crate::coordinator::runtime::Done;
+use crate::coordinator::runtime::journal::Writer;
 use crate::coordinator::transaction::ProducerIdAndEpoch;
 use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
 use crate::partition::{Partition, ProducerRefusal, TransactionRole};

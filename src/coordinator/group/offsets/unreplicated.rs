@@ -29,7 +29,12 @@ struct Change {
 
 impl UnreplicatedOffsets {
     /// Adds a change of the current operation.
-    pub(in crate::coordinator) fn push(&mut self, group: GroupId, partition: TopicPartition, before: Option<CommittedOffset>) {
+    pub(in crate::coordinator) fn push(
+        &mut self,
+        group: GroupId,
+        partition: TopicPartition,
+        before: Option<CommittedOffset>,
+    ) {
         self.0.push_back(Change { end: None, group, partition, before });
     }
 

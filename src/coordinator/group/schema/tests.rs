@@ -1,7 +1,7 @@
 use super::*;
-use crate::coordinator::runtime::golden::Golden;
 use crate::coordinator::group::modern::{GroupMetadata, TargetMetadata};
 use crate::coordinator::group::share::record::{PartitionStates, ShareAssignment, ShareSubscription};
+use crate::coordinator::runtime::golden::Golden;
 use crate::types::{MemberEpoch, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 

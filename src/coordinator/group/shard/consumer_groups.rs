@@ -1,11 +1,13 @@
 //! The consumer groups of a shard.
 
 use super::{Groups, Outcomes};
+use crate::coordinator::group::Group;
 use crate::coordinator::group::classic::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
 use crate::coordinator::group::completion::GroupResult;
-use crate::coordinator::group::consumer::{self, ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
+use crate::coordinator::group::consumer::{
+    self, ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest,
+};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::Group;
 use crate::coordinator::group::modern::HeartbeatReply;
 use crate::coordinator::group::schema::Record;
 use crate::metadata::ClusterImage;

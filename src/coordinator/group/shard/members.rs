@@ -1,12 +1,15 @@
 //! Requests of the classic protocol, which may reach a group of any kind: to join, to sync, to stay and to leave.
 
 use super::{Groups, Outcomes};
-use crate::coordinator::group::classic::{Claim, ClassicGroup, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender, SyncReply, SyncRequest};
+use crate::coordinator::group::GroupContext;
+use crate::coordinator::group::classic::{
+    Claim, ClassicGroup, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender,
+    SyncReply, SyncRequest,
+};
 use crate::coordinator::group::completion::GroupResult;
 use crate::coordinator::group::error::GroupError;
-use crate::coordinator::group::GroupContext;
-use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::group::schema::Record;
+use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::Now;
 use crate::metadata::ClusterImage;
 use crate::types::{GroupId, MemberId};

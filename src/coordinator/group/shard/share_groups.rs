@@ -1,8 +1,8 @@
 //! The share groups of a shard.
 
 use super::Groups;
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::Group;
+use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::modern::HeartbeatReply;
 use crate::coordinator::group::schema::Record;
 use crate::coordinator::group::share::{ShareGroup, ShareGroupContext, ShareHeartbeat};

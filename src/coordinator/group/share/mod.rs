@@ -18,8 +18,8 @@ pub use heartbeat::ShareHeartbeat;
 pub use record::ShareSubscription;
 
 use super::modern::{ModernGroup, Partitions, RETRY_PAUSE, Variant};
-use crate::coordinator::runtime::shard::Now;
 use crate::config::ShareGroupSettings;
+use crate::coordinator::runtime::shard::Now;
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId};
 use record::{PartitionStates, ShareAssignment, ShareGroupRecord};

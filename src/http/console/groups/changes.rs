@@ -4,20 +4,20 @@
 
 use super::lookup::find;
 use super::{commit, group};
+use crate::client::admin::{Commits, Position, partition_key};
+use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::http::console::address::{Address, of_group};
 use crate::http::console::brokers;
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Section};
+use crate::http::console::html::table::{Column, first, table};
+use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::{Page, show};
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::posted::Posted;
 use crate::http::console::records::parse_time;
-use crate::http::console::html::table::{Column, first, table};
-use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::visit::{Format, Visit};
 use crate::http::problem::Problem;
-use crate::client::admin::{Commits, Position, partition_key};
-use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
 use axum::http::StatusCode;

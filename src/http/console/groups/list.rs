@@ -3,8 +3,8 @@
 use super::row::{GroupRow, rows, table};
 use super::{all, share_group};
 use crate::http::console::html::layout::{Head, Section, empty, live, name_filter};
-use crate::http::console::page::Page;
 use crate::http::console::html::table::{Sort, paged};
+use crate::http::console::page::Page;
 use crate::http::console::visit::Visit;
 use crate::http::problem::Problem;
 use crate::http::snapshot;

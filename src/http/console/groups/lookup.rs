@@ -4,14 +4,14 @@
 //! groups come from the admin client. Offsets and timestamps come from a replica on this broker, if there is one.
 
 use super::offsets::coordinator;
+use crate::client::admin::{Group, GroupLag, PartitionLag};
+use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::visit::Visit;
 use crate::http::lag::{add_offsets, first_unread_time, time_of};
 use crate::http::problem::Problem;
 use crate::http::snapshot;
-use crate::client::admin::{Group, GroupLag, PartitionLag};
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, GroupKind, TopicName, TopicPartition};
 use crate::wire::{ErrorCode, name_of};

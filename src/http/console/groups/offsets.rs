@@ -1,11 +1,11 @@
 //! Finds the coordinator of a group, and reads and commits its offsets there. All functions block the calling thread.
 
-use crate::http::console::brokers;
-use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
 use crate::client::Destination;
 use crate::client::admin::{Commits, Committer};
 use crate::coordinator::OFFSETS_TOPIC;
+use crate::http::console::brokers;
+use crate::http::console::visit::Visit;
+use crate::http::problem::Problem;
 use axum::http::StatusCode;
 
 /// The coordinator of a group; `None` if there cannot be any group yet.

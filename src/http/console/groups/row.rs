@@ -1,12 +1,12 @@
 //! A group's row in a table.
 
+use crate::client::admin::GroupLag;
 use crate::http::console::address::of_group;
 use crate::http::console::html::layout::{Tone, badge};
 use crate::http::console::html::table::{Column, Sort, sorted_table};
 use crate::http::console::html::text::{count, duration, name};
 use crate::http::console::visit::Visit;
 use crate::http::history::grows;
-use crate::client::admin::GroupLag;
 use crate::types::GroupKind;
 use maud::{Markup, html};
 use serde::Serialize;

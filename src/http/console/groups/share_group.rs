@@ -1,14 +1,14 @@
 //! Share groups: their rows in lists of groups, and the page of one, with what is in flight, what waits, and why.
 
 use super::row::{GroupRow, state};
-use crate::http::console::brokers;
-use crate::http::console::html::layout::{Head, Precision, Section, Tone, badge, live, moment, tile};
-use crate::http::console::page::Page;
-use crate::http::console::html::table::{Column, first, paged, table};
-use crate::http::console::html::text::{count, counted, name};
-use crate::http::console::visit::Visit;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::config::DEAD_LETTER_TOPIC;
+use crate::http::console::brokers;
+use crate::http::console::html::layout::{Head, Precision, Section, Tone, badge, live, moment, tile};
+use crate::http::console::html::table::{Column, first, paged, table};
+use crate::http::console::html::text::{count, counted, name};
+use crate::http::console::page::Page;
+use crate::http::console::visit::Visit;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, TimestampMs};
 use maud::{Markup, html};

@@ -1,8 +1,8 @@
 //! Line charts of the last 15 minutes or the last hour, as SVG with a scale.
 
-use crate::http::console::address::Address;
 use super::layout::{Precision, moment};
 use super::text::{bytes, duration, rounded};
+use crate::http::console::address::Address;
 use crate::http::history::INTERVAL;
 use crate::types::TimestampMs;
 use maud::{Markup, html};
@@ -64,7 +64,12 @@ pub(in crate::http::console) struct Chart {
 }
 
 impl Chart {
-    pub(in crate::http::console) fn new(name: &str, unit: Unit, end: TimestampMs, values: impl IntoIterator<Item = f64>) -> Chart {
+    pub(in crate::http::console) fn new(
+        name: &str,
+        unit: Unit,
+        end: TimestampMs,
+        values: impl IntoIterator<Item = f64>,
+    ) -> Chart {
         let values = values.into_iter().map(|value| (value * 1000.0).round() / 1000.0).collect();
         Chart { name: name.to_owned(), unit, interval_ms: INTERVAL_MS, end_ms: end.0, values }
     }

@@ -122,7 +122,10 @@ impl<'a> Field<'a> {
     }
 
     /// A choice between options, each with its value and its text.
-    pub(in crate::http::console) fn select(&self, options: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>) -> Markup {
+    pub(in crate::http::console) fn select(
+        &self,
+        options: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+    ) -> Markup {
         let wrong = self.is_wrong();
         self.labelled(html! {
             select name=(self.name) autofocus[wrong] aria-invalid=[wrong.then_some("true")]

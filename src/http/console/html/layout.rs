@@ -1,9 +1,9 @@
 //! The frame of all pages, and small elements that they share.
 
-use crate::http::console::address::Address;
-use crate::http::console::assets;
 use super::text::{iso_time, time};
 use crate::http::RunningBroker;
+use crate::http::console::address::Address;
+use crate::http::console::assets;
 use crate::http::viewer::Viewer;
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;

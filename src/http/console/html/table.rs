@@ -1,7 +1,7 @@
 //! Tables, with sorting by a column and pages of rows.
 
-use crate::http::console::address::Address;
 use super::text::count;
+use crate::http::console::address::Address;
 use maud::{Markup, html};
 use std::cmp::Ordering;
 
@@ -67,7 +67,12 @@ pub(in crate::http::console) fn table(name: &str, columns: &[Column], rows: Mark
 }
 
 /// A table whose column heads are links that sort it.
-pub(in crate::http::console) fn sorted_table(name: &str, columns: &[Column], sort: Option<Sort<'_>>, rows: Markup) -> Markup {
+pub(in crate::http::console) fn sorted_table(
+    name: &str,
+    columns: &[Column],
+    sort: Option<Sort<'_>>,
+    rows: Markup,
+) -> Markup {
     html! {
         div.table role="region" aria-label=(name) tabindex="0" { table {
             thead { tr { @for column in columns {

@@ -2,16 +2,16 @@
 //!
 //! To report something new, write a function like those below and add it to [`CHECKS`].
 
-use crate::http::console::address::of_group;
 use super::cluster_findings::{check_nodes, check_partitions};
 use super::finding::{Finding, Harm};
+use crate::client::Destination;
+use crate::client::admin::GroupLag;
+use crate::http::console::address::of_group;
 use crate::http::console::html::text::{bytes, count, counted, duration, name};
 use crate::http::console::transactions;
 use crate::http::console::visit::Visit;
 use crate::http::history::grows;
 use crate::http::snapshot::Snapshot;
-use crate::client::Destination;
-use crate::client::admin::GroupLag;
 use crate::security::{ListenerSecurity, Resource};
 use crate::share_partition::LedSharePartition;
 use crate::storage::Leftovers;

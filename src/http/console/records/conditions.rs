@@ -2,8 +2,8 @@
 
 use crate::http::console::address::Fields;
 use crate::http::problem::Problem;
-use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive};
 use crate::record::RecordView;
+use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive};
 use memchr::memmem::Finder;
 
 /// Conditions in the field `where`, at most.

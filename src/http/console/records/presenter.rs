@@ -2,11 +2,11 @@
 //!
 //! Invariant: if a rule masks fields of a value that cannot be parsed, and the value could have fields, all of it is masked.
 
+use crate::config::MaskedField;
 use crate::http::console::visit::Visit;
 use crate::http::problem::Problem;
-use crate::config::MaskedField;
-use crate::tools::filter::Document;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
+use crate::tools::filter::Document;
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
 use serde_json::Value;

@@ -5,8 +5,8 @@
 use crate::http::console::address::Address;
 use crate::http::console::html::chart::{Unit, scale};
 use crate::http::console::html::layout::{Precision, moment};
-use crate::http::console::partition::AnyPartition;
 use crate::http::console::html::text::{counted, duration, iso_time, time};
+use crate::http::console::partition::AnyPartition;
 use crate::types::{Offset, TimestampMs};
 use maud::{Markup, html};
 use serde::Serialize;

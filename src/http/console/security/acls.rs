@@ -1,17 +1,17 @@
 //! The ACLs of the cluster.
 
 use super::{authorize_change, head, may_change, refusal};
+use crate::client::text;
 use crate::http::console::address::Address;
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
+use crate::http::console::html::table::{Column, paged, table};
+use crate::http::console::html::text::{list, name};
 use crate::http::console::page::Page;
 use crate::http::console::posted::Posted;
 use crate::http::console::requests::{check, send};
-use crate::http::console::html::table::{Column, paged, table};
-use crate::http::console::html::text::{list, name};
 use crate::http::console::visit::Visit;
 use crate::http::problem::Problem;
-use crate::client::text;
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Resource, unmatched_acls};
 use axum::response::Response;

@@ -1,15 +1,15 @@
 //! Handles the forms that create, change, empty and delete topics.
 
 use super::{find, list, settings};
+use crate::client::admin::LeaderIds;
+use crate::client::{text, topic_name};
+use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::http::console::address::{Address, encoded};
 use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
 use crate::http::console::posted::Posted;
 use crate::http::console::requests::{TIMEOUT_MS, check, send};
 use crate::http::console::visit::Visit;
 use crate::http::problem::Problem;
-use crate::client::admin::LeaderIds;
-use crate::client::{text, topic_name};
-use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::partition::LookupError;

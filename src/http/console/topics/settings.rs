@@ -1,15 +1,15 @@
 //! The effective settings of a topic, edited in place, and the forms that add partitions and delete.
 
 use super::{find, head};
+use crate::config::{Check, Disposition, Kind, TOPIC_SETTINGS, topic_entries};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::Head;
-use crate::http::console::page::Page;
-use crate::http::console::settings::{COLUMNS, Setting, Source};
 use crate::http::console::html::table::table;
 use crate::http::console::html::text::counted;
+use crate::http::console::page::Page;
+use crate::http::console::settings::{COLUMNS, Setting, Source};
 use crate::http::console::visit::Visit;
 use crate::http::problem::Problem;
-use crate::config::{Check, Disposition, Kind, TOPIC_SETTINGS, topic_entries};
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
 use maud::{Markup, html};

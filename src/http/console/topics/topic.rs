@@ -2,21 +2,21 @@
 
 use super::list::{TopicRow, add_remote_records};
 use super::{find, head};
-use crate::http::console::html::chart::{Chart, Unit, charts};
 use crate::http::console::clients::software;
 use crate::http::console::groups::{self, GroupRow, Groups};
+use crate::http::console::html::chart::{Chart, Unit, charts};
 use crate::http::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
-use crate::http::console::page::Page;
-use crate::http::console::partition::AnyPartition;
 use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{bytes, count, list, name};
+use crate::http::console::page::Page;
+use crate::http::console::partition::AnyPartition;
 use crate::http::console::visit::Visit;
 use crate::http::history::TopicRates;
 use crate::http::problem::Problem;
-use crate::server::api::TopicAccess;
 use crate::metadata::Topic;
 use crate::partition::LookupError;
 use crate::security::{Operation, Resource};
+use crate::server::api::TopicAccess;
 use crate::types::{PartitionIndex, TimestampMs};
 use maud::{Markup, html};
 use serde::Serialize;

@@ -14,8 +14,8 @@ mod follower;
 
 use crate::client::Settings;
 use crate::kraft::membership::{LogReader, RepeatedErrors};
-use crate::metadata::records::MetadataRecord;
 use crate::kraft::quorum::{Change, Quorum, Voter};
+use crate::metadata::records::MetadataRecord;
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;
 use copy::LogCopy;

@@ -115,7 +115,12 @@ pub(in crate::kraft::quorum) fn ask_all(
 }
 
 /// Reports a controller that is at the configured address of another one, and closes the connections to it.
-pub(in crate::kraft::quorum) fn check_node_id(settings: &PeerSettings, address: &str, status: &Status, waiting: &mut Waiting) {
+pub(in crate::kraft::quorum) fn check_node_id(
+    settings: &PeerSettings,
+    address: &str,
+    status: &Status,
+    waiting: &mut Waiting,
+) {
     let found = status.id;
     if let Some((expected, _)) = settings.initial_voters.iter().find(|(id, at)| *at == address && **id != found) {
         settings.disconnect(address);

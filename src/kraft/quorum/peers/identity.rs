@@ -6,8 +6,8 @@
 //! * logs that were founded separately never mix, even if they have the same cluster ID;
 //! * after `klamm cluster recover`, no log from before takes part in the quorum, except that of the survivor.
 
-use crate::kraft::quorum::engine::{Voter, node_id};
 use super::messages::{Header, Request, Sender, Status};
+use crate::kraft::quorum::engine::{Voter, node_id};
 use crate::kraft::quorum::node::{Node, is_voter};
 use crate::storage::LogOrigin;
 use crate::types::{BrokerId, ClusterId};

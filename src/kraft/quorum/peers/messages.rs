@@ -2,8 +2,8 @@
 //!
 //! Entries are sent as the batches of Kafka's log (`kraft/quorum/store/batches.rs`). Later versions may add fields to a header, which this one ignores.
 
-use crate::kraft::quorum::store::batches::{log_id, to_batch, to_entry};
 use crate::kraft::quorum::engine::{Entry, LogId, Vote, Voter};
+use crate::kraft::quorum::store::batches::{log_id, to_batch, to_entry};
 use crate::kraft::quorum::store::leaders::TermLeaders;
 use crate::record::BatchView;
 use crate::storage::LogOrigin;
@@ -117,7 +117,11 @@ fn widen(number: i32) -> u64 {
 
 impl From<Vote> for Ballot {
     fn from(vote: Vote) -> Ballot {
-        Ballot(narrow(vote.leader_id.term), vote.leader_id.voted_for.map(crate::kraft::quorum::engine::node_id), vote.committed)
+        Ballot(
+            narrow(vote.leader_id.term),
+            vote.leader_id.voted_for.map(crate::kraft::quorum::engine::node_id),
+            vote.committed,
+        )
     }
 }
 

@@ -6,12 +6,12 @@
 
 use super::addresses::Addresses;
 use super::consistency::{self, Contradiction};
-use crate::kraft::quorum::engine::{Engine, Snapshot, Vote, Voter, node_id};
-use crate::kraft::quorum::store::leaders::TermLeaders;
-use crate::kraft::quorum::store::log_store::LogHandle;
 use super::messages::{self, Appended, Ballot, Header, Request, Sender, Voted};
 use super::namesakes::Namesakes;
+use crate::kraft::quorum::engine::{Engine, Snapshot, Vote, Voter, node_id};
 use crate::kraft::quorum::settings::{FailureKind, PeerSettings};
+use crate::kraft::quorum::store::leaders::TermLeaders;
+use crate::kraft::quorum::store::log_store::LogHandle;
 use crate::kraft::quorum::supervision::Failure;
 use crate::types::{ClusterId, Offset, TopicId};
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};

@@ -5,10 +5,10 @@
 //! * openraft gets only messages that a correct member can have sent (`consistency.rs`).
 
 use super::consistency::{Contradiction, check_entries, check_members, check_one_leader, check_vote};
-use crate::kraft::quorum::engine::{LogId, Vote};
-use crate::kraft::quorum::error::VoterError;
 use super::identity::{Rejection, START_AGAIN};
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
+use crate::kraft::quorum::engine::{LogId, Vote};
+use crate::kraft::quorum::error::VoterError;
 use crate::kraft::quorum::node::Node;
 use crate::kraft::quorum::settings::{DISMISSED, OTHER_FOUNDING};
 use crate::kraft::quorum::store::state_machine::snapshot_of;

@@ -3,8 +3,8 @@
 //! Each of them is the only voter of its log, and would never call the other. So the active controller of a recovered cluster asks the
 //! configured controllers that are not among its members. As with any former voter, the log of the earlier recovery has to stop.
 
-use crate::kraft::quorum::engine::node_id;
 use super::messages::{Request, Status};
+use crate::kraft::quorum::engine::node_id;
 use crate::kraft::quorum::node::Node;
 use crate::kraft::quorum::settings::FailureKind;
 use tokio::time::sleep;

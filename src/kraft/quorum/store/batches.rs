@@ -12,7 +12,9 @@
 //! | change of the metadata | its records; a NoOp if another change came first |
 //! | hand-over to Apache Kafka | KRaftVoters with the successors, who are not members of this quorum |
 
-use crate::kraft::quorum::engine::{Ending, Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint, node_id};
+use crate::kraft::quorum::engine::{
+    Ending, Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint, node_id,
+};
 use crate::metadata::records::{MetadataRecord, NoOpRecord};
 use crate::metadata::{ControlRecord, KRAFT_VERSION, METADATA_VERSION_MIN, control_batch};
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, stamp};
@@ -218,7 +220,11 @@ fn to_membership(record: &VotersRecord) -> Option<Membership> {
 }
 
 /// The control records with which a snapshot begins.
-pub(in crate::kraft::quorum) fn snapshot_header(meta: &SnapshotMeta, time: TimestampMs, ending: Option<Ending>) -> Vec<ControlRecord> {
+pub(in crate::kraft::quorum) fn snapshot_header(
+    meta: &SnapshotMeta,
+    time: TimestampMs,
+    ending: Option<Ending>,
+) -> Vec<ControlRecord> {
     let mut header = SnapshotHeaderRecord::default().with_last_contained_log_timestamp(time.0);
     if let Some(last) = meta.last_log_id {
         let voters = meta.last_membership.log_id().map(|log_id| (log_id.index, log_id.leader_id.term));

@@ -1,7 +1,7 @@
 //! Creates a metadata log that begins with a snapshot.
 
-use crate::kraft::quorum::QuorumConfig;
 use super::batches::{log_id, snapshot_header};
+use crate::kraft::quorum::QuorumConfig;
 use crate::kraft::quorum::engine::{Membership, SnapshotMeta, StoredMembership, Voter};
 use crate::kraft::quorum::error::Error;
 use crate::metadata::{ClusterImage, SnapshotWriter};

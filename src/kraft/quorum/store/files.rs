@@ -1,13 +1,13 @@
 //! Reads and opens the files of the quorum. Nothing changes before all of them were checked.
 
-use crate::kraft::quorum::QuorumConfig;
 use super::committed_log::CommittedLog;
-use crate::kraft::quorum::engine::{LogId, Retention, StoredMembership, Vote, node_id, vote_for};
-use crate::kraft::quorum::error::Error;
 use super::leaders::TermLeaders;
 use super::log_store::{Log, LogStore, StoredEntry, read_entries};
-use crate::kraft::quorum::settings::PeerSettings;
 use super::state_machine::{State, StateMachine};
+use crate::kraft::quorum::QuorumConfig;
+use crate::kraft::quorum::engine::{LogId, Retention, StoredMembership, Vote, node_id, vote_for};
+use crate::kraft::quorum::error::Error;
+use crate::kraft::quorum::settings::PeerSettings;
 use crate::kraft::quorum::supervision::Failure;
 use crate::metadata::{Published, Replay};
 use crate::storage::{self, MetadataOwner, QuorumStateFile, StoredMetadata};

@@ -14,8 +14,8 @@
 
 mod records;
 
-use crate::kraft::quorum::QuorumConfig;
 use super::creation::create;
+use crate::kraft::quorum::QuorumConfig;
 use crate::kraft::quorum::error::Error;
 use crate::metadata::{ClusterImage, Inconsistent};
 use crate::storage;

@@ -10,9 +10,9 @@
 //! Entries are also kept in memory. Snapshots limit their number.
 
 use super::batches::{epoch_of, is_decision, to_batch, to_entry};
+use super::leaders::TermLeaders;
 use crate::kraft::quorum::engine::{Engine, Entry, LogId, StorageError, StorageIOError, Vote, node_id};
 use crate::kraft::quorum::error::Error;
-use super::leaders::TermLeaders;
 use crate::kraft::quorum::supervision::{Failure, Lifeline};
 use crate::record::BatchView;
 use crate::runtime::is_disk_full;

@@ -8,11 +8,13 @@
 
 use super::batches::{epoch_of, last_leader, snapshot_header, snapshot_position, to_batch};
 use super::committed_log::CommittedLog;
-use crate::kraft::quorum::engine::{Ending, Proposal, Verdict};
-use crate::kraft::quorum::engine::{Engine, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership};
-use crate::kraft::quorum::error::Error;
 use super::leaders::TermLeaders;
 use super::log_store::LogHandle;
+use crate::kraft::quorum::engine::{Ending, Proposal, Verdict};
+use crate::kraft::quorum::engine::{
+    Engine, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership,
+};
+use crate::kraft::quorum::error::Error;
 use crate::kraft::quorum::supervision::{Failure, Lifeline};
 use crate::metadata::{Published, Replay, SnapshotWriter};
 use crate::storage::{self, MetadataSnapshots};
@@ -64,7 +66,11 @@ impl State {
     }
 
     /// Applies the next entry, which `leader` has appended. Returns also its batch in the log.
-    pub(in crate::kraft::quorum) fn apply(&mut self, entry: &Entry, leader: BrokerId) -> Result<(Verdict, Bytes), Error> {
+    pub(in crate::kraft::quorum) fn apply(
+        &mut self,
+        entry: &Entry,
+        leader: BrokerId,
+    ) -> Result<(Verdict, Bytes), Error> {
         let at = self.replay.image().position.offset;
         let batch = to_batch(entry, at, leader);
         self.replay.batches(&batch)?;

@@ -5,9 +5,9 @@
 //!
 //! Source: `KafkaApis.handleAlterReplicaLogDirsRequest`, `ReplicaManager.alterReplicaLogDirs` (KIP-113).
 
-use crate::server::api::{Call, Services};
-use crate::server::api::errors::lookup_error;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::lookup_error;
+use crate::server::api::{Call, Services};
 use crate::types::PartitionIndex;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{

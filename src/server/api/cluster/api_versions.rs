@@ -14,8 +14,8 @@
 //!
 //! Source: `KafkaApis.handleApiVersionsRequest`, `ApiVersionsResponse`, `SimpleApiVersionManager`.
 
-use crate::server::api::{Call, Services, Software};
 use crate::metadata::{ClusterImage, Feature, KRAFT_VERSION};
+use crate::server::api::{Call, Services, Software};
 use crate::wire::api::NodeRole;
 use crate::wire::messages::ApiVersionsRequest;
 use crate::wire::{ErrorCode, api_versions};
@@ -23,7 +23,11 @@ use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) fn handle(services: &Services, call: &Call<'_>, request: ApiVersionsRequest) -> ApiVersionsResponse {
+pub(in crate::server) fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: ApiVersionsRequest,
+) -> ApiVersionsResponse {
     let response = api_versions::respond(services.role, call.version, &request);
     if call.version < 3 || response.error_code != 0 {
         return response;

@@ -7,10 +7,10 @@
 //!
 //! At a controller, the client needs Alter on the cluster. Source: `AuthHelper.computeDescribeClusterResponse`.
 
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services};
 use crate::metadata::Broker;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
@@ -21,7 +21,11 @@ const ENDPOINT_BROKER: i8 = 1;
 const ENDPOINT_CONTROLLER: i8 = 2;
 const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
 
-pub(in crate::server) fn handle(services: &Services, call: &Call<'_>, request: DescribeClusterRequest) -> DescribeClusterResponse {
+pub(in crate::server) fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: DescribeClusterRequest,
+) -> DescribeClusterResponse {
     let image = services.image();
     let operations = match request.include_cluster_authorized_operations {
         true => call.operations_on_cluster(),

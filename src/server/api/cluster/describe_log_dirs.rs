@@ -15,10 +15,10 @@
 //!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services};
 use crate::partition::{HostedTopic, Partition};
 use crate::security::{Operation, Resource};
+use crate::server::api::names::wire_name;
+use crate::server::api::{Call, Services};
 use crate::types::PartitionIndex;
 use crate::wire::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,
@@ -29,7 +29,11 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(in crate::server) fn handle(services: &Services, call: &Call<'_>, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+pub(in crate::server) fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: DescribeLogDirsRequest,
+) -> DescribeLogDirsResponse {
     if let Err(code) = call.authorize(Operation::Describe, Resource::Cluster) {
         return DescribeLogDirsResponse::default().with_error_code(code.code());
     }

@@ -10,10 +10,10 @@
 //!
 //! Source: `KafkaRaftClient.handleDescribeQuorumRequest`, `LeaderState.describeReplicaState` (KIP-595, KIP-836, KIP-853).
 
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services};
 use crate::kraft::controller::{Quorum, QuorumMember, QuorumState};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::{Call, Services};
 use crate::types::TimestampMs;
 use crate::wire::api::NodeRole;
 use crate::wire::{ErrorCode, founding};
@@ -27,7 +27,11 @@ use uuid::Uuid;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_PARTITION: i32 = 0;
 
-pub(in crate::server) fn handle(services: &Services, call: &Call<'_>, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+pub(in crate::server) fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: DescribeQuorumRequest,
+) -> DescribeQuorumResponse {
     if let Err(code) = call.authorize(Operation::Describe, Resource::Cluster) {
         return error_response(code, CLUSTER_AUTHORIZATION_FAILED);
     }

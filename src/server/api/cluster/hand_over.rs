@@ -3,9 +3,9 @@
 //! Invariant: they become voters together, and only while each of them has the whole log. Added one by one, they could outvote
 //! controllers of Klamm whose commits do not wait for them.
 
-use crate::server::api::Services;
 use crate::kraft::controller::{ProposeError, Quorum, QuorumMember, Voter, VoterEndpoint};
 use crate::metadata::ClusterImage;
+use crate::server::api::Services;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -9,8 +9,8 @@
 //!
 //! The senders need ClusterAction on the cluster. Source: `ControllerApis`.
 
-use crate::server::api::{Call, Services, authorized_controller};
 use crate::security::Operation;
+use crate::server::api::{Call, Services, authorized_controller};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse,
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,

@@ -15,9 +15,9 @@
 //!
 //! Source: `KafkaRaftClient.handleFetchRequest`, `KafkaRaftClient.handleFetchSnapshotRequest` (KIP-595, KIP-630).
 
-use crate::server::api::{Call, Services};
 use crate::kraft::controller::{Fetched, Leader, Quorum, VoterEndpoint};
 use crate::security::{Operation, Resource};
+use crate::server::api::{Call, Services};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
 use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::fetch_request::FetchPartition;

@@ -5,11 +5,11 @@
 //!
 //! Source: `KafkaRaftClient.handleAddVoterRequest`, `AddVoterHandler`, `RemoveVoterHandler`.
 
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
 use super::hand_over::hand_over;
-use crate::server::api::{Call, Services};
 use crate::kraft::controller::{Quorum, VoterError};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::{Call, Services};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::api::SUCCESSORS_TAG;
@@ -21,7 +21,11 @@ use uuid::Uuid;
 
 type Refusal = (ErrorCode, String);
 
-pub(in crate::server) async fn add(services: &Services, call: &Call<'_>, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
+pub(in crate::server) async fn add(
+    services: &Services,
+    call: &Call<'_>,
+    request: AddRaftVoterRequest,
+) -> AddRaftVoterResponse {
     let (id, directory) = (BrokerId(request.voter_id), request.voter_directory_id);
     let added = async {
         let quorum = check(services, call, request.cluster_id.as_deref())?;

@@ -5,9 +5,9 @@
 //!
 //! Source: `ControllerApis.handleUnregisterBroker`, `ReplicationControlManager.unregisterBroker` (KIP-631).
 
+use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
 use crate::server::api::{Call, Services, authorized_controller};
-use crate::security::Operation;
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;

@@ -9,10 +9,10 @@
 //!
 //! Source: `ControllerApis.handleUpdateFeatures`, `QuorumController.updateFeatures` (KIP-584).
 
-use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, Services};
 use crate::kraft::controller::{Direction, FeatureUpdate, Mode};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;

@@ -6,14 +6,17 @@
 //!
 //! Source: `ControllerApis.handleIncrementalAlterConfigs`, `ConfigAdminManager`.
 
-use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error};
-use crate::server::context::{NotThisBroker, this_broker};
-use crate::server::api::share::check_dead_letter_topic;
-use crate::server::api::{Call, Services};
 use super::loggers;
 use crate::kraft::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{
+    ApiError, CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, controller_error,
+    topic_error,
+};
+use crate::server::api::share::check_dead_letter_topic;
+use crate::server::api::{Call, Services};
+use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::BrokerId;
 use crate::wire::api::NodeRole;
 use crate::wire::{self, ApiKey, ErrorCode};

@@ -4,11 +4,11 @@
 //!
 //! Source: `ClientQuotasImage.describe`, `ControllerApis.handleAlterClientQuotas`.
 
-use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, Services};
 use crate::kraft::controller::{Mode, QuotaChanges};
 use crate::metadata::{EntityName, QuotaEntity, Quotas};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_client_quotas_request::EntryData as Wanted;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData as AlteredEntity, EntryData as Altered};

@@ -6,14 +6,16 @@
 //! Source: `ConfigHelper.describeConfigs`.
 
 use super::alter_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED};
-use crate::server::context::{NotThisBroker, this_broker};
-use crate::server::api::{Call, Services};
 use super::loggers;
 use crate::config::{
     ConfigEntry, broker_entries, client_metrics_entries, default_broker_entries, group_entries, topic_entries,
 };
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{
+    CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED,
+};
+use crate::server::api::{Call, Services};
+use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::TopicName;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -27,7 +29,11 @@ use std::collections::BTreeMap;
 /// The source of a logger's level (`DescribeConfigsResponse.ConfigSource`).
 const DYNAMIC_BROKER_LOGGER: i8 = 6;
 
-pub(in crate::server) fn handle(services: &Services, call: &Call<'_>, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(in crate::server) fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: DescribeConfigsRequest,
+) -> DescribeConfigsResponse {
     let results = request.resources.iter().map(|resource| {
         let result = DescribeConfigsResult::default()
             // Without an error, Kafka's message is empty, not null.

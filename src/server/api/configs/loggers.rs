@@ -4,11 +4,11 @@
 //!
 //! Source: `RuntimeLoggerManager`, `LogLevelConfig`.
 
+use crate::kraft::controller::{ConfigOperation, Mode};
+use crate::runtime::{Loggers, ROOT_LOGGER};
 use crate::server::api::Services;
 use crate::server::api::errors::ApiError;
 use crate::server::context::{NotThisBroker, this_broker};
-use crate::kraft::controller::{ConfigOperation, Mode};
-use crate::runtime::{Loggers, ROOT_LOGGER};
 use crate::wire::ErrorCode;
 use tracing_subscriber::filter::LevelFilter;
 

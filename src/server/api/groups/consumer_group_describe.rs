@@ -8,13 +8,13 @@
 //!
 //! Source: `KafkaApis.handleConsumerGroupDescribe`, `ConsumerGroup.asDescribedGroup`.
 
-use crate::server::api::errors::{ApiError, group_error};
 use super::conversions::{is_consumer_protocol_served, text};
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services};
 use crate::coordinator::{DescribedConsumer, DescribedConsumerGroup};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{ApiError, group_error};
+use crate::server::api::names::wire_name;
+use crate::server::api::{Call, Services};
 use crate::types::{GroupId, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};

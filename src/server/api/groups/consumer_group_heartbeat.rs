@@ -10,12 +10,12 @@
 //!
 //! Source: `KafkaApis.handleConsumerGroupHeartbeat`, `GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid`.
 
-use crate::server::api::errors::{ApiError, group_error};
 use super::conversions::{is_consumer_protocol_served, owned, text};
-use crate::server::api::response::milliseconds;
-use crate::server::api::{Call, Services};
 use crate::coordinator::{DetailedGroupError, HeartbeatAction, HeartbeatRequest};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{ApiError, group_error};
+use crate::server::api::response::milliseconds;
+use crate::server::api::{Call, Services};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};

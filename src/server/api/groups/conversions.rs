@@ -1,7 +1,7 @@
 //! Conversions that the group APIs share.
 
-use crate::server::api::Services;
 use crate::coordinator::Claim;
+use crate::server::api::Services;
 use crate::types::{Generation, MemberId};
 use kafka_protocol::protocol::StrBytes;
 use std::sync::Arc;

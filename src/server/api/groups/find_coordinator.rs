@@ -10,15 +10,15 @@
 //!
 //! Source: `KafkaApis.handleFindCoordinatorRequest`.
 
-use crate::server::api::forward::requester;
 use super::conversions::text;
-use crate::server::api::{Call, Services};
-use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::coordinator::share::{SHARE_STATE_TOPIC, ShareKey};
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
+use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::quota::MutationQuota;
 use crate::security::{Operation, Resource};
+use crate::server::api::forward::requester;
+use crate::server::api::{Call, Services};
 use crate::types::{GroupId, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;

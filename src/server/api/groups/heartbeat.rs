@@ -7,10 +7,10 @@
 //!
 //! Source: `KafkaApis.handleHeartbeatRequest`.
 
-use crate::server::api::errors::group_error;
 use super::conversions::claim;
-use crate::server::api::{Call, Services};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::group_error;
+use crate::server::api::{Call, Services};
 use crate::types::GroupId;
 use crate::wire::error::code_of;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};

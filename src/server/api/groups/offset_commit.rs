@@ -11,12 +11,12 @@
 //!
 //! Source: `KafkaApis.handleOffsetCommitRequest`.
 
+use crate::coordinator::{Claim, Commit, CommittedOffset, GroupError};
+use crate::security::{Operation, Resource};
 use crate::server::api::errors::group_error;
 use crate::server::api::names::check_partition;
 use crate::server::api::response::AnyResponse;
 use crate::server::api::{Call, RequestError, Services};
-use crate::coordinator::{Claim, Commit, CommittedOffset, GroupError};
-use crate::security::{Operation, Resource};
 use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, TimestampMs, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::offset_commit::{Partition, Request};

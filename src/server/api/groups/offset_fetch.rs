@@ -12,13 +12,13 @@
 //!
 //! Source: `KafkaApis.handleOffsetFetchRequest`, `OffsetFetchResponse`, `GroupCoordinatorService.handleOffsetFetchException`.
 
-use crate::server::api::errors::group_error;
 use super::conversions::text;
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services};
 use crate::coordinator::{CommittedOffset, GroupError, Stability, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::group_error;
+use crate::server::api::names::wire_name;
+use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{OffsetFetchRequest, offset_fetch_request::OffsetFetchRequestTopics};
@@ -40,7 +40,11 @@ type Wanted = Vec<(WireName, Vec<i32>)>;
 type Partitions = Vec<(i32, Result<Option<CommittedOffset>, ErrorCode>)>;
 type Found = Vec<(WireName, Partitions)>;
 
-pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: OffsetFetchRequest) -> OffsetFetchResponse {
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: OffsetFetchRequest,
+) -> OffsetFetchResponse {
     let stability = if request.require_stable { Stability::Awaited } else { Stability::AsIs };
     if call.version < VERSION_SEVERAL_GROUPS {
         let topics = request.topics.map(|topics| topics.into_iter().map(|t| (t.name, t.partition_indexes)).collect());

@@ -8,10 +8,10 @@
 //! Source: `KafkaApis.handleDeleteRecordsRequest`, `ReplicaManager.deleteRecordsOnLocalLog`,
 //! `Partition.deleteRecordsOnLeader` (KIP-107).
 
-use crate::server::api::errors::{lookup_error, read_error, unacknowledged};
-use crate::server::api::{Call, Services, milliseconds};
 use crate::partition::Partition;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{lookup_error, read_error, unacknowledged};
+use crate::server::api::{Call, Services, milliseconds};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;

@@ -1,10 +1,10 @@
 //! Functions that Produce and Fetch share: they find a topic for an authorized client, and name the leader of a partition that this
 //! broker does not lead (KIP-951).
 
-use crate::server::api::errors::lookup_error;
-use crate::server::api::{Call, Services};
 use crate::partition::{HostedTopic, HostedTopics, LookupError, Partition};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::lookup_error;
+use crate::server::api::{Call, Services};
 use crate::wire::{CurrentLeader, ErrorCode, NodeEndpoint, TopicRef};
 
 /// Finds a topic by name or id, and authorizes the client. A topic that does not exist can be authorized only by its name.
@@ -55,7 +55,12 @@ struct Leader {
 
 impl Leaders {
     /// Returns the leader of a partition, and adds its endpoint to the list at the end of the response.
-    pub(in crate::server) fn name(&mut self, services: &Services, call: &Call<'_>, partition: &Partition) -> CurrentLeader {
+    pub(in crate::server) fn name(
+        &mut self,
+        services: &Services,
+        call: &Call<'_>,
+        partition: &Partition,
+    ) -> CurrentLeader {
         let leadership = partition.leadership();
         let (topic, index) = (partition.topic_id(), partition.topic_partition().partition);
         let newer = services.newer_leaders().and_then(|newer| newer.after(topic, index, leadership.epoch).cloned());

@@ -17,10 +17,10 @@
 //!
 //! Source: `KafkaApis.handleListOffsetRequest`, `UnifiedLog.fetchOffsetByTimestamp`.
 
-use crate::server::api::errors::{lookup_error, read_error};
-use crate::server::api::{Call, Services};
 use crate::partition::{Bound, Partition, ReadError, TimestampOffset};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{lookup_error, read_error};
+use crate::server::api::{Call, Services};
 use crate::types::{LeaderEpoch, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
@@ -65,7 +65,11 @@ impl Point {
     }
 }
 
-pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: ListOffsetsRequest) -> ListOffsetsResponse {
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: ListOffsetsRequest,
+) -> ListOffsetsResponse {
     let bound = match request.isolation_level == READ_COMMITTED && call.version >= 2 {
         // Followers and debugging consumers.
         _ if request.replica_id.0 != CONSUMER && services.router.has_remote_nodes() => Bound::LogEnd,

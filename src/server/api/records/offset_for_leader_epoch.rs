@@ -5,10 +5,10 @@
 //!
 //! Source: `KafkaApis.handleOffsetForLeaderEpochRequest`, `Partition.lastOffsetForLeaderEpoch`.
 
-use crate::server::api::errors::{lookup_error, read_error};
-use crate::server::api::{Call, Services};
 use crate::partition::EpochEnd;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{lookup_error, read_error};
+use crate::server::api::{Call, Services};
 use crate::types::{LeaderEpoch, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;

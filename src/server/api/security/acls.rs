@@ -5,11 +5,11 @@
 //!
 //! Source: `AclApis`, `AclControlManager`, `DescribeAclsRequest`, `CreateAclsRequest`, `DeleteAclsRequest`.
 
-use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, RequestError, Services};
 use crate::kraft::controller::{AclFilter, PatternFilter};
 use crate::metadata::{Acl, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Operation, Resource};
+use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::server::api::{Call, RequestError, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;

@@ -6,8 +6,8 @@
 //!
 //! Source: `KafkaApis.allowTokenRequests`, `DelegationTokenControlManager`.
 
-use crate::server::api::{Call, Services};
 use crate::security::Principal;
+use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,

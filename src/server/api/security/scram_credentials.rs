@@ -5,12 +5,12 @@
 //!
 //! Source: `ScramImage.describe`, `ControllerApis.handleAlterUserScramCredentials`.
 
-use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, Services};
 use crate::kraft::controller::{InvalidScramChange, ScramChange};
 use crate::metadata::{ScramCredential, ScramMechanism};
 use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, credential};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::server::api::{Call, Services};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;

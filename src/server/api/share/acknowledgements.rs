@@ -2,12 +2,14 @@
 
 use super::{Refusal, check_enabled, plain};
 use crate::coordinator::share::StateError;
+use crate::partition::Partition;
+use crate::security::{Operation, Resource};
 use crate::server::api::errors::{lookup_error, read_error};
 use crate::server::api::records::leaders::{Leaders, find_topic};
 use crate::server::api::{Call, Services};
-use crate::partition::Partition;
-use crate::security::{Operation, Resource};
-use crate::share_partition::{AckError, AckType, Acknowledgement, PartitionId, SessionError, ShareConsumer, ShareError};
+use crate::share_partition::{
+    AckError, AckType, Acknowledgement, PartitionId, SessionError, ShareConsumer, ShareError,
+};
 use crate::types::Offset;
 use crate::wire::{CurrentLeader, ErrorCode, TopicRef};
 use futures_util::future::join_all;

@@ -6,10 +6,10 @@
 //! Source: `KafkaApis.handleAlterShareGroupOffsetsRequest`, `GroupCoordinatorService.alterShareGroupOffsets`.
 
 use super::{Refusal, check_enabled, code_and_message, group_refusal, standard, state_error};
-use crate::server::api::groups::find_coordinator::create_share_state_topic;
-use crate::server::api::{Call, Services};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
+use crate::server::api::groups::find_coordinator::create_share_state_topic;
+use crate::server::api::{Call, Services};
 use crate::share_partition::PartitionId;
 use crate::types::{GroupId, Offset, PartitionIndex};
 use crate::wire::ErrorCode;

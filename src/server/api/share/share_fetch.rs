@@ -15,13 +15,16 @@ use super::acknowledgements::{
     AckBatch, Outcomes, acknowledge, by_topic, consumer, find_partition, other_leader, session_refusal, share_refusal,
 };
 use super::{Refusal, code_and_message};
+use crate::partition::Partition;
+use crate::quota::QuotaKind;
 use crate::server::api::groups::conversions::text;
 use crate::server::api::records::leaders::Leaders;
 use crate::server::api::response::{milliseconds, throttle_ms};
 use crate::server::api::{Call, Services, TopicAccess};
-use crate::partition::Partition;
-use crate::quota::QuotaKind;
-use crate::share_partition::{AcquireMode, AcquiredRange, AcquiredRecords, CLOSING_EPOCH, FetchBudget, FetchLimits, OPENING_EPOCH, PartitionId, SessionError, ShareConsumer};
+use crate::share_partition::{
+    AcquireMode, AcquiredRange, AcquiredRecords, CLOSING_EPOCH, FetchBudget, FetchLimits, OPENING_EPOCH, PartitionId,
+    SessionError, ShareConsumer,
+};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_fetch_response::{

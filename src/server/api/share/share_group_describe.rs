@@ -6,11 +6,11 @@
 
 use super::{Refusal, check_enabled, code_and_message, group_refusal, plain};
 use crate::coordinator::{DescribedShareMember, SHARE_ASSIGNOR};
+use crate::metadata::ClusterImage;
+use crate::security::{Operation, Resource};
 use crate::server::api::groups::conversions::text;
 use crate::server::api::names::wire_name;
 use crate::server::api::{Call, Services};
-use crate::metadata::ClusterImage;
-use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::share_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use kafka_protocol::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};

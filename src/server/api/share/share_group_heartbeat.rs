@@ -8,11 +8,11 @@
 use super::acknowledgements::MEMBER_ID_LENGTH_MAX;
 use super::{Refusal, check_enabled, code_and_message, group_refusal, plain};
 use crate::coordinator::ShareHeartbeat;
-use crate::server::api::groups::find_coordinator::create_share_state_topic;
+use crate::security::{Operation, Resource};
 use crate::server::api::groups::conversions::{owned, text};
+use crate::server::api::groups::find_coordinator::create_share_state_topic;
 use crate::server::api::response::throttle_ms;
 use crate::server::api::{Call, Services};
-use crate::security::{Operation, Resource};
 use crate::types::{GroupId, MemberEpoch};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};

@@ -10,8 +10,8 @@
 
 use super::{Refusal, code_and_message, standard, state_error};
 use crate::coordinator::share::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
-use crate::server::api::{Call, Services};
 use crate::security::{Operation, Resource};
+use crate::server::api::{Call, Services};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{

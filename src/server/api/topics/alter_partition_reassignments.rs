@@ -7,9 +7,9 @@
 //!
 //! Source: `ReplicationControlManager.alterPartitionReassignments` (KIP-455).
 
+use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
 use crate::server::api::{Call, Services, authorized_controller};
-use crate::security::Operation;
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,

@@ -10,11 +10,11 @@
 //!
 //! Source: `ControllerApis.createTopics`, `ReplicationControlManager.createTopics`.
 
-use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
-use crate::server::api::{Call, Services, mutation_quota, throttle_ms};
 use crate::kraft::controller::{Mode, NewTopic, TopicError};
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
+use crate::server::api::{Call, Services, mutation_quota, throttle_ms};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
@@ -26,7 +26,11 @@ use tracing::info;
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 6;
 
-pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: CreateTopicsRequest) -> CreateTopicsResponse {
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: CreateTopicsRequest,
+) -> CreateTopicsResponse {
     let may_create_all = call.allows(Operation::Create, Resource::Cluster);
     let mode = if request.validate_only { Mode::Validate } else { Mode::Apply };
     let (mut allowed, mut results) = (Vec::new(), Vec::new());

@@ -9,12 +9,12 @@
 //!
 //! Source: `ControllerApis.deleteTopics`.
 
-use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error, topic_error_text};
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services, mutation_quota, throttle_ms};
 use crate::kraft::controller::{DeletedTopic, TopicError, TopicToDelete};
 use crate::metadata::{ClusterImage, Topic};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error, topic_error_text};
+use crate::server::api::names::wire_name;
+use crate::server::api::{Call, Services, mutation_quota, throttle_ms};
 use crate::types::{TopicId, TopicName};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -27,7 +27,11 @@ const DELETION_DISABLED: &str = "Topic deletion is disabled.";
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 5;
 
-pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: DeleteTopicsRequest,
+) -> DeleteTopicsResponse {
     let mut results = Vec::new();
     let mut allowed = Vec::new();
     let may_delete_all = call.allows(Operation::Delete, Resource::Cluster);

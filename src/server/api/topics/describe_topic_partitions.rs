@@ -4,11 +4,11 @@
 //!
 //! Source: `DescribeTopicPartitionsRequestHandler`.
 
-use crate::server::api::names::wire_name;
 use super::partition_view::partitions_from;
-use crate::server::api::{Call, Services};
 use crate::metadata::{ClusterImage, Topic};
 use crate::security::{Operation, Resource};
+use crate::server::api::names::wire_name;
+use crate::server::api::{Call, Services};
 use crate::types::TopicName;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_topic_partitions_request::Cursor as WantedCursor;

@@ -7,15 +7,19 @@
 //!
 //! Source: `ReplicationControlManager.electLeaders` (KIP-460).
 
+use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
 use crate::server::api::{Call, Services, authorized_controller};
-use crate::security::Operation;
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: ElectLeadersRequest) -> ElectLeadersResponse {
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: ElectLeadersRequest,
+) -> ElectLeadersResponse {
     let response = match authorized_controller(services, call, Operation::Alter) {
         Ok(controller) => controller.elect_leaders(request).await,
         Err(code) => unauthorized(request, code),

@@ -4,9 +4,9 @@
 //!
 //! Source: `ReplicationControlManager.listPartitionReassignments`.
 
+use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
 use crate::server::api::{Call, Services, authorized_controller};
-use crate::security::Operation;
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use kafka_protocol::protocol::StrBytes;
 

@@ -16,13 +16,13 @@
 //!
 //! Source: `KafkaApis.handleTopicMetadataRequest`.
 
-use crate::server::api::forward::requester;
-use crate::server::api::names::wire_name;
 use super::partition_view::partitions_from;
-use crate::server::api::{Call, Services, mutation_quota};
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
+use crate::server::api::forward::requester;
+use crate::server::api::names::wire_name;
+use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::{TopicId, TopicName, is_internal};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::metadata_response::{
@@ -43,7 +43,11 @@ enum Wanted {
     Ids(BTreeSet<TopicId>),
 }
 
-pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: MetadataRequest) -> MetadataResponse {
+pub(in crate::server) async fn handle(
+    services: &Services,
+    call: &Call<'_>,
+    request: MetadataRequest,
+) -> MetadataResponse {
     let topics = match wanted(call.version, &request) {
         Ok(Wanted::All) => all_topics(services, call),
         Ok(Wanted::Names(names)) => {

@@ -1,8 +1,8 @@
 //! The state of a partition for Metadata and DescribeTopicPartitions.
 
-use crate::server::api::{Call, Services};
 use crate::metadata::{ClusterImage, Topic};
 use crate::partition::{HostedTopics, LookupError};
+use crate::server::api::{Call, Services};
 use crate::types::PartitionIndex;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::BrokerId;

@@ -7,11 +7,11 @@
 //!
 //! Source: `KafkaApis.handleAddOffsetsToTxnRequest`.
 
-use crate::server::api::groups::find_coordinator::create_offsets_topic;
 use super::{authorize_transactional_id, error_for_version, producer};
-use crate::server::api::{Call, Services};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::security::{Operation, Resource};
+use crate::server::api::groups::find_coordinator::create_offsets_topic;
+use crate::server::api::{Call, Services};
 use crate::types::{GroupId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;

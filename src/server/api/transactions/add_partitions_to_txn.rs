@@ -8,11 +8,11 @@
 //!
 //! Source: `KafkaApis.handleAddPartitionsToTxnRequest`.
 
-use crate::server::api::names::{check_partition, find_partition};
 use super::{authorize_transactional_id, check_transactional_id, error_for_version, producer};
-use crate::server::api::{Call, Services};
 use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionProtocol};
 use crate::security::{Operation, Resource};
+use crate::server::api::names::{check_partition, find_partition};
+use crate::server::api::{Call, Services};
 use crate::types::{TopicPartition, TransactionalId, is_internal};
 use crate::wire::error::code_of;
 use crate::wire::{ErrorCode, TopicRef};

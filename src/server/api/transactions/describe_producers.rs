@@ -4,10 +4,10 @@
 //!
 //! Source: `KafkaApis.handleDescribeProducersRequest`.
 
-use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, lookup_error};
-use crate::server::api::{Call, Services};
 use crate::partition::ActiveProducer;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, lookup_error};
+use crate::server::api::{Call, Services};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};

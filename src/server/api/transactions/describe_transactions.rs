@@ -4,11 +4,11 @@
 //!
 //! Source: `KafkaApis.handleDescribeTransactionsRequest`.
 
+use crate::coordinator::transaction::Transaction;
+use crate::security::{Operation, Resource};
 use crate::server::api::errors::transaction_error;
 use crate::server::api::groups::conversions::text;
 use crate::server::api::{Call, Services};
-use crate::coordinator::transaction::Transaction;
-use crate::security::{Operation, Resource};
 use crate::types::{TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};

@@ -10,9 +10,9 @@
 //! Source: `KafkaApis.handleEndTxnRequest`.
 
 use super::{authorize_transactional_id, error_for_version, producer, with_producer_id};
-use crate::server::api::{Call, Services};
 use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionProtocol};
 use crate::record::TransactionEnd;
+use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 

@@ -9,11 +9,11 @@
 //!
 //! Source: `KafkaApis.handleInitProducerIdRequest`, `TransactionCoordinator.handleInitProducerId`.
 
-use crate::server::api::errors::transaction_error;
 use super::{authorize_transactional_id, new_producer_id, producer, with_producer_id};
-use crate::server::api::{Call, Services};
 use crate::coordinator::transaction::ProducerIdAndEpoch;
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::transaction_error;
+use crate::server::api::{Call, Services};
 use crate::types::ProducerEpoch;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId as WireProducerId};

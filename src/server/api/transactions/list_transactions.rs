@@ -8,12 +8,12 @@
 //!
 //! Source: `TransactionStateManager.listTransactionStates`.
 
-use crate::server::api::errors::transaction_error;
-use crate::server::api::groups::conversions::text;
-use crate::server::api::{Call, Services};
 use crate::coordinator::re2j::{InvalidExpression, compile};
 use crate::coordinator::transaction::{ListedTransaction, TransactionState};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::transaction_error;
+use crate::server::api::groups::conversions::text;
+use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{
     ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId, list_transactions_response,

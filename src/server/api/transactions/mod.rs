@@ -13,8 +13,8 @@ pub(super) mod write_txn_markers;
 
 use super::errors::transaction_error;
 use super::{Call, Services};
-use crate::kraft::controller::{Error, ProposeError};
 use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionError};
+use crate::kraft::controller::{Error, ProposeError};
 use crate::security::{Operation, Resource};
 use crate::types::{ProducerEpoch, ProducerId, TransactionalId};
 use crate::wire::ErrorCode;

@@ -11,14 +11,14 @@
 //!
 //! Source: `KafkaApis.handleTxnOffsetCommitRequest`, `GroupCoordinatorService.commitTransactionalOffsets`.
 
-use crate::server::api::errors::{group_error, transaction_error};
-use crate::server::api::groups::conversions::claim;
-use crate::server::api::names::check_partition;
 use super::{authorize_transactional_id, producer};
-use crate::server::api::{Call, Services};
 use crate::coordinator::transaction::{TransactionError, TransactionProtocol};
 use crate::coordinator::{Commit, CommittedOffset, GroupError, OFFSETS_TOPIC, Unavailable};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{group_error, transaction_error};
+use crate::server::api::groups::conversions::claim;
+use crate::server::api::names::check_partition;
+use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::wire::error::code_of;
 use crate::wire::messages::{

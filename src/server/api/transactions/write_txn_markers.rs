@@ -8,13 +8,13 @@
 //!
 //! Source: `KafkaApis.handleWriteTxnMarkersRequest`.
 
-use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged, unavailable};
-use crate::server::api::produce_one::ACKNOWLEDGED_WITHIN_MS;
-use crate::server::api::{Call, Services, milliseconds};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::partition::{Acks, MarkerError};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::security::{Operation, Resource};
+use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged, unavailable};
+use crate::server::api::produce_one::ACKNOWLEDGED_WITHIN_MS;
+use crate::server::api::{Call, Services, milliseconds};
 use crate::types::{PartitionIndex, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;

@@ -6,10 +6,10 @@ mod survey;
 
 use crate::cli::cluster_commands::output::{Output, Table};
 use crate::cli::cluster_commands::{ConnectionOptions, Failure};
-use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumAnswer};
 use crate::cli::units::plural;
 use crate::cli::{FAILED, printable};
 use crate::client::{Error, Settings};
+use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumAnswer};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -20,7 +20,10 @@ use std::time::Duration;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const PARTITIONS_SHOWN_MAX: usize = 10;
 
-pub(in crate::cli::cluster_commands) async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitCode, Failure> {
+pub(in crate::cli::cluster_commands) async fn run(
+    connection: &ConnectionOptions,
+    output: Output,
+) -> Result<ExitCode, Failure> {
     let mut settings = connection.settings()?;
     connection.report(&settings);
     if settings.timeout == Settings::default().timeout {

@@ -4,9 +4,9 @@
 //! * nodes are asked at the same time, and each question has a deadline, so that frozen nodes cost one timeout together;
 //! * partitions come from a broker that reaches the active controller, if any does.
 
-use crate::tools::balance::{BrokerFault, PartitionState, QuorumAnswer, Survey};
 use crate::cli::cluster_commands::cluster::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
+use crate::tools::balance::{BrokerFault, PartitionState, QuorumAnswer, Survey};
 use crate::wire::{ErrorCode, founding, refused_leads};
 use futures_util::future::{join, join_all, select_ok};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;

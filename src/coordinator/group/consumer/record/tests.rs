@@ -1,6 +1,6 @@
 use super::*;
-use crate::coordinator::runtime::golden::Golden;
 use crate::coordinator::group::schema::Record;
+use crate::coordinator::runtime::golden::Golden;
 use crate::coordinator::runtime::shard::LogRecord;
 use uuid::Uuid;
 

@@ -28,11 +28,11 @@ mod session;
 mod throttle;
 mod wait;
 
-use crate::server::api::finish::{Used, finish};
-use crate::server::api::{Call, RequestError, Services, TopicAccess};
 use crate::quota::QuotaKind;
 use crate::runtime::{Outgoing, polled};
 use crate::security::{Operation, Resource};
+use crate::server::api::finish::{Used, finish};
+use crate::server::api::{Call, RequestError, Services, TopicAccess};
 pub use crate::wire::fetch::Request;
 use crate::wire::{ErrorCode, NONE};
 use read::{FetchedPartition, Limits};

@@ -2,9 +2,7 @@
 //!
 //! Invariants: worker threads read only from memory. If data must come from the disk, a blocking thread reads it, given a permit.
 
-use crate::server::api::errors::{lookup_error, read_error};
 use super::super::leaders::{find_topic, find_topic_for_broker};
-use crate::server::api::{Call, Services, milliseconds};
 use super::preferred_read_replica::{VERSION_RACK, preferred_read_replica, rack_of};
 use super::session::{Context, Key, SessionPartition};
 use super::throttle;
@@ -16,6 +14,8 @@ use crate::partition::{
 use crate::quota::QuotaKind;
 use crate::runtime::Reach;
 use crate::security::Operation;
+use crate::server::api::errors::{lookup_error, read_error};
+use crate::server::api::{Call, Services, milliseconds};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicName};
 use crate::wire::ErrorCode;
 use crate::wire::fetch::{Request, TopicKey};

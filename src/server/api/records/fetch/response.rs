@@ -1,11 +1,11 @@
 //! Writes the response to a Fetch request, and updates the session with it.
 
 use super::super::leaders::Leaders;
-use crate::server::api::{Call, Services, throttle_ms};
 use super::read::{FetchedPartition, Limits};
 use super::session::{Context, Session};
 use crate::partition::{Bound, Slice};
 use crate::runtime::Outgoing;
+use crate::server::api::{Call, Services, throttle_ms};
 use crate::wire::fetch::{Head, PartitionResponse, ResponseWriter};
 use crate::wire::{CurrentLeader, ErrorCode, NONE};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Appends checked batches, fills in the response of their partitions, and counts failed requests.
 
-use crate::server::api::errors::{append_error, producer_refusal};
 use crate::partition::{Acks, LeaderBatch, Outcome, Partition};
+use crate::server::api::errors::{append_error, producer_refusal};
 use crate::types::{Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::produce::{self, PartitionResponse};

@@ -6,9 +6,9 @@
 
 use super::recompression::Allowance;
 use crate::coordinator::transaction::TransactionError;
-use crate::server::api::Services;
 use crate::partition::TransactionRole;
 use crate::runtime::{BlockingPermit, DiskCondition};
+use crate::server::api::Services;
 use crate::types::TopicPartition;
 use std::collections::HashMap;
 use std::pin::Pin;

@@ -2,9 +2,9 @@
 //!
 //! Source: `DelayedProduce`.
 
+use crate::partition::{Acks, Partition};
 use crate::server::api::Services;
 use crate::server::api::errors::unacknowledged;
-use crate::partition::{Acks, Partition};
 use crate::types::Offset;
 use crate::wire::ApiKey;
 use std::sync::Arc;

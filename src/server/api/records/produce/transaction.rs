@@ -13,11 +13,11 @@ use super::{VERSION_ABORTABLE, VERSION_ADDS_PARTITIONS};
 use crate::coordinator::transaction::{
     ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol,
 };
+use crate::partition::{Partition, TransactionRole};
+use crate::record::BatchInfo;
 use crate::server::api::Call;
 use crate::server::api::errors::transaction_error;
 use crate::server::api::transactions::authorize_transactional_id;
-use crate::partition::{Partition, TransactionRole};
-use crate::record::BatchInfo;
 use crate::types::{TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use crate::wire::produce::{self, PartitionResponse};

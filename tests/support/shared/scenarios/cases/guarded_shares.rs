@@ -9,8 +9,8 @@ use super::share_states::{initialized, wait_for_coordinator};
 use crate::scenarios::scenario::Run;
 use crate::support::acls::operation::CLUSTER_ACTION;
 use crate::support::batch::Batch;
-use crate::support::requests::{Topic, produce_request};
 use crate::support::queues::share_requests::{self as requests, ACCEPT, ShareSession, StateKeys, join};
+use crate::support::requests::{Topic, produce_request};
 
 /// The position of the topic and the group for which everything is allowed.
 const OPEN: usize = 2;

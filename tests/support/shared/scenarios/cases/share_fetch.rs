@@ -13,8 +13,8 @@ use super::share_states::{initialized, queue};
 use super::transactions::new_writer;
 use crate::scenarios::scenario::Run;
 use crate::support::batch::{Batch, TRANSACTIONAL};
-use crate::support::requests::{Topic, fetch_request, produce_request, text};
 use crate::support::queues::share_requests::{ACCEPT, Ack, CLOSING, GAP, REJECT, RELEASE, RENEW, ShareSession};
+use crate::support::requests::{Topic, fetch_request, produce_request, text};
 use crate::support::transactions::{END_BUMPS, PRODUCE_ADDS};
 
 /// 14 November 2023.

@@ -17,8 +17,10 @@ use super::groups::{group, stable};
 use super::share_fetch::filled;
 use super::share_states::{initialized, queue};
 use crate::scenarios::scenario::Run;
+use crate::support::queues::share_requests::{
+    self as requests, ACCEPT, CLOSING, ShareSession, StateKeys, heartbeat as beat, join,
+};
 use crate::support::requests::{Topic, commit_request, subscription, text};
-use crate::support::queues::share_requests::{self as requests, ACCEPT, CLOSING, ShareSession, StateKeys, heartbeat as beat, join};
 
 const GROUP: i8 = 32;
 /// The epoch of a first member that has its partitions.

@@ -6,8 +6,8 @@ use kafka_protocol::messages::{FindCoordinatorRequest, GroupId};
 use kafka_protocol::protocol::Request;
 
 use crate::scenarios::scenario::Run;
-use crate::support::requests::{Topic, text};
 use crate::support::queues::share_requests::StateKeys;
+use crate::support::requests::{Topic, text};
 
 const AVAILABLE: i8 = 0;
 const ACKNOWLEDGED: i8 = 2;
