@@ -9,6 +9,7 @@ mod disk_monitor;
 mod file_reader;
 mod file_slice;
 mod locks;
+mod logger_aliases;
 mod loggers;
 pub(crate) mod metrics;
 mod outgoing;

@@ -19,7 +19,7 @@ use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer, fmt, reload};
+use tracing_subscriber::{Layer, fmt, reload};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
@@ -38,7 +38,7 @@ pub(super) fn log_to_stderr() -> Result<(), String> {
     let format = format_of_environment()?;
     let _ = FORMAT.set(format);
     let (directives, note) = filter::of_environment()?;
-    let (filter, handle) = reload::Layer::new(EnvFilter::new(&directives));
+    let (filter, handle) = reload::Layer::new(Loggers::filter(&directives));
     // Errors of the log itself would also go to standard error, and a failure to write them would panic.
     let lines = fmt::layer().with_writer(stderr).log_internal_errors(false);
     let lines = match format {
