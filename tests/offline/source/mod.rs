@@ -1,13 +1,15 @@
 //! Checks the structure of the source code, in every file under `src` except `#[cfg(test)]` items:
 //!
 //! * A module imports only modules that the table in `docs/ARCHITECTURE.md` allows.
-//! * Only `quorum` uses openraft.
+//! * Only `kraft::quorum` uses openraft.
 //! * `unsafe` appears only in listed files.
 //! * Files of a module do not import each other in a circle ([`cycles`]).
+//! * No folder is crowded ([`folders`]).
 //! * Log lines use consistent field names ([`log_fields`]).
 //! * Only listed files outside `broker` ask for the kind of their node ([`node_kind`]).
 
 mod cycles;
+mod folders;
 mod log_fields;
 mod node_kind;
 
@@ -19,35 +21,37 @@ use std::path::{Path, PathBuf};
 const LOWEST: &[&str] = &["types"];
 
 /// Imports of most upper modules.
-const COMMON: &[&str] = &["types", "runtime", "metrics", "config", "record", "metadata"];
+const COMMON: &[&str] = &["types", "runtime", "runtime::metrics", "config", "record", "metadata"];
 
-/// All modules, lowest first, with their allowed imports.
+/// All modules, lowest first, with their allowed imports. A nested module with a row is not a part of its parent.
 const LAYERS: &[(&str, &[&[&str]])] = &[
     ("types", &[]),
     ("runtime", &[LOWEST]),
-    ("metrics", &[LOWEST, &["runtime"]]),
+    ("runtime::metrics", &[LOWEST, &["runtime"]]),
     ("config", &[LOWEST]),
-    ("record", &[LOWEST, &["config"]]),
+    ("record", &[LOWEST]),
     ("wire", &[LOWEST]),
     ("metadata", &[LOWEST, &["config", "record", "wire"]]),
     ("security", &[LOWEST, &["config", "metadata"]]),
     ("quota", &[LOWEST, &["runtime", "metadata"]]),
-    ("net", &[LOWEST, &["runtime", "metrics", "config", "wire", "security"]]),
-    ("filter", &[&["types", "record"]]),
-    ("redrive", &[&["types", "record", "wire", "filter"]]),
-    ("schema", &[&["types", "config", "security"]]),
+    ("net", &[LOWEST, &["runtime", "runtime::metrics", "config", "wire", "security"]]),
+    ("tools", &[]),
+    ("tools::filter", &[&["types", "record"]]),
+    ("tools::redrive", &[&["types", "record", "wire", "tools::filter"]]),
+    ("tools::schema", &[&["types", "config", "security"]]),
     ("client", &[LOWEST, &["config", "record", "wire", "security"]]),
-    ("balance", &[&["types"]]),
-    ("storage", &[LOWEST, &["runtime", "metrics", "config", "record"]]),
-    ("quorum", &[LOWEST, &["runtime", "metrics", "record", "metadata", "storage"]]),
-    ("kraft", &[LOWEST, &["runtime", "config", "record", "metadata", "wire", "client", "storage"]]),
-    ("adoption", &[COMMON, &["storage", "quorum", "kraft"]]),
+    ("tools::balance", &[&["types"]]),
+    ("storage", &[LOWEST, &["runtime", "runtime::metrics", "config", "record"]]),
+    ("kraft", &[]),
+    ("kraft::quorum", &[LOWEST, &["runtime", "runtime::metrics", "record", "metadata", "storage"]]),
+    ("kraft::membership", &[LOWEST, &["runtime", "config", "record", "metadata", "wire", "client", "storage"]]),
+    ("kraft::migration", &[COMMON, &["storage", "kraft::quorum", "kraft::membership"]]),
     ("partition", &[COMMON, &["storage"]]),
-    ("controller", &[COMMON, &["wire", "quota", "client", "quorum", "kraft"]]),
-    ("replication", &[COMMON, &["wire", "quota", "client", "kraft", "partition"]]),
+    ("kraft::controller", &[COMMON, &["wire", "quota", "client", "kraft::quorum", "kraft::membership"]]),
+    ("replication", &[COMMON, &["wire", "quota", "client", "kraft::membership", "partition"]]),
     ("coordinator", &[COMMON, &["wire", "client", "partition"]]),
     (
-        "share",
+        "share_partition",
         &[
             LOWEST,
             &[
@@ -59,44 +63,89 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
                 "quota",
                 "client",
                 "partition",
-                "controller",
+                "kraft::controller",
                 "coordinator",
             ],
         ],
     ),
     (
-        "handlers",
-        &[COMMON, &["wire", "security", "quota", "client", "kraft", "partition", "controller", "coordinator", "share"]],
-    ),
-    ("server", &[COMMON, &["wire", "security", "quota", "net", "handlers"]]),
-    (
-        "admin",
+        "server::api",
         &[
             COMMON,
-            &["wire", "security", "quota", "storage", "kraft", "partition", "controller", "coordinator", "handlers"],
-            &["share"],
-            &["client", "filter", "redrive", "schema", "balance", "server"],
+            &[
+                "wire",
+                "security",
+                "quota",
+                "client",
+                "kraft::membership",
+                "partition",
+                "kraft::controller",
+                "coordinator",
+                "share_partition",
+            ],
+        ],
+    ),
+    ("server", &[COMMON, &["wire", "security", "quota", "net", "server::api"]]),
+    (
+        "http",
+        &[
+            COMMON,
+            &[
+                "wire",
+                "security",
+                "quota",
+                "storage",
+                "kraft::membership",
+                "partition",
+                "kraft::controller",
+                "coordinator",
+                "server::api",
+            ],
+            &["share_partition"],
+            &["client", "tools::filter", "tools::redrive", "tools::schema", "tools::balance", "server"],
         ],
     ),
     (
         "broker",
         &[
             COMMON,
-            &["wire", "security", "quota", "net", "client", "storage", "quorum", "kraft", "partition", "controller"],
-            &["replication", "coordinator", "handlers", "server", "admin"],
+            &[
+                "wire",
+                "security",
+                "quota",
+                "net",
+                "client",
+                "storage",
+                "kraft::quorum",
+                "kraft::membership",
+                "partition",
+                "kraft::controller",
+            ],
+            &["replication", "coordinator", "server::api", "server", "http"],
         ],
     ),
     (
         "cli",
         &[
-            &["types", "runtime", "config", "record", "wire", "net", "filter", "schema", "client", "balance"],
-            &["redrive", "storage", "quorum", "adoption", "broker"],
+            &[
+                "types",
+                "runtime",
+                "config",
+                "record",
+                "wire",
+                "net",
+                "tools::filter",
+                "tools::schema",
+                "client",
+                "tools::balance",
+            ],
+            &["tools::redrive", "storage", "kraft::quorum", "kraft::migration", "broker"],
         ],
     ),
 ];
 
 /// Files under `src` that may contain `unsafe`: the memory map, and system calls without a safe wrapper.
-const UNSAFE_FILES: &[&str] = &["runtime/system_calls.rs", "storage/map.rs"];
+const UNSAFE_FILES: &[&str] = &["runtime/system_calls.rs", "storage/segment/map.rs"];
 
 #[test]
 fn modules_import_only_lower_modules() {
@@ -147,23 +196,33 @@ fn an_import_of_a_higher_module_is_found() {
         ["src/record/mod.rs: record imports storage"]
     );
     assert_eq!(
-        check("handlers/produce.rs", "use crate::{config::LogConfig, storage, wire::{self, Api}};"),
-        ["src/handlers/produce.rs: handlers imports storage"]
+        check("server/api/produce.rs", "use crate::{config::LogConfig, storage, wire::{self, Api}};"),
+        ["src/server/api/produce.rs: server::api imports storage"]
     );
     assert_eq!(
-        check("handlers/fetch.rs", "fn read(log: &crate::net::Listener) {}"),
-        ["src/handlers/fetch.rs: handlers imports net"]
+        check("server/api/fetch.rs", "fn read(log: &crate::net::Listener) {}"),
+        ["src/server/api/fetch.rs: server::api imports net"]
     );
     assert_eq!(check("wire/a/b.rs", "use super::super::super::net;"), ["src/wire/a/b.rs: wire imports net"]);
     assert_eq!(check("wire.rs", "use super::net;"), ["src/wire.rs: wire imports net"]);
     assert_eq!(
-        check("config/mod.rs", "pub(crate) use super::{metrics, types};"),
-        ["src/config/mod.rs: config imports metrics"]
+        check("config/mod.rs", "pub(crate) use super::{runtime::metrics, types};"),
+        ["src/config/mod.rs: config imports runtime::metrics"]
     );
     assert_eq!(
         check("types/mod.rs", "mod inner { use super::super::config; }"),
         ["src/types/mod.rs: types imports config"]
     );
+}
+
+#[test]
+fn nested_modules_are_layers_of_their_own() {
+    assert_eq!(
+        check("kraft/quorum/node.rs", "use super::super::{controller::Controller, quorum::Leader};"),
+        ["src/kraft/quorum/node.rs: kraft::quorum imports kraft::controller"]
+    );
+    assert_eq!(check("server/context.rs", "use super::Server;"), ["src/server/context.rs: server::api imports server"]);
+    assert!(check("server/api/call.rs", "pub(in crate::server) use crate::server::context::Services;").is_empty());
 }
 
 #[test]
@@ -178,11 +237,14 @@ fn a_module_missing_from_the_table_is_found() {
 
 #[test]
 fn openraft_outside_quorum_and_unsafe_outside_its_files_are_found() {
-    assert_eq!(check("controller/mod.rs", "use openraft::Raft;"), ["src/controller/mod.rs: controller uses openraft"]);
-    assert!(check("quorum/mod.rs", "use openraft::Raft;").is_empty());
+    assert_eq!(
+        check("kraft/controller/mod.rs", "use openraft::Raft;"),
+        ["src/kraft/controller/mod.rs: kraft::controller uses openraft"]
+    );
+    assert!(check("kraft/quorum/mod.rs", "use openraft::Raft;").is_empty());
     let code = "fn f(p: *const u8) -> u8 {\n    unsafe { *p }\n}";
     assert_eq!(check("storage/log.rs", code), ["src/storage/log.rs: unsafe is not allowed in this file"]);
-    assert!(check("storage/map.rs", code).is_empty());
+    assert!(check("storage/segment/map.rs", code).is_empty());
 }
 
 #[test]
@@ -212,8 +274,9 @@ fn allowed_imports_comments_literals_and_tests_are_accepted() {
 /// Returns the violations in a file. `file` is relative to `src`.
 fn check(file: &str, source: &str) -> Vec<String> {
     let path: Vec<&str> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
-    let module = path[0];
-    let found = FileContents::walk(&tokens(source), path.len());
+    let module = layer(&path);
+    let module = module.as_str();
+    let found = FileContents::walk(&tokens(source), &path);
     let mut violations = Vec::new();
     match allowed(module) {
         _ if matches!(file, "lib.rs" | "main.rs" | "build.rs") => {
@@ -231,13 +294,23 @@ fn check(file: &str, source: &str) -> Vec<String> {
             }
         }
     }
-    if found.openraft && module != "quorum" {
+    if found.openraft && module != "kraft::quorum" {
         violations.push(format!("src/{file}: {module} uses openraft"));
     }
     if found.is_unsafe && !UNSAFE_FILES.contains(&file) {
         violations.push(format!("src/{file}: unsafe is not allowed in this file"));
     }
     violations
+}
+
+/// The row of the table that a path belongs to, or else its first name.
+fn layer(path: &[&str]) -> String {
+    let nested = path[..path.len().min(2)].join("::");
+    // The context has the state of the handlers, so each of them needs the other.
+    if nested == "server::context" {
+        return "server::api".to_owned();
+    }
+    if allowed(&nested).is_some() { nested } else { path[0].to_owned() }
 }
 
 fn allowed(module: &str) -> Option<Vec<&'static str>> {
@@ -255,8 +328,8 @@ struct FileContents {
 }
 
 impl FileContents {
-    /// Reads the tokens of a file that is `depth` modules below the crate root.
-    fn walk(tokens: &[Token], depth: usize) -> FileContents {
+    /// Reads the tokens of the file of `module`.
+    fn walk(tokens: &[Token], module: &[&str]) -> FileContents {
         let mut found = FileContents::default();
         // For each open brace, whether it belongs to a module.
         let mut braces = Vec::new();
@@ -267,13 +340,13 @@ impl FileContents {
                 continue;
             }
             match tokens[at].as_str() {
-                "crate" => found.import(&tokens[at + 1..]),
+                // `pub(in crate::…)` imports nothing.
+                "crate" if at < 2 || tokens[at - 2..at] != ["(", "in"] => found.import(&[], &tokens[at + 1..]),
                 "super" => {
                     let climbed = 1 + count_supers(&tokens[at + 1..]);
                     at += (climbed - 1) * 3;
-                    if climbed >= depth + braces.iter().filter(|is_module| **is_module).count() {
-                        found.import(&tokens[at + 1..]);
-                    }
+                    let depth = module.len() + braces.iter().filter(|is_module| **is_module).count();
+                    found.import(&module[..depth.saturating_sub(climbed).min(module.len())], &tokens[at + 1..]);
                 }
                 "openraft" => found.openraft = true,
                 "unsafe" => found.is_unsafe = true,
@@ -293,19 +366,30 @@ impl FileContents {
         found
     }
 
-    /// Records the modules after `crate` or the last `super`: `::name`, or `::{name…, name…}`.
-    fn import(&mut self, behind: &[Token]) {
-        let [first, second, rest @ ..] = behind else { return };
-        if first != ":" || second != ":" {
-            return;
+    /// Records the layers of the paths after `crate` or the last `super`, which stand for the module `above`.
+    fn import(&mut self, above: &[&str], behind: &[Token]) {
+        if let [first, second, rest @ ..] = behind
+            && first == ":"
+            && second == ":"
+        {
+            self.import_tree(above, rest);
         }
-        if rest.first().is_none_or(|token| token != "{") {
-            self.imports.extend(rest.first().cloned());
+    }
+
+    /// Records `name`, `name::…` or `{…, …}` at the start of `tokens`.
+    fn import_tree(&mut self, above: &[&str], tokens: &[Token]) {
+        if tokens[0] != "{" {
+            let path = [above, &[tokens[0].as_str()]].concat();
+            if tokens.get(1..3).is_some_and(|next| next == [":", ":"]) {
+                self.import_tree(&path, &tokens[3..]);
+            } else {
+                self.imports.insert(layer(&path));
+            }
             return;
         }
         let mut nesting = 0;
-        for pair in rest.windows(2) {
-            match pair[0].as_str() {
+        for (at, token) in tokens.iter().enumerate() {
+            match token.as_str() {
                 "{" => nesting += 1,
                 "}" => nesting -= 1,
                 _ => {}
@@ -313,9 +397,8 @@ impl FileContents {
             if nesting == 0 {
                 return;
             }
-            let begins_name = matches!(pair[0].as_str(), "{" | ",") && pair[1] != "}";
-            if nesting == 1 && begins_name {
-                self.imports.insert(pair[1].clone());
+            if nesting == 1 && matches!(token.as_str(), "{" | ",") && tokens[at + 1] != "}" {
+                self.import_tree(above, &tokens[at + 1..]);
             }
         }
     }

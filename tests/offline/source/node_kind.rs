@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The modules that define or determine the kind of a node, or that run only on a broker with heartbeats.
-const EXEMPT_MODULES: &[&str] = &["adoption", "broker", "cli", "client", "config", "kraft", "metadata", "replication"];
+const EXEMPT_MODULES: &[&str] =
+    &["broker", "cli", "client", "config", "kraft/membership", "kraft/migration", "metadata", "replication"];
 
 /// The ways to ask, as tokens.
 const QUESTIONS: &[&[&str]] = &[
@@ -78,7 +79,7 @@ fn a_question_is_found_in_code_but_not_in_comments_or_tests() {
 
 fn is_checked(file: &str) -> bool {
     let parts: Vec<&str> = file.trim_end_matches(".rs").split('/').collect();
-    !EXEMPT_MODULES.contains(&parts[0]) && !parts.contains(&"tests")
+    !EXEMPT_MODULES.iter().any(|module| Path::new(file).starts_with(module)) && !parts.contains(&"tests")
 }
 
 fn asks(tokens: &[Token]) -> bool {
