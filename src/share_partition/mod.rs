@@ -1,6 +1,6 @@
 //! Queues: delivers the records of the partitions that this broker leads to share groups, and tracks each record (KIP-932).
 //!
-//! A *share partition* is one partition as one share group sees it. `window/` is its state machine, and `share_partition/` connects it with
+//! A *share partition* is one partition as one share group sees it. `window/` is its state machine, and `partition/` connects it with
 //! the log, the share coordinator and waiting fetches. The group coordinator only decides which partitions a member fetches from.
 //!
 //! Invariants:

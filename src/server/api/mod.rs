@@ -1,4 +1,4 @@
-//! Handles requests: one file for each Kafka API.
+//! Handles requests: one file for each Kafka API, in a folder for its subject.
 //!
 //! Invariants:
 //! * types of the wire format, and its −1 and −2 for "none", do not leave this module;
