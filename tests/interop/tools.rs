@@ -248,6 +248,22 @@ fn kafkas_tools_read_the_metadata_log_and_its_snapshot() {
     assert!(dumped.contains(&record) && dumped.contains("LeaderChange"), "{dumped}");
     let dumped = output(DUMP_LOG, &["--cluster-metadata-decoder", "--files", &file("checkpoint")]);
     assert!(dumped.contains(r#""name":"orders""#) && dumped.contains("SnapshotFooter"), "{dumped}");
+    // The shell has a race (what remains of KAFKA-15371): it waits forever if it applies the last records before it has read the footer.
+    let snapshot = std::fs::read(file("checkpoint")).unwrap();
+    std::fs::write(file("checkpoint"), without_last_batch(&snapshot)).unwrap();
     let topics = output(METADATA_SHELL, &["--snapshot", &file("checkpoint"), "ls", "/image/topics/byName"]);
     assert!(topics.lines().any(|line| line == "orders"), "{topics}");
+}
+
+fn without_last_batch(batches: &[u8]) -> &[u8] {
+    let mut start = 0;
+    loop {
+        // A batch begins with its offset and the length of the rest.
+        let length = u32::from_be_bytes(batches[start + 8..start + 12].try_into().unwrap());
+        let end = start + 12 + length as usize;
+        if end == batches.len() {
+            return &batches[..start];
+        }
+        start = end;
+    }
 }
