@@ -4,8 +4,7 @@
 //! * the exit code is 0 if a file is valid, with or without warnings; otherwise it is 2 and each error is reported with its position;
 //! * `import` writes nothing if the source has errors, and never overwrites a file.
 
-use super::cluster_commands::settings;
-use super::{USAGE, printable};
+use super::{USAGE, printable, settings};
 use crate::config::{BrokerConfig, Warning, import_file};
 use clap::{Args, Subcommand};
 use std::fmt::Display;

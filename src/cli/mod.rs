@@ -4,44 +4,70 @@
 //! * `klamm` without a command is `klamm serve`, with the same flags;
 //! * exit codes: 0 for success, 1 for a failure or a problem that was found, 2 for an invalid command line, input or configuration, 3 if
 //!   no broker can be reached;
-//! * results go to standard output, the log and errors to standard error.
+//! * results go to standard output, the log and errors to standard error;
+//! * commands that delete or overwrite data first show what they will do, and then need a confirmation or `--yes`.
+//!
+//! Each command has a file or a folder. Those that call [`with_cluster`] are clients, and also work with Apache Kafka.
 
 // First, so that its macros apply to the other modules.
 #[macro_use]
 mod print;
 
+mod acl;
 mod adopt;
 mod backup;
-mod cluster_commands;
+mod bench;
+mod cluster;
 mod completion;
 mod config;
+mod connection;
+mod consume;
+mod debug;
 mod dev;
 mod documents;
+mod failure;
 mod format;
+mod group;
 mod health;
+mod input;
+mod lag;
 mod log;
 mod logging;
 mod mistakes;
+mod output;
+mod produce;
+mod profile;
+mod quota;
+mod redrive;
 mod reference;
 mod release;
 mod serve;
-mod terminal;
+mod settings;
+mod topic;
+mod txn;
 mod units;
+mod user;
 mod word_order;
 
 pub use reference::command_line_document;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use connection::options::ConnectionOptions;
+use connection::{run_to_end, with_cluster};
+use failure::{Failure, report_retries, report_wait, usage};
+use input::confirmation::Confirmation;
+use output::Output;
+use output::terminal::printable;
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
-use terminal::printable;
 
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
+const UNREACHABLE: u8 = 3;
 
 /// A broker that speaks Apache Kafka's protocol, and tools for Kafka clusters.
 #[derive(Debug, Parser)]
@@ -73,39 +99,39 @@ enum Command {
     Dev(dev::Arguments),
     /// Create, describe, alter, trim, copy and delete topics.
     #[command(alias = "topics")]
-    Topic(cluster_commands::ClusterCommand<cluster_commands::topic::Command>),
+    Topic(ClusterCommand<topic::Command>),
     /// Write records to a topic.
-    Produce(cluster_commands::Produce),
+    Produce(produce::Arguments),
     /// Read records from topics.
-    Consume(cluster_commands::Consume),
+    Consume(consume::Arguments),
     /// List and inspect consumer and share groups; reset, export and import their offsets.
     #[command(alias = "groups")]
-    Group(cluster_commands::ClusterCommand<cluster_commands::group::Command>),
+    Group(ClusterCommand<group::Command>),
     /// Show how far consumer and share groups are behind.
-    Lag(cluster_commands::lag::Arguments),
+    Lag(lag::Arguments),
     /// Send the dead letters of a share group back.
-    Redrive(cluster_commands::redrive::Arguments),
+    Redrive(redrive::Arguments),
     /// List and set client quotas.
     #[command(alias = "quotas")]
-    Quota(cluster_commands::ClusterCommand<cluster_commands::quota::Command>),
+    Quota(ClusterCommand<quota::Command>),
     /// List, create and delete access rules (ACLs).
     #[command(alias = "acls")]
-    Acl(cluster_commands::ClusterCommand<cluster_commands::acl::Command>),
+    Acl(ClusterCommand<acl::Command>),
     /// List users, set their passwords, delete them.
     #[command(alias = "users")]
-    User(cluster_commands::ClusterCommand<cluster_commands::user::Command>),
+    User(ClusterCommand<user::Command>),
     /// Inspect and rebalance a cluster, change its controllers.
-    Cluster(cluster_commands::cluster::Arguments),
+    Cluster(cluster::Arguments),
     /// Inspect transactions, abort hanging ones.
     #[command(aliases = ["txns", "transaction", "transactions"])]
-    Txn(cluster_commands::ClusterCommand<cluster_commands::txn::Command>),
+    Txn(ClusterCommand<txn::Command>),
     /// Measure the throughput and latency of a cluster.
-    Bench(cluster_commands::ClusterCommand<cluster_commands::bench::Command>),
+    Bench(ClusterCommand<bench::Command>),
     /// Store the addresses and logins of several clusters, and switch between them.
     #[command(alias = "profiles")]
-    Profile(cluster_commands::ClusterCommand<cluster_commands::profile::Command>),
+    Profile(ClusterCommand<profile::Command>),
     /// Pack what a bug report needs into an archive, without secrets.
-    Debug(cluster_commands::debug::Arguments),
+    Debug(debug::Arguments),
     /// Check whether a running broker is ready for requests.
     Health(health::Arguments),
     /// Check and import configuration files, show and change settings of a cluster.
@@ -127,6 +153,17 @@ enum Command {
     Man(documents::Manual),
 }
 
+/// The arguments of a command with subcommands.
+#[derive(Args, Clone, Debug)]
+struct ClusterCommand<C: Subcommand> {
+    #[command(subcommand)]
+    command: C,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+    #[command(flatten)]
+    output: Output,
+}
+
 /// Runs the program. `started` is the time at which the process started.
 pub fn run(started: Instant) -> ExitCode {
     let (root, words): (_, Vec<OsString>) = (CommandLine::command(), std::env::args_os().collect());
@@ -143,20 +180,20 @@ pub fn run(started: Instant) -> ExitCode {
     match command.unwrap_or(Command::Serve(serve)) {
         Command::Serve(arguments) => serve::run(&arguments, started),
         Command::Dev(arguments) => dev::run(&arguments),
-        Command::Topic(arguments) => cluster_commands::topic::run(&arguments),
-        Command::Produce(arguments) => cluster_commands::produce(&arguments),
-        Command::Consume(arguments) => cluster_commands::consume(&arguments),
-        Command::Group(arguments) => cluster_commands::group::run(&arguments),
-        Command::Lag(arguments) => cluster_commands::lag::run(&arguments),
-        Command::Redrive(arguments) => cluster_commands::redrive::run(&arguments),
-        Command::Quota(arguments) => cluster_commands::quota::run(&arguments),
-        Command::Acl(arguments) => cluster_commands::acl::run(&arguments),
-        Command::User(arguments) => cluster_commands::user::run(&arguments),
-        Command::Cluster(arguments) => cluster_commands::cluster::run(&arguments),
-        Command::Txn(arguments) => cluster_commands::txn::run(&arguments),
-        Command::Bench(arguments) => cluster_commands::bench::run(&arguments),
-        Command::Profile(arguments) => cluster_commands::profile::run(&arguments),
-        Command::Debug(arguments) => cluster_commands::debug::run(&arguments),
+        Command::Topic(arguments) => topic::run(&arguments),
+        Command::Produce(arguments) => produce::run(&arguments),
+        Command::Consume(arguments) => consume::run(&arguments),
+        Command::Group(arguments) => group::run(&arguments),
+        Command::Lag(arguments) => lag::run(&arguments),
+        Command::Redrive(arguments) => redrive::run(&arguments),
+        Command::Quota(arguments) => quota::run(&arguments),
+        Command::Acl(arguments) => acl::run(&arguments),
+        Command::User(arguments) => user::run(&arguments),
+        Command::Cluster(arguments) => cluster::run(&arguments),
+        Command::Txn(arguments) => txn::run(&arguments),
+        Command::Bench(arguments) => bench::run(&arguments),
+        Command::Profile(arguments) => profile::run(&arguments),
+        Command::Debug(arguments) => debug::run(&arguments),
         Command::Health(arguments) => health::run(&arguments),
         Command::Config(arguments) => config::run(&arguments),
         Command::Format(arguments) => format::run(&arguments),

@@ -4,7 +4,7 @@
 //! * files are only read, never changed or locked, so a broker can use them at the same time;
 //! * memory use is bounded by one batch, regardless of the size of the log.
 
-use crate::cli::cluster_commands::{Format, PrintedRecord};
+use crate::cli::output::format::{Format, PrintedRecord};
 use crate::cli::{FAILED, printable};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use clap::Args;

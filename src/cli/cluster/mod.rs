@@ -1,0 +1,204 @@
+//! `klamm cluster`: brokers, partition health, features and the metadata quorum.
+
+mod controllers;
+mod elect;
+mod health;
+mod migration;
+mod moves;
+pub(super) mod nodes;
+mod rebalance;
+mod recover;
+mod throttle;
+mod unregister;
+
+use super::output::{Output, Table};
+use super::{ConnectionOptions, Failure, run_to_end, with_cluster};
+use crate::client::{Cluster, Destination, check, text};
+use crate::types::parse_duration;
+use clap::{Args, Subcommand};
+use controllers::describe_quorum;
+use kafka_protocol::messages::ApiVersionsRequest;
+use std::process::ExitCode;
+use std::time::Duration;
+
+#[derive(Args, Clone, Debug)]
+pub(super) struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// The subcommands of `klamm cluster`.
+#[derive(Subcommand, Clone, Debug)]
+enum Command {
+    /// List the nodes with their roles, lag, partitions and disk use [default]
+    #[command(visible_alias = "ls", aliases = ["list", "brokers"])]
+    Nodes,
+    /// Show the cluster ID, the controllers, and the brokers with their disk space.
+    #[command(alias = "describe")]
+    Info,
+    /// Ask the controllers and every broker what is wrong; exit with 1 if anything is.
+    Health,
+    /// List features with their levels.
+    Features,
+    /// List the voters and observers of the metadata quorum, with their lag.
+    Quorum,
+    /// Move replicas and leaders until disk use, load and racks are even.
+    Rebalance(rebalance::Arguments),
+    /// Elect the best running replicas of partitions without a leader, and give up records that only others have.
+    Elect(elect::Arguments),
+    /// Cancel moves of partitions, and return them to their earlier replicas.
+    CancelMoves(moves::CancelArguments),
+    /// Remove a broker that has stopped for good.
+    Unregister(unregister::Arguments),
+    /// Check that the cluster keeps working while a node restarts; exit with 1 if not.
+    ReadyToRestart {
+        /// Its node ID.
+        id: i32,
+        /// Wait this long for the cluster to become ready, such as 10min.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+        wait: Option<Duration>,
+    },
+    /// Replace the controllers of Apache Kafka by Klamm's, while the cluster runs.
+    TakeOver(migration::TakeOver),
+    /// Replace Klamm's controllers by those of Apache Kafka, while the cluster runs.
+    HandOver {
+        /// The node IDs of Apache Kafka's controllers, separated by commas.
+        #[arg(required = true, value_delimiter = ',')]
+        ids: Vec<i32>,
+    },
+    /// Make a running controller a voter of the metadata quorum.
+    AddController {
+        /// Its node ID.
+        id: i32,
+    },
+    /// Remove a controller from the voters of the metadata quorum.
+    RemoveController {
+        /// Its node ID.
+        id: i32,
+    },
+    /// Make a stopped controller the only voter, after the majority was lost permanently.
+    Recover(recover::Arguments),
+}
+
+pub(super) fn run(arguments: &Arguments) -> ExitCode {
+    let (output, command) = (arguments.output, arguments.command.clone().unwrap_or(Command::Nodes));
+    if let Command::TakeOver(forced @ migration::TakeOver { force: true, .. }) = &command {
+        return run_to_end(async { migration::force_take_over(&arguments.connection.settings()?, forced).await });
+    }
+    if let Command::Health = command {
+        return run_to_end(health::run(&arguments.connection, output));
+    }
+    if let Command::Recover(options) = &command {
+        return run_to_end(async { recover::run(options) });
+    }
+    with_cluster(&arguments.connection, async |cluster| match command {
+        Command::Recover(_) => unreachable!("it needs no connection"),
+        Command::Nodes => nodes::list(cluster, output).await,
+        Command::Rebalance(options) => rebalance::run(cluster, &options, output).await,
+        Command::Elect(options) => elect::run(cluster, &options, output).await,
+        Command::ReadyToRestart { id, wait } => nodes::ready_to_restart(cluster, id, wait.unwrap_or_default()).await,
+        Command::TakeOver(options) => migration::take_over(cluster, &options).await,
+        Command::HandOver { ids } => migration::hand_over(cluster, &ids).await,
+        Command::Info => info(cluster, output).await,
+        Command::Health => unreachable!("it opens its own connections"),
+        Command::CancelMoves(options) => moves::run_cancel(cluster, &options, output).await,
+        Command::Unregister(options) => unregister::run(cluster, &options).await,
+        Command::Features => features(cluster, output).await,
+        Command::Quorum => quorum(cluster, output).await,
+        Command::AddController { id } => controllers::add(cluster, id).await,
+        Command::RemoveController { id } => controllers::remove(cluster, id).await,
+    })
+}
+
+async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
+    let found = cluster.metadata(None).await?;
+    let partitions: usize = found.topics.iter().map(|topic| topic.partitions.len()).sum();
+    // In a cluster with KRaft, the metadata names any broker as the controller.
+    let quorum = describe_quorum(cluster).await.ok();
+    let leader = quorum.iter().flat_map(|quorum| &quorum.topics).flat_map(|topic| &topic.partitions).next();
+    let leader = leader.map_or(found.controller_id, |partition| partition.leader_id).0;
+    let mut about = Table::new(&["id", "controller", "topics", "partitions"]);
+    let id = found.cluster_id.map(|id| id.to_string());
+    about.row([id.into(), leader.into(), found.topics.len().into(), partitions.into()]);
+    let mut controllers = Table::new(&["controller", "address", "state"]);
+    for node in quorum.into_iter().flat_map(|quorum| quorum.nodes) {
+        let address = node.listeners.first().map(|listener| format!("{}:{}", listener.host, listener.port));
+        let state = if node.node_id.0 == leader { "active" } else { "standby" };
+        controllers.row([node.node_id.0.into(), address.into(), state.into()]);
+    }
+    let mut brokers = Table::new(&["broker", "address", "rack", "data bytes", "free bytes", "directory"]);
+    for broker in found.brokers {
+        let id = broker.node_id.0;
+        let (address, rack) = (format!("{}:{}", broker.host, broker.port), broker.rack.map(|rack| rack.to_string()));
+        let directories = cluster.admin().log_directories(id).await?.results;
+        for directory in directories {
+            let partitions = directory.topics.iter().flat_map(|topic| &topic.partitions);
+            let bytes: i64 = partitions.map(|partition| partition.partition_size).sum();
+            let free = Some(directory.usable_bytes).filter(|bytes| *bytes >= 0);
+            let path = directory.log_dir.to_string();
+            brokers.row([
+                id.into(),
+                address.clone().into(),
+                rack.clone().into(),
+                bytes.into(),
+                free.into(),
+                path.into(),
+            ]);
+        }
+    }
+    let mut tables = vec![("cluster", about), ("brokers", brokers)];
+    tables.extend(output.is_for_people().then_some(("controllers", controllers)));
+    output.print_all(&tables)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn features(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
+    let request = |version| match version {
+        ..3 => ApiVersionsRequest::default(),
+        _ => ApiVersionsRequest::default()
+            .with_client_software_name(text("klamm"))
+            .with_client_software_version(text(env!("CARGO_PKG_VERSION"))),
+    };
+    let response = cluster.ask(Destination::AnyBroker, request).await?;
+    let mut table = Table::new(&["feature", "level", "lowest", "highest"]);
+    for feature in response.supported_features {
+        let level = response.finalized_features.iter().find(|finalized| finalized.name == feature.name);
+        let level = level.map_or(0, |level| level.max_version_level);
+        table.row([
+            feature.name.to_string().into(),
+            level.into(),
+            feature.min_version.into(),
+            feature.max_version.into(),
+        ]);
+    }
+    output.print(&table)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn quorum(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
+    let response = describe_quorum(cluster).await?;
+    let mut table = Table::new(&["node", "role", "log end", "behind"]);
+    for partition in response.topics.into_iter().flat_map(|topic| topic.partitions) {
+        check(partition.error_code, partition.error_message.as_deref(), "could not describe the metadata quorum")?;
+        let leader = partition.leader_id;
+        let end = partition.current_voters.iter().map(|voter| voter.log_end_offset).max().unwrap_or(0);
+        let voters = partition
+            .current_voters
+            .iter()
+            .map(|node| (node, if node.replica_id == leader { "leader" } else { "voter" }));
+        for (node, role) in voters.chain(partition.observers.iter().map(|node| (node, "observer"))) {
+            table.row([
+                node.replica_id.0.into(),
+                role.into(),
+                node.log_end_offset.into(),
+                (end - node.log_end_offset).into(),
+            ]);
+        }
+    }
+    output.print(&table)?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,205 @@
+//! `klamm cluster rebalance`: plans moves of replicas, shows what they cost, and carries them out within a throttle.
+//!
+//! Invariant: the command keeps no state. If it is interrupted, the moves continue, and the next run waits for them and removes the throttle.
+
+use super::moves::{self, CHANGES_PER_REQUEST};
+use super::{nodes, throttle};
+use crate::cli::output::{Output, Table};
+use crate::cli::units::plural;
+use crate::cli::{Confirmation, FAILED, Failure, usage};
+use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
+use crate::tools::balance::{Goals, Move, Overview, plan};
+use crate::types::parse_duration;
+use bytesize::ByteSize;
+use clap::Args;
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{DescribeClusterRequest, ElectLeadersRequest};
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The time between the two readings from which the load is computed.
+const SAMPLE_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Args, Clone, Debug)]
+pub(in crate::cli) struct Arguments {
+    /// Move all replicas away from this broker, and cancel moves to it [repeatable]
+    #[arg(long, value_name = "ID")]
+    drain: Vec<i32>,
+    /// Give each partition at least this many replicas.
+    #[arg(long, value_name = "COUNT")]
+    replicas: Option<u16>,
+    /// Copy at most this much per second and broker.
+    #[arg(long, value_name = "SIZE", default_value = "50MB")]
+    throttle: ByteSize,
+    /// Copy at most this much in one run.
+    #[arg(long, value_name = "SIZE")]
+    max_bytes: Option<ByteSize>,
+    /// Keep running, and rebalance at this interval, such as 1h.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "yes")]
+    every: Option<Duration>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub(in crate::cli) async fn run(
+    cluster: &mut Cluster,
+    arguments: &Arguments,
+    output: Output,
+) -> Result<ExitCode, Failure> {
+    if arguments.throttle.0 == 0 {
+        return Err(usage("--throttle must be more than 0"));
+    }
+    let Some(interval) = arguments.every else {
+        return once(cluster, arguments, output).await;
+    };
+    loop {
+        if let Err(failure) = once(cluster, arguments, output).await {
+            eprintln!("klamm: {failure}. Trying again in {}", humantime::format_duration(interval));
+        }
+        sleep(interval).await;
+    }
+}
+
+async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+    check_drained(cluster, &arguments.drain).await?;
+    if !end_earlier_moves(cluster, arguments).await? {
+        return Ok(ExitCode::SUCCESS);
+    }
+    let overview = sample(cluster).await?;
+    let moves = checked_plan(&overview, arguments)?;
+    let mut throttled =
+        throttle::throttled_topics(cluster, overview.partitions.keys().map(|(topic, _)| topic.as_str())).await?;
+    let has_other_leaders = overview.partitions.values().any(|one| one.replicas.first() != Some(&one.leader));
+    if !moves.is_empty() || output.is_json() {
+        output.print(&table(&moves))?;
+    }
+    if moves.is_empty() && throttled.is_empty() && !has_other_leaders {
+        eprintln!("nothing to move");
+        return Ok(ExitCode::SUCCESS);
+    }
+    if !arguments.confirmation.confirm(&cost(&overview, &moves, arguments.throttle), "Rebalance the cluster?")? {
+        return Ok(ExitCode::SUCCESS);
+    }
+    throttled.extend(moves.iter().filter(|one| one.bytes > 0).map(|one| one.partition.0.clone()));
+    throttle::set(cluster, &throttled, Some(arguments.throttle)).await?;
+    moves::start(cluster, &moves).await?;
+    moves::wait(cluster).await?;
+    throttle::set(cluster, &throttled, None).await?;
+    elect_preferred_leaders(cluster, &overview.partitions.keys().collect::<Vec<_>>()).await?;
+    if let count @ 1.. = moves::count_abandoned(cluster, &moves).await? {
+        eprintln!("klamm: another command has cancelled or replaced {}", plural(count, "move"));
+        return Ok(ExitCode::from(FAILED));
+    }
+    eprintln!("done; `klamm cluster` shows the result");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Checks that the brokers to drain are registered or have replicas, so that a mistyped ID does not look like an empty broker.
+async fn check_drained(cluster: &mut Cluster, drained: &[i32]) -> Result<(), Failure> {
+    if drained.is_empty() {
+        return Ok(());
+    }
+    let partitions = nodes::partition_states(cluster.metadata(None).await?.topics);
+    let mut known: BTreeSet<i32> = partitions.into_values().flat_map(|one| one.replicas).collect();
+    known.extend(cluster.brokers());
+    let with_fenced = |version| DescribeClusterRequest::default().with_include_fenced_brokers(version >= 2);
+    match cluster.ask(Destination::AnyBroker, with_fenced).await {
+        Ok(described) => known.extend(described.brokers.iter().map(|broker| broker.broker_id.0)),
+        Err(Error::Unsupported { .. }) => {}
+        Err(error) => return Err(error.into()),
+    }
+    match drained.iter().find(|id| !known.contains(id)) {
+        Some(id) => Err(usage(format!("the cluster has no broker {id}; `klamm cluster` lists its nodes"))),
+        None => Ok(()),
+    }
+}
+
+/// Cancels the moves to drained brokers, which may never end, and waits for the others. Returns `false` if the user declines.
+async fn end_earlier_moves(cluster: &mut Cluster, arguments: &Arguments) -> Result<bool, Failure> {
+    let is_unwanted = |one: &moves::Ongoing| one.adding.iter().any(|id| arguments.drain.contains(id));
+    let (unwanted, others): (Vec<_>, Vec<_>) = moves::list(cluster).await?.into_iter().partition(is_unwanted);
+    if !unwanted.is_empty()
+        && let Some(name) = moves::find_unclean(cluster, &unwanted).await?.first()
+    {
+        return Err(usage(format!(
+            "cannot cancel the move of {name} to a drained broker without losing records: no earlier replica is in sync. Start its \
+             broker, or give the records up with `klamm cluster cancel-moves`"
+        )));
+    }
+    if !unwanted.is_empty() && !moves::cancel(cluster, &unwanted, arguments.confirmation).await? {
+        return Ok(false);
+    }
+    if !others.is_empty() {
+        eprintln!("waiting for earlier moves");
+        moves::wait(cluster).await?;
+    }
+    Ok(true)
+}
+
+/// Partitions whose preferred replica cannot lead now keep their leader.
+async fn elect_preferred_leaders(cluster: &mut Cluster, partitions: &[&Partition]) -> Result<(), Failure> {
+    for some in partitions.chunks(CHANGES_PER_REQUEST) {
+        let topics = some.chunk_by(|one, two| one.0 == two.0).map(|of_topic| {
+            let indexes = of_topic.iter().map(|partition| partition.1).collect();
+            TopicPartitions::default().with_topic(topic_name(&of_topic[0].0)).with_partitions(indexes)
+        });
+        let request = ElectLeadersRequest::default().with_topic_partitions(Some(topics.collect()));
+        let elected = cluster.ask(Destination::AnyBroker, |_| request).await?;
+        check(elected.error_code, None, "could not elect the preferred leaders")?;
+    }
+    Ok(())
+}
+
+/// Reads the cluster, and how fast each partition grows.
+async fn sample(cluster: &mut Cluster) -> Result<Overview, Failure> {
+    let (since, before) = (Instant::now(), nodes::partitions(cluster).await?);
+    sleep(SAMPLE_TIME).await;
+    let (seconds, mut overview) = (since.elapsed().as_secs_f64(), nodes::overview(cluster).await?);
+    for (name, partition) in &mut overview.partitions {
+        let grown = before.partitions.get(name).map_or(0, |before| partition.bytes().saturating_sub(before.bytes()));
+        partition.bytes_per_second = (grown as f64 / seconds) as u64;
+    }
+    Ok(overview)
+}
+
+fn checked_plan(overview: &Overview, arguments: &Arguments) -> Result<Vec<Move>, Failure> {
+    let (drained, replicas_min) = (arguments.drain.iter().copied().collect(), arguments.replicas.unwrap_or(0).into());
+    let goals = Goals { drained, replicas_min, bytes_max: arguments.max_bytes.map(|size| size.0) };
+    let moves = plan(overview, &goals).map_err(usage)?;
+    // `min.insync.replicas` is capped by the number of replicas, and a move raises that number at its start.
+    match moves.iter().find(|one| one.bytes > 0 && overview.partitions[&one.partition].min_isr > one.from.len()) {
+        Some(Move { partition: (topic, _), from, .. }) => Err(usage(format!(
+            "topic {topic} would reject writes with acks=all while it is copied: lower its min.insync.replicas to {} first",
+            from.len()
+        ))),
+        None => Ok(moves),
+    }
+}
+
+fn table(moves: &[Move]) -> Table {
+    let mut table = Table::new(&["topic", "partition", "from", "to", "bytes"]);
+    for Move { partition: (topic, index), from, to, bytes } in moves.iter().cloned() {
+        table.row([topic.into(), index.into(), from.into(), to.into(), bytes.into()]);
+    }
+    table
+}
+
+/// The busiest sender or receiver determines the time.
+fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> String {
+    let traffic = |id: &i32| {
+        let partition = |one: &Move| &overview.partitions[&one.partition];
+        let sent: u64 = moves.iter().filter(|one| partition(one).leader == *id).map(|one| one.bytes).sum();
+        let received = moves.iter().filter(|one| one.to.contains(id) && !one.from.contains(id));
+        sent.max(received.map(|one| partition(one).bytes()).sum())
+    };
+    let seconds = overview.brokers.keys().map(traffic).max().unwrap_or(0).div_ceil(throttle.0);
+    format!(
+        "{} partitions move, and all get their preferred leaders. Copying {} at {}/s takes about {}.",
+        moves.len(),
+        ByteSize(moves.iter().map(|one| one.bytes).sum()).display().si(),
+        throttle.display().si(),
+        humantime::format_duration(Duration::from_secs(seconds))
+    )
+}

@@ -1,0 +1,138 @@
+//! `klamm cluster recover`: makes a stopped controller the only voter of its quorum.
+//!
+//! Invariants:
+//! * the command contacts no other node, so it is safe on a copy of a running cluster;
+//! * it holds the lock of the data directory, so the node is not running.
+
+use crate::cli::{Confirmation, Failure, usage, with_path};
+use crate::config::{BrokerConfig, Environment, Flags};
+use crate::kraft::quorum::{Found, Losses, Quorum, QuorumConfig, Recovery};
+use crate::runtime::{Clock, Disk};
+use crate::storage::{self, DataDirectory, Tuning};
+use crate::types::BrokerId;
+use clap::Args;
+use std::fmt::Display;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+/// How many partitions of each kind the preview names.
+const LISTED_MAX: usize = 20;
+
+#[derive(Args, Clone, Debug)]
+pub(in crate::cli) struct Arguments {
+    /// Recover the controller with this data directory.
+    #[arg(long, value_name = "DIRECTORY", required_unless_present = "config")]
+    data_dir: Option<String>,
+    /// Find the data directory in this configuration file, klamm.toml or server.properties.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Continue from a restored metadata log, even if this node is its only voter already.
+    #[arg(long)]
+    restored: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub(in crate::cli) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let flags = Flags { data_dir: arguments.data_dir.clone(), ..Flags::default() };
+    let config = BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &flags);
+    let config = config.map_err(|error| usage(error.to_string()))?;
+    let (path, folder) = (&config.data_dir, config.metadata_folder());
+    if !matches!(Quorum::find(&folder).map_err(failed(path))?, Found::Log(_)) {
+        return Err(failed(path)(
+            "it is not the data directory of a controller. If the node has a metadata.log.dir, use --config",
+        ));
+    }
+    let (mut directory, node_id) = lock(path, config.node_id).map_err(failed(path))?;
+    directory.set_metadata_directory(config.metadata_dir.as_deref()).map_err(failed(path))?;
+    let (Some(cluster_id), Some(directory_id)) = (directory.cluster_id().cloned(), directory.directory_id()) else {
+        return Err(failed(path)("meta.properties is missing or damaged; start the node once, which restores it"));
+    };
+    let identity = QuorumConfig { node_id, cluster_id, directory_id: directory_id.0, disk: Disk::system() };
+    let is_only_voter = Quorum::read_voters(&folder, &identity).is_ok_and(|voters| voters == [node_id]);
+    if is_only_voter && !arguments.restored {
+        println!("node {node_id} is the only voter already. If its metadata log comes from a backup, add --restored");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let recovery = Recovery::read(&folder, identity).map_err(failed(path))?;
+    if is_only_voter {
+        return continue_restored(recovery, arguments, path);
+    }
+    let preview = preview(node_id, &recovery.other_voters(), &recovery.losses());
+    if arguments.confirmation.confirm(&preview, "Are the other voters lost permanently?")? {
+        recovery.apply(Clock::system().now()).map_err(failed(path))?;
+        println!(
+            "node {node_id} is the only voter. Start it, then the other controllers. If one of them still has partitions, move only \
+             the folder __cluster_metadata-0 out of its data directory; the others start with empty ones"
+        );
+        println!("{}", super::elect::AFTER_LOSS);
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Skips the leader epochs and producer ids that the lost part of the log may have given out, and that the partitions still contain.
+fn continue_restored(recovery: Recovery, arguments: &Arguments, path: &Path) -> Result<ExitCode, Failure> {
+    let preview = format!(
+        "This gives up the changes of topics, settings, ACLs and users after offset {} of the metadata log, where this copy ends.\n\
+         Brokers with newer metadata stop until you remove it (docs/operations/recovery.md).",
+        recovery.losses().log_end
+    );
+    if arguments.confirmation.confirm(&preview, "Is the newer metadata log lost permanently?")? {
+        recovery.apply(Clock::system().now()).map_err(failed(path))?;
+        println!(
+            "the metadata log continues with new leader epochs and producer ids. Start the controller, then the brokers"
+        );
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn failed<E: Display>(path: &Path) -> impl Fn(E) -> Failure {
+    move |error| io::Error::other(with_path(path, error)).into()
+}
+
+/// Locks the directory, whichever node it belongs to.
+fn lock(path: &Path, expected: BrokerId) -> Result<(DataDirectory, BrokerId), storage::Error> {
+    let inspect = |id| DataDirectory::inspect(Disk::system(), path, id, Tuning::default()).map(|locked| (locked, id));
+    match inspect(expected) {
+        Err(storage::Error::WrongNode { found, .. }) => inspect(found),
+        other => other,
+    }
+}
+
+fn preview(own: BrokerId, removed: &[BrokerId], losses: &Losses) -> String {
+    let Losses { log_end, without_replica, behind, other_brokers } = losses;
+    let mut lines = vec![
+        format!("This makes node {own} the only voter, and removes these voters: {}.", list(removed)),
+        "If they are running, they stop when this node starts. They cannot return with their metadata logs.".into(),
+        "This may be lost:".into(),
+        format!(
+            "* changes of topics, settings, ACLs and users after offset {log_end} of the metadata log, where this node's copy ends"
+        ),
+    ];
+    if !without_replica.is_empty() {
+        lines.push(format!("* all records of partitions that only the removed nodes have: {}", list(without_replica)));
+    }
+    if !behind.is_empty() {
+        lines.push(format!(
+            "* the newest records of partitions that are in sync only on the removed nodes: {}",
+            list(behind)
+        ));
+    }
+    lines.push("* records that the other nodes accepted after this one had stopped, or had lost contact".into());
+    if !other_brokers.is_empty() {
+        lines.push(format!(
+            "These brokers stop if they have newer metadata (docs/operations/recovery.md): {}.",
+            list(other_brokers)
+        ));
+    }
+    lines.join("\n")
+}
+
+fn list(items: &[impl Display]) -> String {
+    let named: Vec<String> = items.iter().take(LISTED_MAX).map(ToString::to_string).collect();
+    match items.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}

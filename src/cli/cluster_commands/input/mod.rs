@@ -1,8 +1,0 @@
-//! What several commands read from their user: positions, topics, records, schemas and passwords.
-
-pub(super) mod encoding;
-pub(super) mod json_input;
-pub(super) mod password_input;
-pub(super) mod position;
-pub(super) mod previewed;
-pub(super) mod subscription;

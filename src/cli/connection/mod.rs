@@ -1,0 +1,38 @@
+//! How a command reaches its cluster: options, profiles, and partitions without a leader.
+
+pub(super) mod offline;
+pub(super) mod options;
+pub(super) mod profile_files;
+
+use super::failure::{Failure, HINT_WITH_CLUSTER, explain, explain_with_hint};
+use crate::client::Cluster;
+use options::ConnectionOptions;
+use std::pin::{Pin, pin};
+use std::process::ExitCode;
+
+/// Connects to the cluster, runs `work`, and reports an error. Returns the exit code.
+pub(super) fn with_cluster(
+    connection: &ConnectionOptions,
+    work: impl AsyncFnOnce(&mut Cluster) -> Result<ExitCode, Failure>,
+) -> ExitCode {
+    run_to_end(async {
+        let settings = connection.settings()?;
+        connection.report(&settings);
+        let done = work(&mut Cluster::connect(settings).await?).await;
+        Ok(done.unwrap_or_else(|failure| explain_with_hint(&failure, HINT_WITH_CLUSTER)))
+    })
+}
+
+/// Runs a command, and reports an error. Returns the exit code.
+pub(super) fn run_to_end(done: impl Future<Output = Result<ExitCode, Failure>>) -> ExitCode {
+    block_on(pin!(done))
+}
+
+/// Takes any future, so that the runtime's code is compiled once for all commands.
+fn block_on(done: Pin<&mut dyn Future<Output = Result<ExitCode, Failure>>>) -> ExitCode {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    match runtime.map_err(Failure::from).and_then(|runtime| runtime.block_on(done)) {
+        Ok(code) => code,
+        Err(failure) => explain(&failure),
+    }
+}

@@ -1,0 +1,145 @@
+//! Partitions without a leader. Commands name them at once and continue with the others, instead of waiting for a timeout.
+//!
+//! Invariant: a command whose result lacks such a partition exits with 1.
+
+use crate::cli::units::counted;
+use crate::cli::{FAILED, Failure};
+use crate::client::admin::Admin;
+use crate::client::{Cluster, Error, Partition, check};
+use crate::types::GroupId;
+use crate::wire::ErrorCode;
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The time that an election, or the first leader of a new partition, may take.
+const ELECTION_TIME: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const NAMED_MAX: usize = 10;
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+
+/// Partitions that had no leader.
+#[derive(Default)]
+pub(in crate::cli) struct Offline(BTreeSet<Partition>);
+
+impl FromIterator<Partition> for Offline {
+    fn from_iter<I: IntoIterator<Item = Partition>>(partitions: I) -> Offline {
+        Offline(partitions.into_iter().collect())
+    }
+}
+
+impl Offline {
+    /// Those of these partitions that have no leader.
+    pub(in crate::cli) async fn among(cluster: &mut Cluster, partitions: &[Partition]) -> Result<Offline, Failure> {
+        let deadline = Instant::now() + ELECTION_TIME;
+        loop {
+            let leaders = cluster.leaders(partitions.iter()).await?;
+            let is_offline = |partition: &&Partition| leaders.get(*partition).is_some_and(|leader| *leader < 0);
+            let offline = Offline(partitions.iter().filter(is_offline).cloned().collect());
+            if offline.is_empty() || Instant::now() >= deadline {
+                return Ok(offline);
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    pub(in crate::cli) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(in crate::cli) fn contains(&self, partition: &Partition) -> bool {
+        self.0.contains(partition)
+    }
+
+    pub(in crate::cli) fn iter(&self) -> impl Iterator<Item = &Partition> {
+        self.0.iter()
+    }
+
+    /// Those of these partitions that have a leader.
+    pub(in crate::cli) fn others(&self, partitions: &[Partition]) -> Vec<Partition> {
+        partitions.iter().filter(|partition| !self.contains(partition)).cloned().collect()
+    }
+
+    /// Names the partitions on standard error, if there are any, with what follows for the command.
+    pub(in crate::cli) fn report(&self, consequence: &str) {
+        if self.is_empty() {
+            return;
+        }
+        let names: Vec<String> = self.iter().take(NAMED_MAX).map(|(topic, index)| format!("{topic}-{index}")).collect();
+        let rest = match self.0.len() - names.len() {
+            0 => String::new(),
+            count => format!(" and {}", counted(count, "other partition")),
+        };
+        eprintln!("klamm: no leader for {}{rest} (see `klamm cluster health`): {consequence}", names.join(", "));
+    }
+
+    /// The exit code of a command that has left out these partitions.
+    pub(in crate::cli) fn exit_code(&self) -> ExitCode {
+        if self.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
+    }
+}
+
+/// All partitions of a topic, in their order.
+pub(in crate::cli) async fn partitions_of(cluster: &mut Cluster, topic: &str) -> Result<Vec<Partition>, Failure> {
+    let count = cluster.current_topic(topic).await?.partitions.len();
+    Ok((0..).take(count).map(|index| (topic.to_owned(), index)).collect())
+}
+
+/// The partitions that store groups or transactions. None before the first use, and for users who may not describe them.
+async fn internal_partitions(cluster: &mut Cluster, topic: &str) -> Result<Vec<Partition>, Failure> {
+    match partitions_of(cluster, topic).await {
+        Err(Failure::Client(Error::Refused(_))) => Ok(Vec::new()),
+        found => found,
+    }
+}
+
+/// Waits for coordinators that are starting. A broker that restarts holds requests back, and then answers them before it leads again,
+/// with empty lists and no error. So only a list after its first answer and the election is complete.
+pub(in crate::cli) async fn await_group_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
+    cluster.admin().all_groups().await?;
+    await_leaders(cluster, OFFSETS_TOPIC).await
+}
+
+/// Like [`await_group_coordinators`], for transactions. The next request of `admin` reports the brokers that have failed.
+pub(in crate::cli) async fn await_transaction_coordinators(
+    cluster: &mut Cluster,
+    admin: &Admin,
+) -> Result<(), Failure> {
+    let _ = admin.all_transactions().await;
+    await_leaders(cluster, TRANSACTIONS_TOPIC).await
+}
+
+async fn await_leaders(cluster: &mut Cluster, topic: &str) -> Result<(), Failure> {
+    let partitions = internal_partitions(cluster, topic).await?;
+    Offline::among(cluster, &partitions).await.map(drop)
+}
+
+/// Finds and reports the partitions whose groups a list lacks, because they have no coordinator.
+pub(in crate::cli) async fn missing_groups(cluster: &mut Cluster) -> Result<Offline, Failure> {
+    let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
+    let offline = Offline::among(cluster, &partitions).await?;
+    offline.report("the groups that are stored there are missing");
+    Ok(offline)
+}
+
+/// Like [`missing_groups`], for transactions.
+pub(in crate::cli) async fn missing_transactions(cluster: &mut Cluster) -> Result<Offline, Failure> {
+    let partitions = internal_partitions(cluster, TRANSACTIONS_TOPIC).await?;
+    let offline = Offline::among(cluster, &partitions).await?;
+    offline.report("the transactions that are stored there are missing");
+    Ok(offline)
+}
+
+/// Checks that the partition that stores a group has a leader.
+pub(in crate::cli) async fn check_coordinator(cluster: &mut Cluster, group: &str) -> Result<(), Failure> {
+    let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
+    let hash = GroupId::from(group).java_hash().checked_abs().unwrap_or(0) as usize;
+    let Some(at) = hash.checked_rem(partitions.len()) else { return Ok(()) };
+    if Offline::among(cluster, &partitions[at..=at]).await?.is_empty() {
+        return Ok(());
+    }
+    let what = format!("group {group} is stored in {OFFSETS_TOPIC}-{at}");
+    Ok(check(ErrorCode::LeaderNotAvailable.code(), None, what)?)
+}

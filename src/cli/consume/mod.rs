@@ -1,0 +1,376 @@
+//! `klamm consume`: prints the records of topics.
+//!
+//! Invariants:
+//! * a group member commits an offset only after the records before it were written to standard output;
+//! * with `--exit`, each partition is read up to the end that it had at the start.
+
+mod last_records;
+mod renderer;
+mod starts;
+
+use super::connection::offline::{Offline, check_coordinator};
+use super::input::encoding::RegistryOption;
+use super::input::position::Position;
+use super::input::subscription::{Subscription, Syntax};
+use super::output::format::{Format, PrintedRecord};
+use super::{ConnectionOptions, FAILED, Failure, report_wait, usage, with_cluster};
+use crate::client::{Chunk, Cluster, Error, Member, MemberState, OffsetSpec, Partition, Reader, Settings, check};
+use crate::tools::filter::Filter;
+use crate::wire::ErrorCode;
+use clap::Args;
+use renderer::{Renderer, Schemas};
+use starts::Starts;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
+use std::ops::ControlFlow;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+const LEFT_OUT: &str = "the records there are left out";
+
+/// Arguments of `klamm consume`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "POSITION is start, end, an offset, -10 (the last ten), @2026-12-24T18:30 (UTC) or '@15min ago'. A
+group starts there only in partitions without a committed offset.
+
+FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t topic, %p partition,
+%o offset, %S value length, %R value length (4 bytes), %K key length, %% percent sign.
+
+CONDITION is key=TEXT, value~REGEX, header.NAME=TEXT, their negations with != and !~, or a JSONPath
+into the value, with or without a comparison. Records must match all conditions.
+
+With --last, partitions take turns among records with the same timestamp, starting from their ends.
+
+With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
+conditions apply to that. Topics that match a pattern later are read from their start.
+
+The command verifies the checksum of each record batch. At a damaged one it stops with exit code 1
+and prints its partition and offset.
+
+It names partitions without a leader, and reads the others. With --exit or --last it then exits with 1.
+Otherwise it waits, and starts in such a partition when that has a leader.
+
+Examples:
+  klamm consume orders  # all records, then new ones as they arrive
+  klamm consume orders --last 10  # the last ten of the topic
+  klamm consume orders -o -10 -e  # the last ten of each partition
+  klamm consume --regex 'order.*' -e -f '%t: %s\\n'  # all topics that match
+  klamm consume orders -o @1h -e -f '%T %k: %s\\n'  # the last hour, with timestamps and keys
+  klamm consume orders -J --where '$.total > 100'  # as JSON, filtered by a field of the value
+  klamm consume orders payments -g audit  # as a member of a group"
+)]
+pub(super) struct Arguments {
+    /// Topics to read.
+    #[arg(required = true, value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Treat the names as regular expressions that match whole topic names.
+    #[arg(short, long)]
+    regex: bool,
+    /// Print the last records of all partitions together, in the order of their timestamps, and exit.
+    #[arg(long, alias = "tail", value_name = "COUNT", conflicts_with_all = ["from", "count", "group"])]
+    last: Option<usize>,
+    /// Start at this position.
+    #[arg(
+        short = 'o',
+        long = "from",
+        alias = "offset",
+        value_name = "POSITION",
+        default_value = "start",
+        allow_hyphen_values = true
+    )]
+    from: String,
+    /// The default here, but not in Kafka's console consumer.
+    #[arg(long, hide = true, conflicts_with_all = ["from", "last"])]
+    from_beginning: bool,
+    /// Read only these partitions, separated by commas.
+    #[arg(short, long, value_name = "PARTITIONS", value_delimiter = ',', conflicts_with = "group")]
+    partition: Vec<i32>,
+    /// Exit after this many records.
+    #[arg(short = 'n', long, short_alias = 'c', aliases = ["max-messages", "num"], value_name = "COUNT")]
+    count: Option<u64>,
+    /// Exit at the current end of the partitions instead of waiting for new records.
+    #[arg(short, long)]
+    exit: bool,
+    /// Read as a member of this group, and commit offsets.
+    #[arg(short, long, value_name = "GROUP", short_alias = 'G')]
+    group: Option<String>,
+    /// Print each record in this format.
+    #[arg(short, long, value_name = "FORMAT", default_value = "%s\\n")]
+    format: String,
+    /// Print one JSON object per line, with binary keys and values in base64.
+    #[arg(short = 'J', long, conflicts_with = "format")]
+    json: bool,
+    /// The option of the other commands; `json` is --json.
+    #[arg(long, hide = true, value_parser = ["json", "table"], conflicts_with = "format")]
+    output: Option<String>,
+    /// Print NULL for missing keys and values.
+    #[arg(short = 'Z', long)]
+    null: bool,
+    /// Print only records that match this condition [repeatable]
+    #[arg(long = "where", value_name = "CONDITION")]
+    conditions: Vec<String>,
+    /// Print keys and values as they are stored, even if they have a schema.
+    #[arg(long, conflicts_with = "registry")]
+    raw: bool,
+    #[command(flatten)]
+    registry: RegistryOption,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+pub(super) fn run(arguments: &Arguments) -> ExitCode {
+    with_cluster(&arguments.connection, async |cluster| {
+        let mut printer = Printer::new(arguments, cluster.settings())?;
+        if arguments.from == "json" {
+            return Err(usage("-o is the position at which consume starts: for JSON, use -J"));
+        }
+        let from = Position::parse(&arguments.from).map_err(usage)?;
+        let syntax = if arguments.regex { Syntax::Patterns } else { Syntax::Names };
+        let source = Subscription::new(cluster, &arguments.topics, syntax, &arguments.partition).await?;
+        if source.partitions().is_empty() && (printer.stops_at_end || arguments.last.is_some()) {
+            check(ErrorCode::UnknownTopicOrPartition.code(), None, "no topic matches")?;
+        } else if source.partitions().is_empty() {
+            eprintln!("klamm: no topic matches yet");
+        }
+        match (&arguments.group, arguments.last) {
+            (Some(group), _) => read_as_member(cluster, group, source, from, &mut printer).await,
+            (None, None) => read_all(cluster, source, from, &mut printer).await,
+            (None, Some(count)) => {
+                let offline = Offline::among(cluster, source.partitions()).await?;
+                offline.report(LEFT_OUT);
+                let partitions = offline.others(source.partitions());
+                let outputs = last_records::read(cluster, &partitions, count, &mut printer.renderer).await?;
+                outputs.iter().try_for_each(|output| printer.out.write_all(output))?;
+                printer.out.flush()?;
+                Ok(offline.exit_code())
+            }
+        }
+    })
+}
+
+/// Prints records, and tracks the position in each partition.
+struct Printer {
+    renderer: Renderer,
+    out: BufWriter<Stdout>,
+    /// The number of records to print before the end, if it is limited.
+    left: Option<u64>,
+    /// The next offset of each partition. All matching records before it were printed.
+    positions: BTreeMap<Partition, i64>,
+    stops_at_end: bool,
+    /// The offsets at which to stop, with `--exit`.
+    ends: Option<HashMap<Partition, i64>>,
+}
+
+impl Printer {
+    fn new(arguments: &Arguments, settings: &Settings) -> Result<Printer, Failure> {
+        let is_json = arguments.json || arguments.output.as_deref() == Some("json");
+        let format = Format::parse(if is_json { "json" } else { &arguments.format }).map_err(usage)?;
+        let filters = arguments.conditions.iter().map(|text| Filter::parse_trusted(text));
+        let filters = filters.collect::<Result<_, _>>().map_err(usage)?;
+        let schemas = match arguments.registry.open(settings)? {
+            _ if arguments.raw => Schemas::Keep,
+            Some(registry) => Schemas::Decode(Box::new(registry)),
+            None if format.is_plain() && io::stdout().is_terminal() => Schemas::Label,
+            None => Schemas::NoRegistry,
+        };
+        let escapes = !arguments.raw && io::stdout().is_terminal();
+        let null = if arguments.null { "NULL" } else { "" };
+        Ok(Printer {
+            renderer: Renderer { format, filters, null, schemas, escapes, warned: HashSet::new() },
+            stops_at_end: arguments.exit,
+            out: BufWriter::with_capacity(256 << 10, io::stdout()),
+            left: arguments.count,
+            positions: BTreeMap::new(),
+            ends: None,
+        })
+    }
+
+    fn write(&mut self, chunk: &Chunk) -> Result<(), Failure> {
+        let (topic, partition) = &chunk.partition;
+        let end = self.ends.as_ref().and_then(|ends| ends.get(&chunk.partition)).copied().unwrap_or(i64::MAX);
+        let (mut written, mut next) = (Ok(()), chunk.next_offset);
+        let read = chunk.each(|offset, batch, record| {
+            if offset.0 >= end || self.left == Some(0) {
+                next = offset.0;
+                return ControlFlow::Break(());
+            }
+            let timestamp = record.timestamp(batch).0;
+            let shown = PrintedRecord { topic, partition: *partition, offset: offset.0, timestamp, record };
+            match self.renderer.write(&mut self.out, &shown) {
+                Ok(is_match) => self.left = self.left.map(|left| left - u64::from(is_match)),
+                Err(failure) => (written, next) = (Err(failure), offset.0),
+            }
+            if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        if let Err(Failure::System(_)) = written {
+            return written;
+        }
+        self.out.flush()?;
+        if let Err(Error::Damaged(damaged)) = &read {
+            next = damaged.offset;
+        }
+        self.positions.insert(chunk.partition.clone(), next);
+        written?;
+        Ok(read?)
+    }
+
+    fn is_done(&self) -> bool {
+        let is_at_end = |(partition, end): (&Partition, &i64)| self.positions.get(partition).is_none_or(|at| at >= end);
+        self.left == Some(0) || self.ends.as_ref().is_some_and(|ends| ends.iter().all(is_at_end))
+    }
+
+    /// Starts to read those partitions that have a leader. With `--exit`, their current ends are the stop positions.
+    async fn begin(
+        &mut self,
+        cluster: &mut Cluster,
+        starts: &mut Starts,
+        partitions: &[Partition],
+    ) -> Result<Reader, Failure> {
+        self.positions = starts.find(cluster, partitions, self.if_offline()).await?;
+        if self.stops_at_end {
+            let ends = self.positions.keys().map(|partition| (partition.clone(), OffsetSpec::End));
+            let isolation = cluster.settings().isolation;
+            self.ends = Some(cluster.offsets(ends, isolation).await?);
+        }
+        let mut reader = Reader::new(cluster, self.positions.clone().into_iter().collect()).await?.on_wait(report_wait);
+        if !self.stops_at_end {
+            reader.outlast_outages();
+        }
+        Ok(reader)
+    }
+
+    /// What happens with a partition without a leader.
+    fn if_offline(&self) -> &'static str {
+        if self.stops_at_end { LEFT_OUT } else { "waiting for the records there" }
+    }
+
+    fn exit_code(&self, starts: &Starts) -> ExitCode {
+        let is_incomplete = self.stops_at_end && self.left != Some(0) && starts.has_pending();
+        if is_incomplete { ExitCode::from(FAILED) } else { ExitCode::SUCCESS }
+    }
+}
+
+async fn read_all(
+    cluster: &mut Cluster,
+    mut source: Subscription,
+    from: Position,
+    printer: &mut Printer,
+) -> Result<ExitCode, Failure> {
+    let mut starts = Starts::new(from, &source);
+    let mut reader = printer.begin(cluster, &mut starts, source.partitions()).await?;
+    while !printer.is_done() {
+        if printer.stops_at_end {
+            printer.write(&reader.next(cluster).await?)?;
+            continue;
+        }
+        tokio::select! {
+            chunk = reader.next(cluster) => printer.write(&chunk?)?,
+            () = sleep_until(source.refresh_at()), if source.has_patterns() => {}
+            () = sleep_until(starts.check_at()), if starts.has_pending() => {}
+        }
+        if let Some(new) = source.refresh(cluster).await? {
+            let exists = |partition: &Partition| source.partitions().binary_search(partition).is_ok();
+            reader.retain(exists);
+            starts.retain(exists);
+            reader.add(starts.find(cluster, &new, printer.if_offline()).await?);
+        }
+        reader.add(starts.returned(cluster).await?);
+    }
+    Ok(printer.exit_code(&starts))
+}
+
+async fn read_as_member(
+    cluster: &mut Cluster,
+    group: &str,
+    mut source: Subscription,
+    from: Position,
+    printer: &mut Printer,
+) -> Result<ExitCode, Failure> {
+    check_coordinator(cluster, group).await?;
+    let from = if matches!(from, Position::Committed(_)) { Position::Spec(OffsetSpec::Start) } else { from };
+    let mut starts = Starts::new(from, &source);
+    let mut member = Member::new(cluster, group, &source.topics()).await?;
+    let mut is_interrupted = std::pin::pin!(tokio::signal::ctrl_c());
+    loop {
+        let partitions = tokio::select! {
+            partitions = member.join(cluster) => partitions?,
+            _ = &mut is_interrupted => break,
+        };
+        let committed = cluster.admin().committed(group).await?;
+        starts.rejoin(committed.clone());
+        let mut reader = printer.begin(cluster, &mut starts, &partitions).await?;
+        let mut done = committed;
+        let (mut heartbeat_at, mut commit_at) = (Instant::now() + HEARTBEAT_INTERVAL, Instant::now() + COMMIT_INTERVAL);
+        let mut state = MemberState::Stable;
+        let mut must_stop = false;
+        while state == MemberState::Stable && !must_stop && !printer.is_done() {
+            let written = tokio::select! {
+                chunk = reader.next(cluster) => printer.write(&chunk?),
+                () = sleep_until(heartbeat_at.min(commit_at)) => Ok(()),
+                _ = &mut is_interrupted => {
+                    must_stop = true;
+                    Ok(())
+                }
+            };
+            match written {
+                Err(failure @ (Failure::Client(_) | Failure::Schema(_))) => {
+                    // Commit the records before the failure, which were printed, so that the group does not get them again.
+                    commit(cluster, &member, printer, &mut done).await?;
+                    member.leave().await?;
+                    return Err(failure);
+                }
+                written => written?,
+            }
+            if Instant::now() >= heartbeat_at {
+                state = member.heartbeat().await?;
+                heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
+            }
+            if !printer.stops_at_end && source.refresh(cluster).await?.is_some() {
+                member.subscribe(source.topics());
+                state = MemberState::Rebalancing;
+            }
+            if !printer.stops_at_end {
+                let returned = starts.returned(cluster).await?;
+                printer.positions.extend(returned.clone());
+                reader.add(returned);
+            }
+            if Instant::now() >= commit_at {
+                match commit(cluster, &member, printer, &mut done).await {
+                    // The next commit includes these offsets.
+                    Err(Failure::Client(error)) if error.is_retriable() => {}
+                    committed => committed?,
+                }
+                commit_at = Instant::now() + COMMIT_INTERVAL;
+            }
+        }
+        let last = commit(cluster, &member, printer, &mut done).await;
+        if must_stop || printer.is_done() {
+            last?;
+            break;
+        }
+        // After a rebalance, records whose offsets could not be committed are read again.
+    }
+    member.leave().await?;
+    Ok(printer.exit_code(&starts))
+}
+
+/// Commits the positions that changed since the last commit.
+async fn commit(
+    cluster: &mut Cluster,
+    member: &Member,
+    printer: &Printer,
+    done: &mut BTreeMap<Partition, i64>,
+) -> Result<(), Failure> {
+    let has_moved = |(partition, offset): &(&Partition, &i64)| done.get(*partition) != Some(*offset);
+    let moved: BTreeMap<Partition, i64> =
+        printer.positions.iter().filter(has_moved).map(|(partition, offset)| (partition.clone(), *offset)).collect();
+    if !moved.is_empty() {
+        member.commit(cluster, &moved).await?;
+        done.extend(moved);
+    }
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! Turns the records of `klamm consume` into output: decodes them with their schemas, filters and formats them.
+//!
+//! Invariants:
+//! * conditions apply to decoded keys and values;
+//! * without a registry, only a terminal gets anything but the original bytes;
+//! * a record that does not match its schema is printed as it is, with a warning. An unavailable registry is an error.
+
+use crate::cli::output::format::{DecodedFields, Format, PrintedRecord};
+use crate::cli::{Failure, printable, usage};
+use crate::record::RecordView;
+use crate::tools::filter::Filter;
+use crate::tools::schema::{self, Decoded, Part, Registry, Supplement, Tag, Tagged, schema_id};
+use std::collections::HashSet;
+use std::io::Write;
+
+/// Binary keys can look like arbitrary schema ids.
+const WARNINGS_MAX: usize = 10;
+
+/// What to do with keys and values in Confluent's format.
+pub(in crate::cli) enum Schemas {
+    Keep,
+    /// Keep the bytes, although the user has not asked for them.
+    NoRegistry,
+    /// Print the id instead of the bytes.
+    Label,
+    Decode(Box<Registry>),
+}
+
+pub(in crate::cli) struct Renderer {
+    pub(in crate::cli) format: Format,
+    pub(in crate::cli) filters: Vec<Filter>,
+    pub(in crate::cli) null: &'static str,
+    pub(in crate::cli) schemas: Schemas,
+    /// Whether control characters in records are escaped.
+    pub(super) escapes: bool,
+    /// The schemas that a warning has named.
+    pub(super) warned: HashSet<Tag>,
+}
+
+impl Renderer {
+    /// Writes a record if it matches all conditions. Returns whether it does.
+    pub(in crate::cli) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
+        let original = shown.record;
+        let mut decoded = DecodedFields {
+            key: self.decode(shown, Part::Key, original.key)?,
+            value: self.decode(shown, Part::Value, original.value)?,
+            supplements: Default::default(),
+        };
+        let (key, value) =
+            (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
+        let record = RecordView { key, value, ..*original };
+        let searched = RecordView {
+            key: bare_json(decoded.key.as_ref()).or(key),
+            value: bare_json(decoded.value.as_ref()).or(value),
+            ..record
+        };
+        let is_match = Filter::all_match(&self.filters, &searched).map_err(|error| {
+            usage(format!("{}-{} at offset {}: {error}", shown.topic, shown.partition, shown.offset))
+        })?;
+        if !is_match {
+            if matches!(self.schemas, Schemas::NoRegistry | Schemas::Label)
+                && self.warned.is_empty()
+                && let Some(id) = value.and_then(schema_id)
+            {
+                self.warned.insert(Tag::Id(id));
+                eprintln!(
+                    "klamm: conditions apply to the bytes of records with a schema; to decode them, add --registry URL"
+                );
+            }
+            return Ok(false);
+        }
+        if self.format == Format::Json {
+            decoded.supplements = [
+                self.supplement(shown, Part::Key, original.key, decoded.key.as_ref()).unwrap_or_default(),
+                self.supplement(shown, Part::Value, original.value, decoded.value.as_ref()).unwrap_or_default(),
+            ];
+        }
+        let [key_label, value_label] = [key, value].map(|field| self.label(field));
+        let record = RecordView {
+            key: key_label.as_ref().map(String::as_bytes).or(key),
+            value: value_label.as_ref().map(String::as_bytes).or(value),
+            ..record
+        };
+        let shown = PrintedRecord { record: &record, ..*shown };
+        if self.escapes {
+            self.format.write_escaped(out, &shown, &decoded, self.null)?;
+        } else {
+            self.format.write_decoded(out, &shown, &decoded, self.null)?;
+        }
+        Ok(true)
+    }
+
+    fn decode(
+        &mut self,
+        shown: &PrintedRecord<'_>,
+        part: Part,
+        field: Option<&[u8]>,
+    ) -> Result<Option<Decoded>, Failure> {
+        let Schemas::Decode(registry) = &self.schemas else { return Ok(None) };
+        let tagged = field.and_then(|bytes| Tagged::find(part, bytes, shown.record.headers));
+        let Some(tagged) = tagged else { return Ok(None) };
+        match registry.decode_tagged(&tagged, Some(part.subject(shown.topic))) {
+            Ok(decoded) => Ok(Some(decoded)),
+            Err(error @ schema::Error::Unavailable { .. }) => Err(error.into()),
+            Err(error) => {
+                if self.warned.len() < WARNINGS_MAX && self.warned.insert(tagged.tag) {
+                    let PrintedRecord { topic, partition, offset, .. } = shown;
+                    eprintln!("klamm: {topic}-{partition} at offset {offset} is not decoded: {}", printable(error));
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    fn supplement(
+        &self,
+        shown: &PrintedRecord<'_>,
+        part: Part,
+        field: Option<&[u8]>,
+        decoded: Option<&Decoded>,
+    ) -> Option<Supplement> {
+        let Schemas::Decode(registry) = &self.schemas else { return None };
+        let json = decoded?.json.as_bytes();
+        let tagged = Tagged::find(part, field?, shown.record.headers)?;
+        Some(registry.supplement(&tagged, Some(part.subject(shown.topic)), json))
+    }
+
+    fn label(&mut self, field: Option<&[u8]>) -> Option<String> {
+        let bytes = field.filter(|_| matches!(self.schemas, Schemas::Label))?;
+        let id = schema_id(bytes)?;
+        if self.warned.is_empty() {
+            self.warned.insert(Tag::Id(id));
+            eprintln!("klamm: to decode records with a schema, add --registry URL; for their bytes, add --raw");
+        }
+        schema::label(bytes).map(|label| format!("({label})"))
+    }
+}
+
+fn bare_json(decoded: Option<&Decoded>) -> Option<&[u8]> {
+    decoded?.bare_json.as_deref().map(str::as_bytes)
+}
+
+fn json_or<'a>(decoded: Option<&'a Decoded>, original: Option<&'a [u8]>) -> Option<&'a [u8]> {
+    decoded.map(|decoded| decoded.json.as_bytes()).or(original)
+}

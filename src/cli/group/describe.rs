@@ -1,0 +1,88 @@
+//! `klamm group describe`, for classic, consumer and share groups.
+
+use crate::cli::Failure;
+use crate::cli::input::position;
+use crate::cli::output::group_lag::{add_times_if_allowed, report_gaps, seconds};
+use crate::cli::output::{Output, Table, share_group};
+use crate::client::Cluster;
+use crate::client::admin::{Group, GroupLag, ShareStatuses};
+use crate::types::{GroupKind, TimestampMs};
+use std::collections::HashMap;
+
+pub(in crate::cli) async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(), Failure> {
+    let admin = cluster.admin();
+    let group = admin.describe_group(name).await?;
+    let mut about = Table::new(&["group", "state", "assignor", "members"]);
+    about.row([name.into(), group.state.clone().into(), group.assignor.clone().into(), group.members.len().into()]);
+    let mut lag = admin.lag(&group).await?;
+    let mut partitions = partitions(&group, &lag);
+    let statuses = if group.kind == GroupKind::Share { admin.share_statuses(name).await } else { ShareStatuses::new() };
+    if output.is_for_people() {
+        add_times_if_allowed(&admin, vec![&mut lag]).await?;
+        let now = TimestampMs(position::now());
+        partitions.column("lag seconds", lag.partitions.iter().map(|lag| seconds(lag, now).into()));
+    }
+    if group.kind != GroupKind::Share {
+        output.print_all(&[("group", about), ("members", members(&group)), ("partitions", partitions)])?;
+        report_gaps(&lag);
+        return Ok(());
+    }
+    let rows: Vec<Vec<_>> = lag.partitions.iter().map(|lag| Vec::from_iter(statuses.get(&lag.partition))).collect();
+    share_group::add_columns(&mut partitions, &rows);
+    output.print_all(&[
+        ("group", about),
+        ("members", members(&group)),
+        ("partitions", partitions),
+        ("oldest records", oldest_records(&statuses)),
+    ])?;
+    report_gaps(&lag);
+    Ok(())
+}
+
+fn members(group: &Group) -> Table {
+    let mut table = Table::new(&["member", "client", "host", "partitions"]);
+    for member in &group.members {
+        table.row([
+            member.id.as_str().into(),
+            member.client_id.as_str().into(),
+            member.address.as_str().into(),
+            member.partitions.len().into(),
+        ]);
+    }
+    table
+}
+
+fn partitions(group: &Group, lag: &GroupLag) -> Table {
+    let mut table = match group.kind {
+        GroupKind::Classic | GroupKind::Consumer => Table::new(&["topic", "partition", "committed", "end", "lag"]),
+        GroupKind::Share => Table::new(&["topic", "partition", "start", "end", "lag"]),
+    };
+    for lag in &lag.partitions {
+        table.row([
+            lag.partition.topic.as_str().into(),
+            lag.partition.partition.0.into(),
+            lag.committed.map(|offset| offset.0).into(),
+            lag.end.map(|offset| offset.0).into(),
+            lag.records().into(),
+        ]);
+    }
+    if group.kind != GroupKind::Share {
+        let mut owners = HashMap::new();
+        for member in &group.members {
+            owners.extend(member.partitions.iter().map(|partition| (partition, member.client_id.as_str())));
+        }
+        table.column("client", lag.partitions.iter().map(|lag| owners.get(&lag.partition).copied().into()));
+    }
+    table
+}
+
+/// The oldest unfinished record in each partition of a share group.
+fn oldest_records(statuses: &ShareStatuses) -> Table {
+    let mut table = Table::new(&["topic", "partition", "offset", "reason"]);
+    for (name, status) in statuses {
+        if let Some(reason) = share_group::explain(status, position::now()) {
+            table.row([name.topic.as_str().into(), name.partition.0.into(), status.start_offset.into(), reason.into()]);
+        }
+    }
+    table
+}

@@ -1,0 +1,34 @@
+//! The confirmation of commands that delete or overwrite data.
+
+use crate::cli::{Failure, printable, usage};
+use clap::Args;
+use std::io::{self, BufRead, IsTerminal, Write};
+
+/// Options of commands that delete or overwrite data.
+#[derive(Args, Clone, Copy, Debug)]
+pub(in crate::cli) struct Confirmation {
+    /// Skip the confirmation.
+    #[arg(short, long)]
+    yes: bool,
+    /// Show what would change, but change nothing.
+    #[arg(long, conflicts_with = "yes")]
+    pub(in crate::cli) dry_run: bool,
+}
+
+impl Confirmation {
+    /// Prints `preview`, then asks `question` unless `--yes` or `--dry-run` answers it. Returns whether to proceed.
+    pub(in crate::cli) fn confirm(self, preview: &str, question: &str) -> Result<bool, Failure> {
+        preview.trim_end().split('\n').for_each(|line| eprintln!("{}", printable(line)));
+        if self.yes || self.dry_run {
+            return Ok(self.yes);
+        }
+        if !io::stdin().is_terminal() {
+            return Err(usage("standard input is not a terminal: add --yes to confirm"));
+        }
+        eprint!("{question} [y/N] ");
+        io::stderr().flush()?;
+        let mut answer = String::new();
+        io::stdin().lock().read_line(&mut answer)?;
+        Ok(["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str()))
+    }
+}

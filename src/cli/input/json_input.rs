@@ -1,0 +1,330 @@
+//! Parses records from JSON objects, in the format of `klamm consume -J` and `kcat -J`.
+//!
+//! Invariants:
+//! * a record is a tombstone only if its value is an explicit `null`;
+//! * numbers keep their digits, and fields their order;
+//! * an unknown field is an error, because its name may be misspelt.
+
+use crate::tools::schema::{Json, SchemaId, Supplement};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::{Map, Value};
+
+/// The position of the original record, which does not apply to the new one.
+const IGNORED: [&str; 5] = ["topic", "partition", "offset", "tstype", "broker"];
+
+/// A header's name and optional value.
+type Header = (String, Option<Vec<u8>>);
+
+/// A record to send.
+#[derive(Debug, PartialEq, Eq)]
+pub(in crate::cli) struct JsonRecord {
+    pub(in crate::cli) key: Option<Vec<u8>>,
+    /// `None` for a tombstone.
+    pub(in crate::cli) value: Option<Vec<u8>>,
+    pub(in crate::cli) headers: Vec<Header>,
+    /// Milliseconds since 1970.
+    pub(in crate::cli) timestamp: Option<i64>,
+    /// How the key and the value were decoded with a schema, if they were. Such a field is JSON text.
+    pub(in crate::cli) decodings: [Option<Decoding>; 2],
+}
+
+/// The schema with which a key or value was decoded, and what its JSON lacks.
+#[derive(Debug, PartialEq, Eq)]
+pub(in crate::cli) struct Decoding {
+    pub(in crate::cli) id: Option<SchemaId>,
+    pub(in crate::cli) supplement: Supplement,
+}
+
+impl JsonRecord {
+    /// Parses an object.
+    ///
+    /// # Errors
+    /// The object is invalid. The message explains how to correct it.
+    pub(in crate::cli) fn parse(line: &[u8]) -> Result<JsonRecord, String> {
+        let mut object: Map<String, Value> = match serde_json::from_slice(line) {
+            Ok(Value::Object(object)) => object,
+            Ok(_) => return Err(r#"expected an object, such as {"key": "a", "value": "b"}"#.into()),
+            Err(error) => return Err(format!("invalid JSON: {error}").replace(" at line 1 column", " at column")),
+        };
+        let decodings =
+            [take_decoding(&mut object, line, "key", "key")?, take_decoding(&mut object, line, "value", "payload")?];
+        for name in ["key", "value", "payload"] {
+            restore_text(&mut object, line, name);
+        }
+        restore_headers(&mut object, line);
+        let key = take_bytes(&mut object, &["key"])?.flatten();
+        let value = take_bytes(&mut object, &["value", "payload"])?;
+        let headers = take_headers(&mut object)?;
+        let timestamp = match object.remove("ts") {
+            None | Some(Value::Null) => None,
+            Some(ts) => Some(ts.as_i64().ok_or("ts must be a timestamp in milliseconds since 1970")?),
+        };
+        if let Some(name) = object.keys().find(|name| !IGNORED.contains(&name.as_str())) {
+            return Err(match name.as_str() {
+                // kcat adds these fields to a `null` that stands for undecodable data and not for a tombstone.
+                "key_error" | "payload_error" => {
+                    format!("kcat could not decode the record ({name}): run kcat without -s")
+                }
+                _ => format!("unknown field '{name}': use key, value (or payload), headers and ts"),
+            });
+        }
+        let value = value.ok_or(r#"the value is missing: for a tombstone, use "value": null"#)?;
+        Ok(JsonRecord { key, value, headers, timestamp, decodings })
+    }
+}
+
+/// Removes the fields that describe the schema of `part`, whose content is in the field `name`.
+fn take_decoding(
+    object: &mut Map<String, Value>,
+    line: &[u8],
+    part: &str,
+    name: &str,
+) -> Result<Option<Decoding>, String> {
+    // `klamm consume` adds the type, and writes the JSON itself. A download of the console has it in a string.
+    let is_embedded = object.remove(&format!("{part}_schema_type")).is_some();
+    let [id, guid] = ["id", "guid"].map(|kind| object.remove(&format!("{part}_schema_{kind}")).unwrap_or_default());
+    let supplement = Supplement::take(object, part).map_err(|error| error.to_string())?;
+    if is_embedded && let Some(text) = Json::field_text(line, name) {
+        object.insert(name.into(), String::from_utf8_lossy(text).into());
+    }
+    let has_schema = is_embedded || !id.is_null() || !guid.is_null() || supplement != Supplement::default();
+    let id = id.as_u64().and_then(|id| u32::try_from(id).ok()).map(SchemaId);
+    Ok((has_schema && object.get(name).is_some_and(|field| !field.is_null())).then_some(Decoding { id, supplement }))
+}
+
+/// Replaces a key or value that is not a string with its text, which a `Value` would round and reorder.
+fn restore_text(object: &mut Map<String, Value>, line: &[u8], name: &str) {
+    let Some(field) = object.get_mut(name).filter(|field| !field.is_string() && !field.is_null()) else { return };
+    if let Some(exact) = Json::field_text(line, name).and_then(|text| Json::parse(text).ok()) {
+        *field = exact.to_string().into();
+    }
+}
+
+/// Replaces headers with a list of names and texts, if they are an object or have other values. A `Value` would round their numbers, sort
+/// their names, and drop repeated ones.
+fn restore_headers(object: &mut Map<String, Value>, line: &[u8]) {
+    let is_exact = |items: &Vec<Value>| items.iter().all(|item| item.is_string() || item.is_null());
+    let Some(field) = object.get_mut("headers").filter(|field| !field.as_array().is_some_and(is_exact)) else { return };
+    let text = |value: Json| match value {
+        Json::Null => Value::Null,
+        Json::String(text) => text.into(),
+        other => other.to_string().into(),
+    };
+    let mut list: Vec<Value> = Vec::new();
+    match Json::field_text(line, "headers").and_then(|text| Json::parse(text).ok()) {
+        Some(Json::Array(items)) => {
+            // A name that is not a string stays invalid.
+            let is_valid = |at: usize, item: &Json| at % 2 == 1 || matches!(item, Json::String(_));
+            let items = items.into_iter().enumerate();
+            list.extend(items.map(|(at, item)| if is_valid(at, &item) { text(item) } else { Value::Null }));
+        }
+        Some(Json::Object(by_name)) => {
+            for (name, values) in by_name {
+                let values = if let Json::Array(values) = values { values } else { vec![values] };
+                list.extend(values.into_iter().flat_map(|value| [Value::from(name.as_str()), text(value)]));
+            }
+        }
+        _ => return,
+    }
+    *field = list.into();
+}
+
+/// Removes the headers. If some are not UTF-8, `headers_base64` has the exact bytes of all.
+fn take_headers(object: &mut Map<String, Value>) -> Result<Vec<Header>, String> {
+    let readable = object.remove("headers").map(headers).transpose()?;
+    let Some(encoded) = object.remove("headers_base64") else { return Ok(readable.unwrap_or_default()) };
+    let decode = |text: &[u8]| {
+        BASE64_STANDARD.decode(text).map_err(|error| format!("headers_base64 is not valid base64: {error}"))
+    };
+    let mut exact: Vec<Header> = Vec::new();
+    for (name, value) in headers(encoded)? {
+        let name = String::from_utf8(decode(name.as_bytes())?);
+        let name = name.map_err(|_| "the name of a header is not UTF-8: use `klamm topic copy`")?;
+        exact.push((name, value.map(|value| decode(&value)).transpose()?));
+    }
+    let lossy = |(name, value): &Header| -> Header {
+        (name.clone(), value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned().into_bytes()))
+    };
+    if readable.is_some_and(|readable| !exact.iter().map(lossy).eq(readable)) {
+        return Err("headers and headers_base64 differ: remove one of them".into());
+    }
+    Ok(exact)
+}
+
+/// Removes a field that has one of these names, with or without `_base64`. `Some(None)` is an explicit `null`.
+fn take_bytes(object: &mut Map<String, Value>, names: &[&str]) -> Result<Option<Option<Vec<u8>>>, String> {
+    let mut found = None;
+    for name in names.iter().flat_map(|name| [(*name).to_owned(), format!("{name}_base64")]) {
+        let Some(field) = object.remove(&name) else { continue };
+        let bytes = match field {
+            Value::String(text) if name.ends_with("_base64") => {
+                Some(BASE64_STANDARD.decode(text).map_err(|error| format!("{name} is not valid base64: {error}"))?)
+            }
+            field if name.ends_with("_base64") && !field.is_null() => return Err(format!("{name} must be a string")),
+            field => bytes(field),
+        };
+        if let Some((other, _)) = found.replace((name.clone(), bytes)) {
+            return Err(format!("{other} and {name} are the same field: remove one of them"));
+        }
+    }
+    Ok(found.map(|(_, bytes)| bytes))
+}
+
+/// The bytes of a string, or the JSON text of any other value.
+fn bytes(field: Value) -> Option<Vec<u8>> {
+    match field {
+        Value::Null => None,
+        Value::String(text) => Some(text.into_bytes()),
+        other => Some(other.to_string().into_bytes()),
+    }
+}
+
+/// Parses headers from a list of alternating names and values.
+fn headers(field: Value) -> Result<Vec<Header>, String> {
+    let wrong = r#"headers must have the form ["name", "value", …]"#;
+    match field {
+        Value::Null => Ok(Vec::new()),
+        Value::Array(items) if items.len().is_multiple_of(2) => {
+            let mut items = items.into_iter();
+            let mut headers = Vec::new();
+            while let (Some(name), Some(value)) = (items.next(), items.next()) {
+                let Value::String(name) = name else { return Err(wrong.into()) };
+                headers.push((name, bytes(value)));
+            }
+            Ok(headers)
+        }
+        _ => Err(wrong.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::output::format::{Format, PrintedRecord};
+    use crate::record::{BatchBuilder, BatchView};
+    use crate::types::test_caps::{Caps, hostile_json};
+    use crate::types::{Offset, TimestampMs};
+
+    fn parsed(line: &str) -> Result<JsonRecord, String> {
+        JsonRecord::parse(line.as_bytes())
+    }
+
+    #[test]
+    fn value_and_payload_are_the_same_field() {
+        for line in [
+            r#"{"key":"a","value":"x"}"#,
+            r#"{"key":"a","payload":"x"}"#,
+            r#"{"key_base64":"YQ==","value_base64":"eA=="}"#,
+            r#"{"topic":"t","partition":0,"offset":7,"tstype":"create","broker":1,"key":"a","payload":"x"}"#,
+        ] {
+            let JsonRecord { key, value, headers, timestamp, .. } = parsed(line).unwrap();
+            assert_eq!((key, value), (Some(b"a".into()), Some(b"x".into())), "{line}");
+            assert!(headers.is_empty() && timestamp.is_none());
+        }
+        assert_eq!(parsed(r#"{"value":{"total":1}}"#).unwrap().value, Some(br#"{"total":1}"#.into()));
+        assert!(parsed(r#"{"value":"x","payload":"x"}"#).unwrap_err().contains("value and payload"));
+    }
+
+    #[test]
+    fn a_tombstone_needs_an_explicit_null() {
+        assert_eq!(parsed(r#"{"key":"a","value":null}"#).unwrap().value, None);
+        assert_eq!(parsed(r#"{"key":"a","payload":null}"#).unwrap().value, None);
+        for line in [r#"{"key":"a"}"#, "{}"] {
+            assert!(parsed(line).unwrap_err().contains("null"), "{line}");
+        }
+        for line in [r#""text""#, "7", "[]", "null"] {
+            assert!(parsed(line).unwrap_err().contains("an object"), "{line}");
+        }
+        let undecoded = r#"{"key":"a","payload":null,"payload_error":"no schema"}"#;
+        assert!(parsed(undecoded).unwrap_err().contains("could not decode"));
+    }
+
+    #[test]
+    fn invalid_and_unknown_fields_are_refused() {
+        for (line, fault) in [
+            (r#"{"key":"a","value":"x","header":["a","b"]}"#, "'header'"),
+            (r#"{"key":"a","valeu":"x"}"#, "'valeu'"),
+            (r#"{"value":"x","headers":["a"]}"#, "headers must"),
+            (r#"{"value":"x","headers":[1,"a"]}"#, "headers must"),
+            (r#"{"value":"x","ts":"yesterday"}"#, "milliseconds"),
+            (r#"{"value_base64":"?"}"#, "base64"),
+            (r#"{"value_base64":1234}"#, "must be a string"),
+            (r#"{"payload":"x","value_original_base64":"?"}"#, "value_original_base64 is invalid"),
+            (r#"{"value":"x""#, "JSON"),
+        ] {
+            let error = parsed(line).unwrap_err();
+            assert!(error.contains(fault), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn headers_are_a_list_or_an_object() {
+        let header = |name: &str, value: &str| (name.to_owned(), Some(value.into()));
+        let listed = parsed(r#"{"value":"x","ts":5,"headers":["a","1","a","2","b",null]}"#).unwrap();
+        let expected = [header("a", "1"), header("a", "2"), ("b".into(), None)];
+        assert_eq!((&listed.headers[..], listed.timestamp), (&expected[..], Some(5)));
+        assert_eq!(parsed(r#"{"value":"x","headers":{"a":["1","2"],"b":null}}"#).unwrap().headers, expected);
+    }
+
+    #[test]
+    fn headers_keep_their_digits_order_and_repeated_names() {
+        let expected = [("b", "123456789012345678901"), ("a", "1.10"), ("b", r#"{"z":1,"a":2}"#)];
+        let expected = expected.map(|(name, value)| (name.to_owned(), Some(value.as_bytes().to_vec())));
+        for headers in [
+            r#"["b",123456789012345678901,"a",1.10,"b",{"z":1,"a":2}]"#,
+            r#"{"b":123456789012345678901,"a":[1.10],"b":{"z":1,"a":2}}"#,
+        ] {
+            assert_eq!(parsed(&format!(r#"{{"value":"x","headers":{headers}}}"#)).unwrap().headers, expected);
+        }
+    }
+
+    #[test]
+    fn numbers_and_the_order_of_fields_stay() {
+        let value = |line| String::from_utf8(parsed(line).unwrap().value.unwrap()).unwrap();
+        assert_eq!(
+            value(r#"{"value": {"z": 1.10, "a": 123456789012345678901}}"#),
+            r#"{"z":1.10,"a":123456789012345678901}"#
+        );
+        assert_eq!(value(r#"{"payload":{"z": 1},"value_schema_type":"JSON Schema"}"#), r#"{"z": 1}"#);
+    }
+
+    #[test]
+    fn a_download_of_decoded_records_needs_a_schema() {
+        let record = parsed(r#"{"key":"k","payload":"{\"a\":1}","value_schema_id":7}"#).unwrap();
+        let decoding = Decoding { id: Some(SchemaId(7)), supplement: Supplement::default() };
+        assert_eq!((record.decodings, record.value), ([None, Some(decoding)], Some(br#"{"a":1}"#.to_vec())));
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::prelude::ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn any_line_stays_within_the_caps(line in hostile_json()) {
+            Caps { stack_kib: 2048, memory_mib: 16 }.run(|| drop(JsonRecord::parse(line.as_bytes())));
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_output_of_consume_is_read_as_the_same_record(
+            key in field(),
+            value in field(),
+            headers in proptest::collection::vec((".{0,3}", field()), 0..3),
+        ) {
+            let borrowed: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+            let batch = BatchBuilder::new(Offset(0)).append(TimestampMs(5), key.as_deref(), value.as_deref(), &borrowed).build();
+            let mut records = BatchView::parse(&batch).unwrap().records(1 << 20).unwrap();
+            let record = records.next_record().unwrap().unwrap();
+            let shown = PrintedRecord { topic: "t", partition: 0, offset: 0, timestamp: 5, record: &record };
+            let mut line = Vec::new();
+            Format::Json.write(&mut line, &shown, "").unwrap();
+            let expected = JsonRecord { key, value, headers, timestamp: Some(5), decodings: [None, None] };
+            assert_eq!(JsonRecord::parse(&line), Ok(expected));
+        }
+    }
+
+    fn field() -> impl proptest::strategy::Strategy<Value = Option<Vec<u8>>> {
+        proptest::option::of(proptest::collection::vec(proptest::arbitrary::any::<u8>(), 0..3))
+    }
+}

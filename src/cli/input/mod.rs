@@ -1,0 +1,9 @@
+//! What several commands read from their user: positions, topics, records, schemas and passwords.
+
+pub(super) mod confirmation;
+pub(super) mod encoding;
+pub(super) mod json_input;
+pub(super) mod password_input;
+pub(super) mod position;
+pub(super) mod previewed;
+pub(super) mod subscription;

@@ -1,0 +1,331 @@
+//! `klamm lag`: shows how far consumer groups are behind. With `--max`, the exit code tells scripts whether a limit is exceeded.
+//!
+//! Invariant: without a terminal, only options add columns or waiting time.
+
+mod trend;
+
+use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
+use super::input::position;
+use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, seconds};
+use super::output::{Output, Table, share_group};
+use super::{ConnectionOptions, FAILED, Failure, printable, units, with_cluster};
+use crate::client::admin::{Admin, GroupLag, PartitionLag, ShareStatuses};
+use crate::config::Unit;
+use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
+use crate::wire::share_status::ShareStatus;
+use clap::Args;
+use serde_json::Value;
+use std::collections::HashMap;
+use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+use trend::{History, MEASURING_TIME_MAX, Sample};
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// A smaller lag can be just the time between two commits, and is not worth a wait that the user did not ask for.
+const NOTABLE_SECONDS: u64 = 10;
+
+/// Arguments of `klamm lag`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Lag in seconds is the age of the oldest record that a group has not read. It needs the permission to
+read the topic. The lag of a share group is its unfinished records, including delayed ones. A partition
+that is assigned but has no commit counts from its first offset. The command exits with 1 if a lag is
+unknown or groups are missing, because a partition has no leader.
+
+The trend is caught up, shrinking, steady, growing or stalled (no commits); measuring it takes two
+commits of the group, and at most 12 seconds.
+
+A terminal shows the seconds without an option, and then the trends of running groups that are more
+than ten seconds behind. With --watch, it shows the trends of the last minute.
+
+Examples:
+  klamm lag  # all groups, the largest lag first
+  klamm lag billing --watch  # each partition of one group, updated continuously
+  klamm lag billing --max 1000  # exit with 1 if the lag exceeds 1000 records
+  klamm lag billing --max 5min  # or five minutes"
+)]
+pub(super) struct Arguments {
+    /// Show each partition of these groups, instead of a summary of all groups.
+    #[arg(value_name = "GROUP")]
+    groups: Vec<String>,
+    /// Exit with 1 if a group is missing, or if its lag exceeds this limit, such as 1000 or 5min.
+    #[arg(long, value_name = "LIMIT", value_parser = Limit::parse)]
+    max: Option<Limit>,
+    /// Add the lag in seconds, and do not wait for trends.
+    #[arg(long)]
+    seconds: bool,
+    /// Add the lag in seconds and the trend of each group.
+    #[arg(long)]
+    trend: bool,
+    /// Refresh every two seconds.
+    #[arg(short, long)]
+    watch: bool,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Limit {
+    Records(i64),
+    Time(Duration),
+}
+
+impl Limit {
+    fn parse(text: &str) -> Result<Limit, &'static str> {
+        if Unit::Time(Duration::from_secs(1)).ambiguity(text).is_some() {
+            return Err("M is ambiguous: write a number of records such as 1000000, or a time such as 1min");
+        }
+        let time = || parse_duration(text).map(Limit::Time).ok();
+        text.parse()
+            .map(Limit::Records)
+            .ok()
+            .or_else(time)
+            .ok_or("expected a number of records, or a time such as 5min")
+    }
+
+    /// Describes how a group exceeds the limit, if it does.
+    fn excess_of(self, group: &Reading) -> Option<String> {
+        let (lag, max) = match self {
+            Limit::Records(max) => (
+                Some(group.records()).filter(|lag| *lag > max).map(|lag| units::plural(lag, "record"))?,
+                max.to_string(),
+            ),
+            Limit::Time(max) => {
+                let lag = Duration::from_secs(group.seconds()?);
+                ((lag > max).then(|| units::time(lag))?, units::time(max))
+            }
+        };
+        Some(format!("group {} is {lag} behind, which exceeds the limit of {max}", group.lag.id))
+    }
+}
+
+/// The lag of a group at one time.
+struct Reading {
+    lag: GroupLag,
+    at: TimestampMs,
+    /// Only for a share group on a terminal.
+    statuses: ShareStatuses,
+}
+
+impl Reading {
+    fn records(&self) -> i64 {
+        self.lag.records(None)
+    }
+
+    fn seconds(&self) -> Option<u64> {
+        self.lag.partitions.iter().filter_map(|lag| seconds(lag, self.at)).max()
+    }
+}
+
+/// The samples of all groups.
+struct Trends {
+    started: Instant,
+    histories: HashMap<GroupId, History>,
+}
+
+impl Trends {
+    fn add(&mut self, group: &GroupLag) {
+        // This number grows with each record that the group finishes.
+        let finished = |lag: &PartitionLag| {
+            let of_share_group = lag.end.zip(lag.unfinished).map(|(end, unfinished)| end.0 - unfinished);
+            of_share_group.or(lag.position().map(|offset| offset.0))
+        };
+        let committed = group.partitions.iter().filter_map(finished).fold(0, i64::saturating_add);
+        let sample = Sample { at: self.started.elapsed(), committed, lag: group.records(None) };
+        self.histories.entry(group.id.clone()).or_default().add(sample);
+    }
+
+    /// Takes samples until these groups have a trend.
+    async fn measure(&mut self, admin: &Admin, mut names: Vec<GroupId>) -> Result<(), Failure> {
+        // With very many groups, a round can take longer than a history lasts.
+        while self.started.elapsed() < 3 * MEASURING_TIME_MAX {
+            names.retain(|name| self.histories[name].trend().is_none());
+            if names.is_empty() {
+                break;
+            }
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            for name in &names {
+                self.add(&admin.lag(&admin.find_group(name.as_str()).await?).await?);
+            }
+        }
+        Ok(())
+    }
+
+    fn describe(&self, group: &str) -> String {
+        self.histories[group].trend().map_or_else(|| "measuring".to_owned(), |trend| trend.describe())
+    }
+}
+
+pub(super) fn run(arguments: &Arguments) -> ExitCode {
+    with_cluster(&arguments.connection, async |cluster| {
+        let mut trends = Trends { started: Instant::now(), histories: HashMap::new() };
+        if !arguments.watch {
+            if arguments.groups.is_empty() {
+                await_group_coordinators(cluster).await?;
+            }
+            for group in &arguments.groups {
+                check_coordinator(cluster, group).await?;
+            }
+        }
+        loop {
+            let admin = cluster.admin();
+            let all = read(&admin, arguments).await?;
+            all.iter().for_each(|group| trends.add(&group.lag));
+            if arguments.trend && !arguments.watch {
+                trends.measure(&admin, all.iter().map(|group| group.lag.id.clone()).collect()).await?;
+            }
+            if arguments.watch && io::stdout().is_terminal() {
+                // Move the cursor to the upper left corner and clear the screen.
+                print!("\x1b[H\x1b[J");
+            }
+            arguments.output.print(&table(arguments, &all, &trends))?;
+            all.iter().for_each(|group| report_gaps(&group.lag));
+            let has_all_groups = !arguments.groups.is_empty() || missing_groups(cluster).await?.is_empty();
+            if arguments.watch {
+                tokio::time::sleep(WATCH_INTERVAL).await;
+                continue;
+            }
+            if arguments.output.is_for_people() && !arguments.trend && !arguments.seconds && arguments.max.is_none() {
+                follow_up(&admin, &all, &mut trends).await?;
+            }
+            let excesses: Vec<String> = all.iter().filter_map(|group| arguments.max?.excess_of(group)).collect();
+            excesses.iter().for_each(|excess| eprintln!("klamm: {}", printable(excess)));
+            let is_complete =
+                has_all_groups && !all.iter().flat_map(|group| &group.lag.partitions).any(PartitionLag::is_offline);
+            return Ok(if is_complete && excesses.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) });
+        }
+    })
+}
+
+impl Arguments {
+    fn asks_for_seconds(&self) -> bool {
+        self.seconds || self.trend || matches!(self.max, Some(Limit::Time(_)))
+    }
+}
+
+/// The lag of groups, the largest first.
+async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Failure> {
+    let names: Vec<String> = match &arguments.groups[..] {
+        [] => admin.all_groups().await?.into_keys().collect(),
+        named => named.to_vec(),
+    };
+    let mut all = Vec::new();
+    for name in names {
+        let mut lag = admin.lag(&admin.find_group(&name).await?).await?;
+        let is_share_group = lag.kind == GroupKind::Share;
+        // An assignment may name a partition that was deleted, or that the user may not describe.
+        lag.partitions
+            .retain(|lag| is_share_group || lag.committed.is_some() || lag.end.is_some() || lag.is_leaderless);
+        if lag.partitions.is_empty() && !arguments.groups.is_empty() {
+            check_exists(admin, &name).await?;
+            eprintln!("klamm: group {} has no offsets, or only in topics that you may not describe", printable(&name));
+        }
+        if arguments.asks_for_seconds() {
+            admin.add_times(&mut lag).await?;
+        }
+        let at = TimestampMs(position::now());
+        let mut statuses = ShareStatuses::new();
+        if arguments.output.is_for_people() && is_share_group {
+            statuses = admin.share_statuses(&name).await;
+        }
+        all.push(Reading { lag, at, statuses });
+    }
+    all.sort_by_key(|group| std::cmp::Reverse(group.records()));
+    if arguments.output.is_for_people() && !arguments.asks_for_seconds() {
+        add_times_if_allowed(admin, all.iter_mut().map(|group| &mut group.lag).collect()).await?;
+    }
+    Ok(all)
+}
+
+fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
+    let mut table = match arguments.groups.len() {
+        0 => Table::new(&["group", "lag", "partitions"]),
+        _ => Table::new(&["group", "topic", "partition", "committed", "end", "lag"]),
+    };
+    // The group and the seconds of each row.
+    let mut rows: Vec<(&str, Option<u64>)> = Vec::new();
+    let mut statuses: Vec<Vec<&ShareStatus>> = Vec::new();
+    for group in all {
+        let name = group.lag.id.as_str();
+        if arguments.groups.is_empty() {
+            table.row([name.into(), group.records().into(), group.lag.partitions.len().into()]);
+            rows.push((name, group.seconds()));
+            statuses.push(group.statuses.values().collect());
+            continue;
+        }
+        for lag in &group.lag.partitions {
+            table.row([
+                name.into(),
+                lag.partition.topic.as_str().into(),
+                lag.partition.partition.0.into(),
+                lag.committed.map(|offset| offset.0).into(),
+                lag.end.map(|offset| offset.0).into(),
+                lag.records().into(),
+            ]);
+            rows.push((name, seconds(lag, group.at)));
+            statuses.push(group.statuses.get(&lag.partition).into_iter().collect());
+        }
+    }
+    let is_for_people = arguments.output.is_for_people();
+    if is_for_people || arguments.asks_for_seconds() {
+        table.column("lag seconds", rows.iter().map(|(_, seconds)| (*seconds).into()));
+    }
+    if statuses.iter().any(|row| !row.is_empty()) {
+        share_group::add_columns(&mut table, &statuses);
+    }
+    if is_for_people && (arguments.trend || arguments.watch) {
+        table.column("trend", rows.iter().map(|(name, _)| trends.describe(name).into()));
+    } else if arguments.trend {
+        let of_rows = || rows.iter().map(|(name, _)| trends.histories[*name].trend());
+        table.column("trend", of_rows().map(|trend| trend.map(|trend| trend.direction.name()).into()));
+        let rounded = |rate: f64| (rate * 10.0).round() / 10.0;
+        table.column(
+            "lag per second",
+            of_rows().map(|trend| Value::from(trend.map(|trend| rounded(trend.records_per_second)))),
+        );
+    }
+    table
+}
+
+/// Prints the trends of groups that are notably behind. They follow the table, so that the user need not wait for it.
+async fn follow_up(admin: &Admin, all: &[Reading], trends: &mut Trends) -> Result<(), Failure> {
+    let behind: Vec<&Reading> = all.iter().filter(|group| group.seconds() > Some(NOTABLE_SECONDS)).collect();
+    if behind.is_empty() {
+        return Ok(());
+    }
+    let states = admin.all_groups().await?;
+    let is_running = |group: &&Reading| states.get(group.lag.id.as_str()).is_some_and(|listed| listed.state != "Empty");
+    let (running, stopped): (Vec<&Reading>, Vec<&Reading>) = behind.into_iter().partition(is_running);
+    let mut out = io::stdout();
+    writeln!(out)?;
+    for group in stopped.iter().chain(&running) {
+        let oldest = group.lag.partitions.iter().max_by_key(|lag| seconds(lag, group.at)).map(|lag| &lag.partition);
+        if let Some((partition, status)) = oldest.and_then(|partition| group.statuses.get_key_value(partition))
+            && let Some(reason) = share_group::explain(status, position::now())
+        {
+            writeln!(
+                out,
+                "{}",
+                printable(format_args!("{}: {partition} at offset {}: {reason}", group.lag.id, status.start_offset))
+            )?;
+        }
+    }
+    for group in stopped {
+        writeln!(out, "{}: no members", printable(&group.lag.id))?;
+    }
+    if !running.is_empty() {
+        write!(out, "measuring the trend for up to {}…", units::time(MEASURING_TIME_MAX))?;
+        out.flush()?;
+        trends.measure(admin, running.iter().map(|group| group.lag.id.clone()).collect()).await?;
+        // Moves to the start of the line and clears it.
+        write!(out, "\r\x1b[K")?;
+    }
+    for group in running {
+        writeln!(out, "{}: {}", printable(&group.lag.id), trends.describe(group.lag.id.as_str()))?;
+    }
+    Ok(())
+}

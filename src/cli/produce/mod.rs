@@ -1,0 +1,308 @@
+//! `klamm produce`: writes records from standard input or files to a topic.
+//!
+//! Invariants:
+//! * records keep the order of the input, and exit code 0 means that all of them were acknowledged;
+//! * when the input pauses, buffered records are sent immediately, so that `tail -f` can be piped into the command;
+//! * while the broker is restarting, further input stays in the pipe.
+
+mod delivery_time;
+
+use super::input::encoding::{Encoders, EncodingOptions};
+use super::input::json_input::{Decoding, JsonRecord};
+use super::input::position;
+use super::settings::message_bytes_max;
+use super::units::plural;
+use super::{ConnectionOptions, Failure, report_retries, usage, with_cluster};
+use crate::client::{Cluster, Error, Message, Producer, compression};
+use clap::Args;
+use delivery_time::DeliveryOptions;
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+/// If no input arrives for this long, buffered records are sent.
+const LINGER: Duration = Duration::from_millis(5);
+const BLOCK_BYTES: usize = 256 << 10;
+const BLOCKS_MAX: usize = 8;
+/// The byte order mark of UTF-8.
+const BOM: &[u8] = b"\xef\xbb\xbf";
+/// The length to which an error message truncates an invalid record.
+const SHOWN_CHARACTERS: usize = 80;
+
+/// Arguments of `klamm produce`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Each line of standard input is a record. Without --partition, the key determines the partition, as
+in the Java clients.
+
+With --json, a line is an object such as {\"key\": \"a\", \"value\": \"b\"}. The output of
+`klamm consume -J` and `kcat -J` is accepted, too.
+
+While no broker accepts the records, the command retries for up to five minutes, or as long as
+`-X delivery.timeout.ms=…` says. Each record is written once and in order; only with `-X acks=1`
+can a retry write it twice.
+
+With --schema, each value is JSON, which the command encodes in Confluent's format as Avro, Protobuf
+or JSON Schema. SCHEMA is an ID, or a subject whose latest version is used.
+
+Examples:
+  echo hello | klamm produce orders  # each line is a record
+  klamm produce orders -K: < pairs.txt  # key:value in each line
+  klamm produce orders -k receipt receipt.pdf  # a whole file as one record
+  tail -f log | klamm produce logs -z zstd  # new lines as they are written
+  klamm consume a -J -e | klamm produce b -J  # records with keys, headers and timestamps"
+)]
+pub(super) struct Arguments {
+    /// Topic to write to.
+    topic: String,
+    /// Write each of these files as one record, instead of reading standard input.
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+    /// Set the key of all records.
+    #[arg(short, long, value_name = "KEY", conflicts_with = "key_delimiter")]
+    key: Option<String>,
+    /// Split each record into key and value at this text.
+    #[arg(short = 'K', long, value_name = "TEXT")]
+    key_delimiter: Option<String>,
+    /// Split the input into records at this text instead of line breaks.
+    #[arg(short = 'D', long, value_name = "TEXT")]
+    delimiter: Option<String>,
+    /// Write each line of the files as a record.
+    #[arg(short, long)]
+    lines: bool,
+    /// Add a header to all records [repeatable]
+    #[arg(short = 'H', long = "header", value_name = "NAME=VALUE")]
+    headers: Vec<String>,
+    /// Write all records to this partition.
+    #[arg(short, long, value_name = "PARTITION")]
+    partition: Option<i32>,
+    /// Compress records with gzip, snappy, lz4 or zstd.
+    #[arg(short = 'z', long, value_name = "CODEC")]
+    compression: Option<String>,
+    /// Write empty values as null, which is a tombstone in a compacted topic.
+    #[arg(short = 'Z', long)]
+    null: bool,
+    /// Read records as JSON, one object per line.
+    #[arg(short = 'J', long, conflicts_with_all = ["key", "key_delimiter", "delimiter"])]
+    json: bool,
+    #[command(flatten)]
+    delivery: DeliveryOptions,
+    #[command(flatten)]
+    schemas: EncodingOptions,
+}
+
+pub(super) fn run(arguments: &Arguments) -> ExitCode {
+    let mut connection = arguments.connection.clone();
+    if let Some(name) = &arguments.compression {
+        if compression(name).is_none() {
+            return super::failure::explain(&usage(format!("unknown codec '{name}': use gzip, snappy, lz4 or zstd")));
+        }
+        connection.settings.push(format!("compression.type={name}"));
+    }
+    with_cluster(&connection, async |cluster| {
+        let headers = arguments.headers.iter().map(|header| {
+            header.split_once('=').ok_or_else(|| usage(format!("header '{header}': expected NAME=VALUE")))
+        });
+        let headers: Vec<(&str, &str)> = headers.collect::<Result<_, _>>()?;
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
+        let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
+        let producer = Producer::new(cluster, &arguments.topic).await?.on_wait(report_retries);
+        let mut producer = producer.limit_batch_bytes(message_bytes_max(cluster, &arguments.topic).await);
+        arguments.delivery.check_retention(cluster, &arguments.topic).await;
+        let input = Input { arguments, headers, encoders };
+        let produced = input.produce_all(cluster, &mut producer).await;
+        if matches!(produced, Err(Failure::Client(Error::Usage(_)))) {
+            // The records before the invalid one are written, so the user can continue from there.
+            producer.flush(cluster).await?;
+        }
+        if produced.is_err() || io::stderr().is_terminal() {
+            eprintln!("klamm: wrote {} to {}", plural(producer.sent(), "record"), arguments.topic);
+        }
+        produced.map(|()| ExitCode::SUCCESS)
+    })
+}
+
+/// Turns the input into records.
+struct Input<'a> {
+    arguments: &'a Arguments,
+    /// The headers of all records.
+    headers: Vec<(&'a str, Option<&'a [u8]>)>,
+    encoders: Encoders,
+}
+
+impl Input<'_> {
+    async fn produce_all(&self, cluster: &mut Cluster, producer: &mut Producer) -> Result<(), Failure> {
+        let Arguments { files, lines, json, .. } = self.arguments;
+        if files.is_empty() {
+            self.produce_split(cluster, producer, Box::new(io::stdin())).await?;
+        }
+        for path in files {
+            let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+            let mut file = File::open(path).map_err(named)?;
+            if *lines || *json {
+                self.produce_split(cluster, producer, Box::new(file)).await?;
+            } else {
+                let mut value = Vec::new();
+                file.read_to_end(&mut value).map_err(named)?;
+                let text = value.strip_prefix(BOM).filter(|_| self.encoders.expects_json());
+                self.produce_one(cluster, producer, text.unwrap_or(&value)).await?;
+            }
+        }
+        Ok(producer.flush(cluster).await?)
+    }
+
+    /// Splits a source at the delimiter, and writes each part as a record.
+    async fn produce_split(
+        &self,
+        cluster: &mut Cluster,
+        producer: &mut Producer,
+        mut source: Box<dyn Read + Send>,
+    ) -> Result<(), Failure> {
+        let (blocks, mut read) = mpsc::channel(BLOCKS_MAX);
+        // Reading can block for hours, so it has its own thread, which ends with the process.
+        std::thread::spawn(move || {
+            loop {
+                let mut block = vec![0; BLOCK_BYTES];
+                let read = match source.read(&mut block) {
+                    Ok(0) => return,
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                    other => other.map(|length| {
+                        block.truncate(length);
+                        block
+                    }),
+                };
+                let is_over = read.is_err();
+                if blocks.blocking_send(read).is_err() || is_over {
+                    return;
+                }
+            }
+        });
+        let delimiter = self.arguments.delimiter.as_deref().map_or("\n".into(), unescape);
+        let finder = memchr::memmem::Finder::new(delimiter.as_bytes());
+        if delimiter.is_empty() {
+            return Err(usage("--delimiter must not be empty"));
+        }
+        let mut rest: Vec<u8> = Vec::new();
+        let mut is_first = true;
+        let mut number = 0;
+        loop {
+            let block = match timeout(LINGER, read.recv()).await {
+                Err(_) => {
+                    producer.flush(cluster).await?;
+                    read.recv().await
+                }
+                Ok(block) => block,
+            };
+            let Some(block) = block else { break };
+            // The rest was searched before: it can only end with the start of a delimiter.
+            let searched = rest.len().saturating_sub(delimiter.len() - 1);
+            let block = block?;
+            rest.extend_from_slice(if std::mem::take(&mut is_first) { without_bom(&block)? } else { &block });
+            let (mut from, mut search_from) = (0, searched);
+            while let Some(at) = finder.find(&rest[search_from..]).map(|at| search_from + at) {
+                let record = &rest[from..at];
+                let is_line = self.arguments.delimiter.is_none();
+                // Like Kafka's console producer, accept Windows line endings.
+                let record = record.strip_suffix(b"\r").filter(|_| is_line).unwrap_or(record);
+                number += 1;
+                self.produce_one(cluster, producer, record).await.map_err(|failure| self.locate(failure, number))?;
+                from = at + delimiter.len();
+                search_from = from;
+            }
+            rest.drain(..from);
+        }
+        if !rest.is_empty() {
+            self.produce_one(cluster, producer, &rest).await.map_err(|failure| self.locate(failure, number + 1))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the number of the line to an error in the input.
+    fn locate(&self, failure: Failure, number: u64) -> Failure {
+        let unit = if self.arguments.delimiter.is_some() { "record" } else { "line" };
+        match failure {
+            Failure::Client(Error::Usage(reason)) => usage(format!("{unit} {number}: {reason}")),
+            other => other,
+        }
+    }
+
+    async fn produce_one(&self, cluster: &mut Cluster, producer: &mut Producer, record: &[u8]) -> Result<(), Failure> {
+        if self.arguments.json {
+            return self.produce_json(cluster, producer, record).await;
+        }
+        if self.encoders.expects_json() && !self.arguments.null && record.trim_ascii().is_empty() {
+            return Ok(());
+        }
+        let (key, value) = match self.arguments.key_delimiter.as_deref().map(unescape) {
+            None => (self.arguments.key.as_ref().map(String::as_bytes), record),
+            Some(delimiter) => match memchr::memmem::find(record, delimiter.as_bytes()) {
+                Some(at) => (Some(&record[..at]), &record[at + delimiter.len()..]),
+                None => (None, record),
+            },
+        };
+        let value = Some(value).filter(|value| !(self.arguments.null && value.is_empty()));
+        let (headers, partition) = (&self.headers[..], self.arguments.partition);
+        let message = Message { key, value, headers, timestamp: position::now(), partition };
+        self.write(cluster, producer, message, &[None, None]).await
+    }
+
+    async fn write(
+        &self,
+        cluster: &mut Cluster,
+        producer: &mut Producer,
+        message: Message<'_>,
+        decodings: &[Option<Decoding>; 2],
+    ) -> Result<(), Failure> {
+        self.encoders.check_headers(message.headers)?;
+        let [key, value] = self.encoders.encode([message.key, message.value], decodings)?;
+        let message = Message { key: key.as_deref(), value: value.as_deref(), ..message };
+        let Some((name, time)) = self.arguments.delivery.header() else {
+            return Ok(producer.write(cluster, &message).await?);
+        };
+        let others = message.headers.iter().copied().filter(|(other, _)| *other != name);
+        let headers: Vec<_> = others.chain([(name, Some(time.as_bytes()))]).collect();
+        Ok(producer.write(cluster, &Message { headers: &headers, ..message }).await?)
+    }
+
+    async fn produce_json(&self, cluster: &mut Cluster, producer: &mut Producer, line: &[u8]) -> Result<(), Failure> {
+        if line.trim_ascii().is_empty() {
+            return Ok(());
+        }
+        let record = JsonRecord::parse(line).map_err(|reason| {
+            let text: String = String::from_utf8_lossy(line).chars().take(SHOWN_CHARACTERS).collect();
+            usage(format!("could not send '{text}': {reason}"))
+        })?;
+        self.encoders.check_covers(&record.decodings)?;
+        let own = record.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
+        let headers: Vec<_> = own.chain(self.headers.iter().copied()).collect();
+        let message = Message {
+            key: record.key.as_deref(),
+            value: record.value.as_deref(),
+            headers: &headers,
+            timestamp: record.timestamp.unwrap_or_else(position::now),
+            partition: self.arguments.partition,
+        };
+        self.write(cluster, producer, message, &record.decodings).await
+    }
+}
+
+/// Removes a UTF-8 byte order mark, which some editors write.
+///
+/// # Errors
+/// The text is in UTF-16.
+fn without_bom(text: &[u8]) -> Result<&[u8], Failure> {
+    if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
+        return Err(usage("the input is encoded as UTF-16: save it as UTF-8, or send the file as one record"));
+    }
+    Ok(text.strip_prefix(BOM).unwrap_or(text))
+}
+
+/// Replaces escape sequences, because control characters are hard to type in a shell.
+fn unescape(text: &str) -> String {
+    text.replace("\\t", "\t").replace("\\n", "\n").replace("\\r", "\r").replace("\\0", "\0")
+}

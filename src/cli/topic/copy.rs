@@ -1,0 +1,185 @@
+//! `klamm topic copy`: copies the records of a topic to another one, optionally with another number of partitions.
+//!
+//! Invariants:
+//! * records of one key keep their order: each key has one partition in both topics, and partitions are read in order;
+//! * records that are committed at the start are copied with their keys, headers and timestamps; later ones are not.
+
+use super::create::{NewTopic, create};
+use crate::cli::connection::offline::{Offline, partitions_of};
+use crate::cli::settings::{ResourceType, Setting, message_bytes_max, settings_of};
+use crate::cli::units::plural;
+use crate::cli::{FAILED, Failure, report_retries, report_wait, usage};
+use crate::client::{Cluster, Isolation, Message, OffsetSpec, Partition, Producer, Reader};
+use crate::wire::ErrorCode;
+use std::collections::HashMap;
+use std::io::{IsTerminal, stderr};
+use std::ops::ControlFlow;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+/// Arguments of `klamm topic copy`.
+#[derive(clap::Args, Clone, Debug)]
+#[command(
+    after_help = "Copies the records that exist at the start, with keys, headers and timestamps. Records of one key
+keep their order. The new topic gets the settings of the old one. The command stops with exit code 1
+at a damaged record batch.
+
+It adds to an existing topic, so delete an interrupted copy before you repeat it. If partitions of the
+original have no leader, it copies the others and exits with 1; copy the rest later with --only.
+
+Example:
+  klamm topic copy orders orders-v2 -p 24"
+)]
+pub(in crate::cli) struct Arguments {
+    /// Topic to copy.
+    from: String,
+    /// Name of the copy, which is created if it does not exist.
+    to: String,
+    /// Settings in which a new copy differs from the original.
+    #[arg(value_name = "NAME=VALUE")]
+    changes: Vec<String>,
+    /// Set the number of partitions of the copy [default: same as the original]
+    #[arg(short, long, value_name = "COUNT")]
+    partitions: Option<i32>,
+    /// Copy only these partitions of the original, separated by commas.
+    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',')]
+    only: Vec<i32>,
+}
+
+pub(in crate::cli) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let Arguments { from, to, changes, partitions, only } = arguments;
+    if from == to {
+        return Err(usage("cannot copy a topic to itself"));
+    }
+    let mut sources = partitions_of(cluster, from).await?;
+    let count = partitions.unwrap_or(sources.len() as i32);
+    if let Some(missing) = only.iter().find(|index| !(0..sources.len() as i32).contains(index)) {
+        return Err(usage(format!("topic {from} has no partition {missing}")));
+    }
+    sources.retain(|(_, index)| only.is_empty() || only.contains(index));
+    let settings = settings_of(cluster, ResourceType::Topic, from).await?;
+    let is_kept = |setting: &&Setting| changes.iter().all(|change| change.split('=').next() != Some(&setting.name));
+    let configs: Vec<String> =
+        settings.iter().filter(is_kept).filter_map(Setting::of_topic).chain(changes.clone()).collect();
+    let created =
+        create(cluster, &NewTopic { name: to, partitions: Some(count), replicas: None, configs: &configs }).await;
+    match created {
+        Err(Failure::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {
+            let existing = cluster.current_topic(to).await?.partitions.len();
+            if !changes.is_empty() {
+                return Err(usage(format!("topic {to} already exists: change its settings with `klamm topic alter`")));
+            }
+            if partitions.is_some_and(|wanted| wanted as usize != existing) {
+                return Err(usage(format!("topic {to} already exists with {}", plural(existing, "partition"))));
+            }
+            let targets = partitions_of(cluster, to).await?;
+            let offline = Offline::among(cluster, &targets).await?;
+            if !offline.is_empty() {
+                offline.report("nothing is copied, because any key can belong there");
+                return Ok(ExitCode::from(FAILED));
+            }
+            if only.is_empty() {
+                warn_of_records(cluster, to, &targets).await?;
+            }
+        }
+        Ok(_) => {}
+        Err(failure) => return Err(failure),
+    }
+    let offline = Offline::among(cluster, &sources).await?;
+    let left_out: Vec<String> = offline.iter().map(|(_, index)| index.to_string()).collect();
+    offline.report(&format!("copy the records there later, with --only {}", left_out.join(",")));
+    copy(cluster, &offline.others(&sources), to).await?;
+    Ok(offline.exit_code())
+}
+
+/// Warns if an existing topic has records, as after an earlier copy.
+async fn warn_of_records(cluster: &mut Cluster, topic: &str, partitions: &[Partition]) -> Result<(), Failure> {
+    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
+    let starts = cluster.offsets(all(OffsetSpec::Start), Isolation::ReadUncommitted).await?;
+    if cluster.offsets(all(OffsetSpec::End), Isolation::ReadUncommitted).await? != starts {
+        eprintln!("klamm: warning: topic {topic} already has records; those of an earlier copy will be there twice");
+    }
+    Ok(())
+}
+
+async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<(), Failure> {
+    let all = |moment| sources.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
+    let isolation = cluster.settings().isolation;
+    let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
+    let mut ends: HashMap<Partition, i64> = cluster.offsets(all(OffsetSpec::End), isolation).await?;
+    ends.retain(|partition, end| starts.get(partition).is_none_or(|start| start < end));
+    let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
+    let mut progress = Progress::new(total as u64);
+    let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
+    let mut producer = producer.limit_bytes(message_bytes_max(cluster, to).await);
+    let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
+    let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?.on_wait(report_wait)) };
+    while let Some(reader) = reader.as_mut().filter(|_| !ends.is_empty()) {
+        let chunk = reader.next(cluster).await?;
+        let Some(end) = ends.get(&chunk.partition).copied() else { continue };
+        let mut records = Vec::new();
+        chunk.each(|offset, batch, record| {
+            if offset.0 >= end {
+                return ControlFlow::Break(());
+            }
+            let headers = record.headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
+            let (key, value) = (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec));
+            records.push((key, value, headers.collect::<Vec<_>>(), record.timestamp(batch).0));
+            ControlFlow::Continue(())
+        })?;
+        for (key, value, headers, timestamp) in &records {
+            let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
+            let (key, value) = (key.as_deref(), value.as_deref());
+            let message = Message { key, value, headers: &[], timestamp: *timestamp, partition: None };
+            producer.write_with_raw_headers(cluster, &message, &headers).await?;
+        }
+        progress.add(records.len() as u64);
+        if chunk.next_offset >= end {
+            ends.remove(&chunk.partition);
+        }
+    }
+    producer.flush(cluster).await?;
+    progress.clear();
+    eprintln!("klamm: copied {} to {to}", plural(producer.sent(), "record"));
+    Ok(())
+}
+
+/// A line on the terminal that shows how far the copy is. Without a terminal, nothing is shown.
+struct Progress {
+    total: u64,
+    done: u64,
+    since: Instant,
+    shown_at: Option<Instant>,
+}
+
+impl Progress {
+    const PAUSE: Duration = Duration::from_millis(200);
+    /// Moves to the start of the line and clears it.
+    const CLEAR: &str = "\r\x1b[K";
+
+    fn new(total: u64) -> Progress {
+        Progress { total, done: 0, since: Instant::now(), shown_at: None }
+    }
+
+    fn add(&mut self, records: u64) {
+        self.done += records;
+        if !stderr().is_terminal() || self.shown_at.is_some_and(|at| at.elapsed() < Progress::PAUSE) {
+            return;
+        }
+        self.shown_at = Some(Instant::now());
+        let per_second = (self.done as f64 / self.since.elapsed().as_secs_f64().max(0.001)).max(1.0);
+        let seconds_left = self.total.saturating_sub(self.done) as f64 / per_second;
+        eprint!(
+            "{}{} of {} offsets, {per_second:.0}/s, {seconds_left:.0} s left",
+            Progress::CLEAR,
+            self.done,
+            self.total
+        );
+    }
+
+    fn clear(&self) {
+        if self.shown_at.is_some() {
+            eprint!("{}", Progress::CLEAR);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Creates topics, for several commands.
+
+use crate::cli::settings::ResourceType;
+use crate::cli::units::without_unit;
+use crate::cli::{Failure, usage};
+use crate::client::{Cluster, Destination, check, text, topic_name};
+use kafka_protocol::messages::CreateTopicsRequest;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+
+/// Timeout for changes that a controller makes.
+pub(in crate::cli) const TIMEOUT_MS: i32 = 30_000;
+const VERSION_DEFAULTS: i16 = 4;
+
+/// A topic to create. The cluster chooses what is `None`.
+#[derive(Clone, Copy)]
+pub(in crate::cli) struct NewTopic<'a> {
+    pub(in crate::cli) name: &'a str,
+    pub(in crate::cli) partitions: Option<i32>,
+    pub(in crate::cli) replicas: Option<i16>,
+    pub(in crate::cli) configs: &'a [String],
+}
+
+/// Returns the number of partitions, which old brokers do not report.
+pub(in crate::cli) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Result<Option<usize>, Failure> {
+    let config = |config: &String| {
+        let config = without_unit(config);
+        let (name, value) = config.split_once('=').ok_or_else(|| usage(format!("'{config}': expected NAME=VALUE")))?;
+        Ok::<_, Failure>(CreatableTopicConfig::default().with_name(text(name.trim())).with_value(Some(text(value))))
+    };
+    let configs = topic.configs.iter().map(config).collect::<Result<Vec<_>, _>>()?;
+    let request = |version| {
+        // Older brokers do not support defaults for these fields.
+        let unset = if version < VERSION_DEFAULTS { 1 } else { -1 };
+        let created = CreatableTopic::default()
+            .with_name(topic_name(topic.name))
+            .with_num_partitions(topic.partitions.unwrap_or(unset))
+            .with_replication_factor(topic.replicas.unwrap_or(unset as i16))
+            .with_configs(configs);
+        CreateTopicsRequest::default().with_topics(vec![created]).with_timeout_ms(TIMEOUT_MS)
+    };
+    let mut partitions = None;
+    for result in cluster.ask(Destination::Controller, request).await?.topics {
+        let checked = check(result.error_code, result.error_message.as_deref(), format!("topic {}", topic.name));
+        checked.map_err(|error| ResourceType::Topic.with_hint(error, topic.configs))?;
+        partitions = usize::try_from(result.num_partitions).ok();
+    }
+    Ok(partitions)
+}

@@ -1,0 +1,348 @@
+//! `klamm topic`: lists, describes, creates, alters, trims, copies and deletes topics.
+
+mod copy;
+pub(super) mod create;
+mod list;
+
+use super::input::position::{Position, offsets_at};
+use super::input::previewed::PreviewedTopics;
+use super::input::subscription::pattern;
+use super::output::{Output, Table, named, report_done};
+use super::settings::{self, ResourceType, alter, settings_of};
+use super::units::{counted, plural};
+use super::{ClusterCommand, Confirmation, FAILED, Failure, UNREACHABLE, printable, usage, with_cluster};
+use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, check, topic_name};
+use crate::wire::ErrorCode;
+use clap::Subcommand;
+use create::{NewTopic, TIMEOUT_MS, create};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest, DeleteTopicsRequest};
+use list::name_of;
+use regex::Regex;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::process::ExitCode;
+
+/// Controllers refuse larger changes.
+const DELETIONS_PER_REQUEST: usize = 10_000;
+const VERSION_TOPIC_STATES: i16 = 6;
+
+/// The subcommands of `klamm topic`.
+#[derive(Subcommand, Clone, Debug)]
+pub(super) enum Command {
+    /// List topics.
+    #[command(visible_alias = "ls")]
+    List(list::Arguments),
+    /// Show the partitions of a topic, with offsets and replicas, and its settings.
+    #[command(visible_alias = "show", aliases = ["info", "get"])]
+    Describe {
+        /// Topic to describe.
+        topic: String,
+        /// Include settings with default values.
+        #[arg(short, long)]
+        all: bool,
+    },
+    /// Create topics.
+    #[command(after_help = "Example:\n  klamm topic create invoices -p 6 retention.ms=7d segment.bytes=256MiB")]
+    #[command(visible_alias = "add", alias = "new")]
+    Create {
+        /// Topics to create, and their settings; times and sizes can have units.
+        #[arg(required = true, value_name = "TOPIC|NAME=VALUE")]
+        topics: Vec<String>,
+        /// Set the number of partitions [default: set by the cluster]
+        #[arg(short, long, value_name = "COUNT")]
+        partitions: Option<i32>,
+        /// Set the replication factor [default: set by the cluster]
+        #[arg(short, long, alias = "replication-factor", value_name = "COUNT")]
+        replicas: Option<i16>,
+        /// Set a topic setting [repeatable]
+        #[arg(short, long = "config", value_name = "NAME=VALUE")]
+        configs: Vec<String>,
+        /// Succeed if the topic already exists.
+        #[arg(long)]
+        if_not_exists: bool,
+    },
+    /// Change the settings of a topic.
+    #[command(after_help = "Example:\n  klamm topic alter orders retention.ms=1d max.message.bytes=")]
+    #[command(visible_alias = "set", aliases = ["edit", "alter-config"])]
+    Alter {
+        /// Topic to change.
+        topic: String,
+        /// Settings to change; times and sizes can have units, and NAME= restores the default.
+        #[arg(value_name = "NAME=VALUE", required_unless_present = "configs")]
+        changes: Vec<String>,
+        /// Change a setting [repeatable]
+        #[arg(short, long = "config", alias = "set", value_name = "NAME=VALUE")]
+        configs: Vec<String>,
+    },
+    /// Increase the number of partitions of a topic.
+    #[command(
+        after_help = "New records of a key may go to another partition than its existing ones. To keep the records of each
+key in order, use `klamm topic copy --partitions`."
+    )]
+    AddPartitions {
+        /// Topic to change.
+        topic: String,
+        /// Set the new number of partitions.
+        #[arg(short, long, value_name = "COUNT")]
+        partitions: i32,
+    },
+    /// Delete the records before an offset or a time.
+    #[command(
+        after_help = "POSITION is an offset, end, -10 (all but the last ten), @2026-12-24T18:30 (UTC) or '@15min ago'.
+
+Examples:
+  klamm topic trim sessions --before @2026-12-24 --dry-run
+  klamm topic trim sessions --before end --yes"
+    )]
+    Trim {
+        /// Topic to trim.
+        topic: String,
+        /// Delete the records before this position.
+        #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+        before: String,
+        /// Trim only these partitions, separated by commas.
+        #[arg(short, long, value_name = "PARTITIONS", value_delimiter = ',')]
+        partition: Vec<i32>,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
+    /// Copy a topic, optionally with another number of partitions.
+    #[command(visible_alias = "cp")]
+    Copy(copy::Arguments),
+    /// Delete topics with all their records.
+    #[command(visible_alias = "rm", aliases = ["remove", "del"])]
+    Delete {
+        /// Topics to delete.
+        #[arg(required = true, value_name = "TOPIC")]
+        topics: Vec<String>,
+        /// Treat the names as regular expressions that match whole topic names.
+        #[arg(short, long)]
+        regex: bool,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
+}
+
+pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+    let output = arguments.output;
+    with_cluster(&arguments.connection, async |cluster| {
+        match &arguments.command {
+            Command::List(arguments) => list::run(cluster, arguments, output).await?,
+            Command::Describe { topic, all } => return describe(cluster, output, topic, *all).await,
+            Command::Create { topics, partitions, replicas, configs, if_not_exists } => {
+                // The name of a topic cannot contain `=`.
+                let (settings, names): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(|word| word.contains('='));
+                let configs = &[&configs[..], &settings].concat();
+                let template = NewTopic { name: "", partitions: *partitions, replicas: *replicas, configs };
+                create_all(cluster, &names, template, *if_not_exists).await?;
+            }
+            Command::Alter { topic, changes, configs } => {
+                alter(cluster, ResourceType::Topic, topic, &[&configs[..], changes].concat()).await?
+            }
+            Command::AddPartitions { topic, partitions } => {
+                let wanted = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(*partitions);
+                let request = CreatePartitionsRequest::default()
+                    .with_topics(vec![wanted.with_assignments(None)])
+                    .with_timeout_ms(TIMEOUT_MS);
+                for result in cluster.ask(Destination::Controller, |_| request).await?.results {
+                    check(result.error_code, result.error_message.as_deref(), format!("topic {topic}"))?;
+                }
+                report_done(format_args!("topic {topic} now has {}", plural(partitions, "partition")));
+            }
+            Command::Trim { topic, before, partition, confirmation } => {
+                trim(cluster, topic, before, partition, *confirmation).await?
+            }
+            Command::Copy(arguments) => return copy::run(cluster, arguments).await,
+            Command::Delete { topics, regex, confirmation } => delete(cluster, topics, *regex, *confirmation).await?,
+        }
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+async fn create_all(
+    cluster: &mut Cluster,
+    names: &[String],
+    template: NewTopic<'_>,
+    if_not_exists: bool,
+) -> Result<(), Failure> {
+    if names.is_empty() {
+        return Err(usage("no topic: add its name before the settings"));
+    }
+    for name in names {
+        match create(cluster, &NewTopic { name, ..template }).await {
+            Ok(Some(partitions)) => {
+                report_done(format_args!("created topic {name} with {}", counted(partitions, "partition")))
+            }
+            Ok(None) => report_done(format_args!("created topic {name}")),
+            Err(Failure::Client(error))
+                if if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists.code()) =>
+            {
+                report_done(format_args!("topic {name} exists already"));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
+}
+
+/// Prints the tables even if offsets are missing, but then the exit code is that of the failure.
+async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) -> Result<ExitCode, Failure> {
+    let mut code = ExitCode::SUCCESS;
+    let topic = cluster.current_topic(name).await?;
+    let leaders: BTreeSet<BrokerId> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
+    if let offline @ 1.. = topic.partitions.iter().filter(|partition| partition.leader_id.0 < 0).count() {
+        eprintln!("klamm: no leader for {}; see klamm cluster health", counted(offline, "partition"));
+        code = ExitCode::from(FAILED);
+    }
+    let (mut starts, mut ends) = (HashMap::new(), HashMap::new());
+    for leader in leaders.into_iter().filter(|leader| leader.0 >= 0) {
+        let led = || topic.partitions.iter().filter(|partition| partition.leader_id == leader);
+        for (found, moment) in [(&mut starts, OffsetSpec::Start), (&mut ends, OffsetSpec::End)] {
+            let places = led().map(|partition| ((name.to_owned(), partition.partition_index), moment));
+            match cluster.offsets(places, Isolation::ReadUncommitted).await {
+                Ok(offsets) => found.extend(offsets),
+                // A topic is often described because a broker is down.
+                Err(error) if error.is_retriable() => {
+                    eprintln!("klamm: no offsets from broker {}: {}", leader.0, printable(&error));
+                    code = ExitCode::from(if error.code().is_some() { FAILED } else { UNREACHABLE });
+                    break;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    let mut partitions = Table::new(&["partition", "leader", "replicas", "in sync", "start", "end", "offsets"]);
+    let ids = |ids: &[BrokerId]| ids.iter().map(|id| Value::from(id.0)).collect::<Value>();
+    let mut found: Vec<_> = topic.partitions.iter().collect();
+    found.sort_by_key(|partition| partition.partition_index);
+    for partition in &found {
+        let key = (name.to_owned(), partition.partition_index);
+        let (start, end) = (starts.get(&key).copied(), ends.get(&key).copied());
+        let leader = Some(partition.leader_id.0).filter(|id| *id >= 0);
+        partitions.row([
+            partition.partition_index.into(),
+            leader.into(),
+            ids(&partition.replica_nodes),
+            ids(&partition.isr_nodes),
+            start.into(),
+            end.into(),
+            end.zip(start).map(|(end, start)| end - start).into(),
+        ]);
+    }
+    if output.is_for_people() {
+        let bytes = list::bytes(cluster).await.unwrap_or_default();
+        let of = |index| bytes.get(&(name.to_owned(), index)).copied().into();
+        partitions.column("bytes", found.iter().map(|partition| of(partition.partition_index)));
+    }
+    let settings = settings::table(settings_of(cluster, ResourceType::Topic, name).await?, all);
+    output.print_all(&[("partitions", partitions), ("settings", settings)])?;
+    Ok(code)
+}
+
+/// The number of offsets between two positions. It is an upper bound for the number of records.
+fn offsets_between(from: &BTreeMap<Partition, i64>, to: &BTreeMap<Partition, i64>) -> i64 {
+    to.iter().map(|(partition, to)| (to - from.get(partition).copied().unwrap_or(0)).max(0)).sum()
+}
+
+async fn trim(
+    cluster: &mut Cluster,
+    topic: &str,
+    before: &str,
+    wanted: &[i32],
+    confirmation: Confirmation,
+) -> Result<(), Failure> {
+    let found = cluster.current_topic(topic).await?;
+    let previewed = PreviewedTopics::look_up(cluster, vec![topic]).await?;
+    let indexes = found.partitions.iter().map(|partition| partition.partition_index);
+    let partitions: Vec<Partition> = indexes
+        .filter(|index| wanted.is_empty() || wanted.contains(index))
+        .map(|index| (topic.to_owned(), index))
+        .collect();
+    let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
+    let to = offsets_at(cluster, &partitions, Position::parse(before).map_err(usage)?).await?;
+    let count = offsets_between(&starts, &to);
+    let preview = format!(
+        "This deletes up to {} of {topic} in {}.",
+        plural(count, "record"),
+        plural(partitions.len(), "partition")
+    );
+    if !confirmation.confirm(&preview, "Delete these records?")? {
+        return Ok(());
+    }
+    previewed.check_unchanged(cluster).await?;
+    let admin = cluster.admin();
+    admin.delete_records(&to, &admin.leaders(to.keys()).await?, TIMEOUT_MS).await.complete()?;
+    report_done(format_args!("deleted up to {} of {topic}", counted(count as usize, "record")));
+    Ok(())
+}
+
+async fn delete(
+    cluster: &mut Cluster,
+    names: &[String],
+    regex: bool,
+    confirmation: Confirmation,
+) -> Result<(), Failure> {
+    let all = cluster.metadata(None).await?.topics;
+    let wanted: Vec<Regex> = names
+        .iter()
+        .map(
+            |name| {
+                if regex { pattern(&format!("^(?:{name})$")) } else { pattern(&format!("^{}$", regex::escape(name))) }
+            },
+        )
+        .collect::<Result<_, _>>()?;
+    if let Some((name, _)) =
+        names.iter().zip(&wanted).find(|(_, wanted)| !all.iter().any(|t| wanted.is_match(name_of(t))))
+    {
+        let code = ErrorCode::UnknownTopicOrPartition.code();
+        check(code, None, format!("topic {name}"))?;
+    }
+    // A regular expression never matches internal topics. They must be named in full.
+    let is_wanted = |topic: &&MetadataResponseTopic| {
+        wanted.iter().any(|wanted| wanted.is_match(name_of(topic))) && !(regex && topic.is_internal)
+    };
+    let topics: Vec<&MetadataResponseTopic> = all.iter().filter(is_wanted).collect();
+    let previewed = PreviewedTopics::look_up(cluster, topics.iter().map(|topic| name_of(topic)).collect()).await?;
+    let mut preview = String::from("This deletes topics with all their records:\n");
+    for topic in &topics {
+        let name = name_of(topic);
+        let partitions: Vec<Partition> = topic
+            .partitions
+            .iter()
+            .filter(|p| p.leader_id.0 >= 0)
+            .map(|p| (name.to_owned(), p.partition_index))
+            .collect();
+        let unknown = match topic.partitions.len() - partitions.len() {
+            0 => String::new(),
+            count => format!(", and an unknown number in {} without a leader", counted(count, "partition")),
+        };
+        let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
+        // The records after an open transaction are deleted, too.
+        let ends = partitions.into_iter().map(|partition| (partition, OffsetSpec::End));
+        let ends = BTreeMap::from_iter(cluster.offsets(ends, Isolation::ReadUncommitted).await?);
+        let records = plural(offsets_between(&starts, &ends), "record");
+        preview += &format!("  {name}: {}, up to {records}{unknown}\n", plural(topic.partitions.len(), "partition"));
+    }
+    if !confirmation.confirm(&preview, "Delete these topics?")? {
+        return Ok(());
+    }
+    previewed.check_unchanged(cluster).await?;
+    for some in topics.chunks(DELETIONS_PER_REQUEST) {
+        let names = some.iter().map(|topic| topic_name(name_of(topic)));
+        let request = |version| match version {
+            ..VERSION_TOPIC_STATES => DeleteTopicsRequest::default().with_topic_names(names.collect()),
+            _ => DeleteTopicsRequest::default()
+                .with_topics(names.map(|name| DeleteTopicState::default().with_name(Some(name))).collect()),
+        };
+        let response = cluster.ask(Destination::Controller, |version| request(version).with_timeout_ms(TIMEOUT_MS));
+        for result in response.await?.responses {
+            let name = result.name.map(|name| name.to_string()).unwrap_or_default();
+            check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;
+        }
+    }
+    report_done(format_args!("deleted {}", named("topic", &topics.into_iter().map(name_of).collect::<Vec<_>>())));
+    Ok(())
+}
