@@ -4,8 +4,8 @@ use super::shard::Groups;
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::grace::GracePeriod;
-use crate::coordinator::runtime::reminders::Wake;
 use crate::coordinator::runtime::shard::Shard as _;
+use crate::coordinator::runtime::timers::Wake;
 use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -15,7 +15,7 @@ impl GroupCoordinator {
     pub(in crate::coordinator) async fn expire_groups(self: Arc<Self>) {
         let mut grace = GracePeriod::ended(Instant::now());
         loop {
-            let group = match self.runtime.reminders.next().await {
+            let group = match self.runtime.timers.next().await {
                 Wake::Due(group) => group,
                 Wake::Paused(late) => {
                     if grace.begin(late, Instant::now()) {

@@ -46,8 +46,8 @@ pub(in crate::coordinator) struct Groups {
 struct Entry {
     group: Group,
     offsets: Offsets,
-    /// The time of the group's earliest reminder.
-    reminder: Option<Instant>,
+    /// The time of the group's earliest timer.
+    timer: Option<Instant>,
 }
 
 /// The outcome for each offset or member of a request.
@@ -86,10 +86,10 @@ pub struct ListedGroup {
 }
 
 impl Entry {
-    /// Ends the group's reminder if its time has come. Returns whether the group is due.
-    fn take_reminder(&mut self, now: Instant) -> bool {
-        self.reminder = self.reminder.filter(|reminder| *reminder > now);
-        self.reminder.is_none() && self.group.due().is_some_and(|due| due <= now)
+    /// Ends the group's timer if its time has come. Returns whether the group is due.
+    fn take_timer(&mut self, now: Instant) -> bool {
+        self.timer = self.timer.filter(|timer| *timer > now);
+        self.timer.is_none() && self.group.due().is_some_and(|due| due <= now)
     }
 }
 
@@ -132,13 +132,13 @@ impl Shard for Groups {
         self.groups.keys().cloned().collect()
     }
 
-    fn reminder(&mut self, id: &GroupId) -> Option<Instant> {
+    fn next_deadline(&mut self, id: &GroupId) -> Option<Instant> {
         let entry = self.groups.get_mut(id)?;
         let due = entry.group.due()?;
-        if entry.reminder.is_some_and(|reminder| reminder <= due) {
+        if entry.timer.is_some_and(|timer| timer <= due) {
             return None;
         }
-        entry.reminder = Some(due);
+        entry.timer = Some(due);
         Some(due)
     }
 
@@ -175,7 +175,7 @@ impl Groups {
         let new = || Entry {
             group: Group::new(GroupKind::Classic, id.clone(), now),
             offsets: Offsets::default(),
-            reminder: None,
+            timer: None,
         };
         self.groups.entry(id.clone()).or_insert_with(new)
     }
@@ -251,7 +251,7 @@ impl Groups {
         classic_cx: &mut ClassicGroupContext<'_>,
     ) -> GroupResult<()> {
         if let Some(entry) = self.groups.get_mut(id)
-            && entry.take_reminder(cx.now.instant)
+            && entry.take_timer(cx.now.instant)
         {
             return entry.group.expire(id, grace_ends_at, cx, classic_cx);
         }

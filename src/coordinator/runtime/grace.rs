@@ -22,14 +22,14 @@ impl GracePeriod {
         GracePeriod { began: now, ends_at: now }
     }
 
-    /// Begins a grace period after a pause that ended `now` and made the process `late`. Returns false if the pause follows another grace
-    /// period directly and was not longer than it.
-    pub(in crate::coordinator) fn begin(&mut self, late: Duration, now: Instant) -> bool {
-        let is_during_grace = now - late <= self.ends_at;
-        if is_during_grace && late <= self.ends_at - self.began {
+    /// Begins a grace period after a pause of the process, which has just ended. `pause` is its length. Returns false if the pause
+    /// directly follows another grace period and was not longer than that.
+    pub(in crate::coordinator) fn begin(&mut self, pause: Duration, now: Instant) -> bool {
+        let is_during_grace = now - pause <= self.ends_at;
+        if is_during_grace && pause <= self.ends_at - self.began {
             return false;
         }
-        *self = GracePeriod { began: now, ends_at: now + grace(late) };
+        *self = GracePeriod { began: now, ends_at: now + grace(pause) };
         true
     }
 

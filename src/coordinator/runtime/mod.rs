@@ -17,9 +17,9 @@ pub(super) mod golden;
 pub(super) mod grace;
 pub(super) mod journal;
 pub(super) mod record_table;
-pub(super) mod reminders;
 pub(super) mod result;
 pub(super) mod shard;
+pub(super) mod timers;
 
 use crate::partition::{Acks, Partition, PartitionManager, ProducerRefusal, Unacknowledged};
 use crate::record::EndMarker;
@@ -28,11 +28,11 @@ use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use journal::Writer;
 use parking_lot::{Mutex, MutexGuard};
-use reminders::Reminders;
 use result::CoordinatorResult;
 use shard::{JavaHash, Now, Shard, Unavailable};
 use std::sync::Arc;
 use std::time::Duration;
+use timers::Timers;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::{error, info};
@@ -114,14 +114,14 @@ pub(super) struct Runtime<S: Shard> {
     /// By partition. `None`: another broker leads the partition, or it is offline.
     slots: ArcSwap<Slots<S>>,
     hosting: Mutex<()>,
-    pub(super) reminders: Reminders<S::Id>,
+    pub(super) timers: Timers<S::Id>,
 }
 
 impl<S: Shard> Runtime<S> {
     /// Creates a runtime. It has no shards before [`host`](Runtime::host).
     pub(super) fn new(clock: Clock, partitions: Arc<PartitionManager>, replication_timeout: Duration) -> Runtime<S> {
         let (slots, hosting) = (ArcSwap::default(), Mutex::default());
-        Runtime { clock, partitions, replication_timeout, slots, hosting, reminders: Reminders::default() }
+        Runtime { clock, partitions, replication_timeout, slots, hosting, timers: Timers::default() }
     }
 
     pub(super) fn partitions(&self) -> &Arc<PartitionManager> {
@@ -192,11 +192,11 @@ impl<S: Shard> Runtime<S> {
         };
         let ids = shard.ids();
         info!(%topic, %partition, count = ids.len(), milliseconds = since.elapsed().as_millis(), "loaded coordinator state");
-        let reminders: Vec<_> = ids.into_iter().filter_map(|id| Some((shard.reminder(&id)?, id))).collect();
+        let timers: Vec<_> = ids.into_iter().filter_map(|id| Some((shard.next_deadline(&id)?, id))).collect();
         *slot.content.lock() = Content::Ready(shard);
         // Deadlines may have passed while the log was loaded.
         let now = Instant::now();
-        reminders.into_iter().for_each(|(at, id)| self.reminders.add(at.max(now), id));
+        timers.into_iter().for_each(|(at, id)| self.timers.add(at.max(now), id));
     }
 
     /// The partition of the topic that stores an id; `None` if the topic does not exist yet.
@@ -244,7 +244,7 @@ impl<S: Shard> Runtime<S> {
         Ok(listed)
     }
 
-    /// Runs an operation under the lock of a shard, and then sets a reminder for the next deadline of `id`.
+    /// Runs an operation under the lock of a shard, and then sets a timer for the next deadline of `id`.
     pub(super) fn run<T>(
         &self,
         slot: &Slot<S>,
@@ -255,13 +255,13 @@ impl<S: Shard> Runtime<S> {
         let shard = content.ready()?;
         let now = self.now();
         let value = operation(shard, &ShardLog { partition: &slot.partition, now }, now);
-        let reminder = id.and_then(|id| Some((shard.reminder(id)?, id.clone())));
+        let timer = id.and_then(|id| Some((shard.next_deadline(id)?, id.clone())));
         let positions = slot.partition.positions();
         let end = positions.log_end.offset;
         shard.update_offsets(end, positions.high_watermark.offset);
         drop(content);
-        if let Some((at, id)) = reminder {
-            self.reminders.add(at, id);
+        if let Some((at, id)) = timer {
+            self.timers.add(at, id);
         }
         Ok(Done { value, end })
     }

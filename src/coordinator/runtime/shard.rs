@@ -59,7 +59,7 @@ pub(in crate::coordinator) trait Shard: fmt::Debug + Default + Send + 'static {
     fn ids(&self) -> Vec<Self::Id>;
 
     /// The next deadline of an id, if it is earlier than the last one that was returned.
-    fn reminder(&mut self, id: &Self::Id) -> Option<Instant>;
+    fn next_deadline(&mut self, id: &Self::Id) -> Option<Instant>;
 
     /// Called after each operation with the log end offset and the high watermark.
     fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset);

@@ -74,7 +74,7 @@ impl Shard for ShareStates {
         self.states.keys().cloned().collect()
     }
 
-    fn reminder(&mut self, _: &ShareKey) -> Option<Instant> {
+    fn next_deadline(&mut self, _: &ShareKey) -> Option<Instant> {
         None
     }
 

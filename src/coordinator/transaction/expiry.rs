@@ -3,8 +3,8 @@
 use super::schema::TransactionRecord;
 use super::{TransactionCoordinator, TransactionError, result};
 use crate::coordinator::runtime::Done;
-use crate::coordinator::runtime::reminders::Wake;
 use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::coordinator::runtime::timers::Wake;
 use std::sync::Arc;
 use tokio::time::sleep;
 use tracing::info;
@@ -13,7 +13,7 @@ impl TransactionCoordinator {
     /// Aborts transactions that have not ended within their timeouts. Never returns.
     pub(super) async fn expire(self: Arc<Self>) {
         loop {
-            let Wake::Due(id) = self.runtime.reminders.next().await else { continue };
+            let Wake::Due(id) = self.runtime.timers.next().await else { continue };
             let Ok(slot) = self.runtime.slot(&id) else { continue };
             let protocol = self.protocol();
             let expired = self.runtime.update(&slot, Some(&id), |shard, now| {

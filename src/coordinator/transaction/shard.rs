@@ -35,7 +35,7 @@ impl Entry {
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     at: Instant,
-    /// Whether [`Shard::reminder`] has returned it.
+    /// Whether [`Shard::next_deadline`] has returned it.
     is_reported: bool,
 }
 
@@ -87,7 +87,7 @@ impl Shard for Transactions {
         self.0.keys().cloned().collect()
     }
 
-    fn reminder(&mut self, id: &TransactionalId) -> Option<Instant> {
+    fn next_deadline(&mut self, id: &TransactionalId) -> Option<Instant> {
         let deadline = self.0.get_mut(id)?.deadline.as_mut()?;
         (!std::mem::replace(&mut deadline.is_reported, true)).then_some(deadline.at)
     }

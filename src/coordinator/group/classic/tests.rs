@@ -487,7 +487,7 @@ fn a_loaded_member_has_the_session_timeout_of_its_latest_record() {
 }
 
 #[test]
-fn heartbeats_need_no_new_reminder() {
+fn heartbeats_need_no_new_timer() {
     let (mut world, first, second) = World::with_two_members();
     let due = world.group.due();
     world.now.instant += SECOND;

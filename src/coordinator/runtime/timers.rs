@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 #[derive(Debug)]
-pub(in crate::coordinator) struct Reminders<Id> {
+pub(in crate::coordinator) struct Timers<Id> {
     waiting: Mutex<BTreeSet<(Instant, Id)>>,
     earlier: Notify,
     /// When the waiting task last ran.
@@ -27,13 +27,13 @@ pub(in crate::coordinator) enum Wake<Id> {
     Paused(Duration),
 }
 
-impl<Id> Default for Reminders<Id> {
+impl<Id> Default for Timers<Id> {
     fn default() -> Self {
-        Reminders { waiting: Mutex::default(), earlier: Notify::new(), ran_at: Mutex::new(Instant::now()) }
+        Timers { waiting: Mutex::default(), earlier: Notify::new(), ran_at: Mutex::new(Instant::now()) }
     }
 }
 
-impl<Id: Ord> Reminders<Id> {
+impl<Id: Ord> Timers<Id> {
     pub(in crate::coordinator) fn add(&self, at: Instant, id: Id) {
         let mut waiting = self.waiting.lock();
         let is_first = waiting.first().is_none_or(|(first, _)| at < *first);
@@ -88,33 +88,33 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn deadlines_are_reported_on_time_and_in_order() {
-        let (reminders, now) = (Reminders::<&str>::default(), Instant::now());
-        reminders.add(now + 3 * SECOND, "late");
-        reminders.add(now + SECOND, "early");
-        assert_eq!((reminders.next().await, now.elapsed()), (Wake::Due("early"), SECOND));
+        let (timers, now) = (Timers::<&str>::default(), Instant::now());
+        timers.add(now + 3 * SECOND, "late");
+        timers.add(now + SECOND, "early");
+        assert_eq!((timers.next().await, now.elapsed()), (Wake::Due("early"), SECOND));
         let earlier = async {
             tokio::time::sleep(SECOND / 2).await;
-            reminders.add(Instant::now() + SECOND / 2, "between");
+            timers.add(Instant::now() + SECOND / 2, "between");
         };
-        let (next, ()) = tokio::join!(reminders.next(), earlier);
+        let (next, ()) = tokio::join!(timers.next(), earlier);
         assert_eq!((next, now.elapsed()), (Wake::Due("between"), 2 * SECOND));
-        assert_eq!((reminders.next().await, now.elapsed()), (Wake::Due("late"), 3 * SECOND));
+        assert_eq!((timers.next().await, now.elapsed()), (Wake::Due("late"), 3 * SECOND));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_pause_is_reported_before_deadlines_even_if_it_ends_in_time() {
-        let (reminders, now) = (Reminders::<&str>::default(), Instant::now());
+        let (timers, now) = (Timers::<&str>::default(), Instant::now());
         for (deadline, paused) in [(10_000, 14_000), (30_000, 29_900), (50_000, 60_000)] {
             let (deadline, paused) = (now + Duration::from_millis(deadline), now + Duration::from_millis(paused));
-            reminders.add(deadline, "first");
-            reminders.add(deadline, "second");
+            timers.add(deadline, "first");
+            timers.add(deadline, "second");
             let pause = async {
                 tokio::task::yield_now().await;
                 advance(paused - Instant::now()).await;
             };
-            let (next, ()) = tokio::join!(reminders.next(), pause);
+            let (next, ()) = tokio::join!(timers.next(), pause);
             assert!(matches!(next, Wake::Paused(late) if late >= SECOND), "{next:?}");
-            assert_eq!([reminders.next().await, reminders.next().await], [Wake::Due("first"), Wake::Due("second")]);
+            assert_eq!([timers.next().await, timers.next().await], [Wake::Due("first"), Wake::Due("second")]);
         }
     }
 }
