@@ -203,7 +203,7 @@ impl Report {
         let mut lines = String::new();
         for topic in overview.partitions.keys().map(|(topic, _)| topic).collect::<BTreeSet<_>>() {
             let own = match settings_of(cluster, ResourceType::Topic, topic).await {
-                Ok(settings) => settings.iter().filter_map(Setting::of_topic).collect::<Vec<_>>().join(" "),
+                Ok(settings) => settings.iter().filter_map(Setting::topic_override).collect::<Vec<_>>().join(" "),
                 Err(Failure::Client(error)) if error.code().is_some() => error.to_string(),
                 Err(failure) => return Err(failure),
             };

@@ -178,7 +178,7 @@ pub(super) struct Setting {
 
 impl Setting {
     /// `NAME=VALUE`, if it is set for the topic itself.
-    pub(super) fn of_topic(&self) -> Option<String> {
+    pub(super) fn topic_override(&self) -> Option<String> {
         Some(format!("{}={}", self.name, self.value.as_ref()?)).filter(|_| self.source == OF_TOPIC)
     }
 }

@@ -150,7 +150,7 @@ impl SharePartitions {
 
     /// Ends the sessions of a connection that was closed.
     pub fn disconnect(&self, connection: SocketAddr) {
-        let consumers = self.sessions.lock().of_connection(connection);
+        let consumers = self.sessions.lock().opened_by(connection);
         consumers.iter().for_each(|consumer| drop(self.end_session(consumer)));
     }
 

@@ -132,7 +132,7 @@ impl Sessions {
     }
 
     /// The members whose sessions a connection has opened.
-    pub(super) fn of_connection(&self, connection: SocketAddr) -> Vec<ShareConsumer> {
+    pub(super) fn opened_by(&self, connection: SocketAddr) -> Vec<ShareConsumer> {
         self.by_connection.get(&connection).cloned().unwrap_or_default()
     }
 

@@ -212,9 +212,9 @@ fn losses(electable: &[&Offline]) -> String {
 }
 
 fn request(partitions: &[&Offline]) -> ElectLeadersRequest {
-    let topics = partitions.chunk_by(|one, next| one.partition.name == next.partition.name).map(|of_topic| {
-        let indexes = of_topic.iter().map(|one| one.partition.index.0).collect();
-        TopicPartitions::default().with_topic(topic_name(&of_topic[0].partition.name)).with_partitions(indexes)
+    let topics = partitions.chunk_by(|one, next| one.partition.name == next.partition.name).map(|same_topic| {
+        let indexes = same_topic.iter().map(|one| one.partition.index.0).collect();
+        TopicPartitions::default().with_topic(topic_name(&same_topic[0].partition.name)).with_partitions(indexes)
     });
     let accepted: Vec<ReplicaLog> = partitions.iter().flat_map(|one| one.best()).collect();
     ElectLeadersRequest::default()

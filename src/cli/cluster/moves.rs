@@ -238,12 +238,12 @@ pub(in crate::cli) async fn start(cluster: &mut Cluster, moves: &[Move]) -> Resu
 /// Sets the target replicas of partitions. `None` cancels a move.
 async fn reassign(cluster: &mut Cluster, changes: &[(&Partition, Option<&[i32]>)], verb: &str) -> Result<(), Failure> {
     for some in changes.chunks(CHANGES_PER_REQUEST) {
-        let topics = some.chunk_by(|one, two| one.0.0 == two.0.0).map(|of_topic| {
-            let partitions = of_topic.iter().map(|((_, index), target)| {
+        let topics = some.chunk_by(|one, two| one.0.0 == two.0.0).map(|same_topic| {
+            let partitions = same_topic.iter().map(|((_, index), target)| {
                 let replicas = target.map(|ids| ids.iter().copied().map(BrokerId).collect());
                 ReassignablePartition::default().with_partition_index(*index).with_replicas(replicas)
             });
-            ReassignableTopic::default().with_name(topic_name(&of_topic[0].0.0)).with_partitions(partitions.collect())
+            ReassignableTopic::default().with_name(topic_name(&same_topic[0].0.0)).with_partitions(partitions.collect())
         });
         let request = AlterPartitionReassignmentsRequest::default().with_topics(topics.collect());
         let response = cluster.ask(Destination::AnyBroker, |_| request).await?;

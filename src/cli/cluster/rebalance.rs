@@ -141,9 +141,9 @@ async fn end_earlier_moves(cluster: &mut Cluster, arguments: &Arguments) -> Resu
 /// Partitions whose preferred replica cannot lead now keep their leader.
 async fn elect_preferred_leaders(cluster: &mut Cluster, partitions: &[&Partition]) -> Result<(), Failure> {
     for some in partitions.chunks(CHANGES_PER_REQUEST) {
-        let topics = some.chunk_by(|one, two| one.0 == two.0).map(|of_topic| {
-            let indexes = of_topic.iter().map(|partition| partition.1).collect();
-            TopicPartitions::default().with_topic(topic_name(&of_topic[0].0)).with_partitions(indexes)
+        let topics = some.chunk_by(|one, two| one.0 == two.0).map(|same_topic| {
+            let indexes = same_topic.iter().map(|partition| partition.1).collect();
+            TopicPartitions::default().with_topic(topic_name(&same_topic[0].0)).with_partitions(indexes)
         });
         let request = ElectLeadersRequest::default().with_topic_partitions(Some(topics.collect()));
         let elected = cluster.ask(Destination::AnyBroker, |_| request).await?;

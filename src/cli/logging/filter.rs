@@ -33,7 +33,7 @@ const OTHER_NAMES: &[(&str, &str)] = &[
 ///
 /// # Errors
 /// `KLAMM_LOG` is invalid.
-pub(super) fn of_environment() -> Result<(String, Option<String>), String> {
+pub(super) fn from_environment() -> Result<(String, Option<String>), String> {
     let variable = |name| std::env::var(name).ok().filter(|text| !text.trim().is_empty());
     if let Some(text) = variable("KLAMM_LOG") {
         let directives = checked(&text).map_err(|reason| format!("KLAMM_LOG={text}: {reason}"))?;

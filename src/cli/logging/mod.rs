@@ -35,9 +35,9 @@ static FORMAT: OnceLock<Format> = OnceLock::new();
 /// # Errors
 /// `KLAMM_LOG_FORMAT` or `KLAMM_LOG` is invalid.
 pub(super) fn log_to_stderr() -> Result<(), String> {
-    let format = format_of_environment()?;
+    let format = format_from_environment()?;
     let _ = FORMAT.set(format);
-    let (directives, note) = filter::of_environment()?;
+    let (directives, note) = filter::from_environment()?;
     let (filter, handle) = reload::Layer::new(Loggers::filter(&directives));
     // Errors of the log itself would also go to standard error, and a failure to write them would panic.
     let lines = fmt::layer().with_writer(stderr).log_internal_errors(false);
@@ -95,7 +95,7 @@ pub(super) fn report_exit(reason: &dyn Display) {
     }
 }
 
-fn format_of_environment() -> Result<Format, String> {
+fn format_from_environment() -> Result<Format, String> {
     let text = std::env::var_os("KLAMM_LOG_FORMAT").unwrap_or_default();
     match text.to_string_lossy().trim().to_lowercase().as_str() {
         "" | "text" => Ok(Format::Text),

@@ -60,7 +60,7 @@ pub(in crate::cli) async fn run(cluster: &mut Cluster, arguments: &Arguments) ->
     let settings = settings_of(cluster, ResourceType::Topic, from).await?;
     let is_kept = |setting: &&Setting| changes.iter().all(|change| change.split('=').next() != Some(&setting.name));
     let configs: Vec<String> =
-        settings.iter().filter(is_kept).filter_map(Setting::of_topic).chain(changes.clone()).collect();
+        settings.iter().filter(is_kept).filter_map(Setting::topic_override).chain(changes.clone()).collect();
     let created =
         create(cluster, &NewTopic { name: to, partitions: Some(count), replicas: None, configs: &configs }).await;
     match created {

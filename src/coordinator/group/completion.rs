@@ -51,7 +51,7 @@ impl<T> GroupResult<T> {
 
     /// The result of an operation on a consumer group.
     pub(super) fn for_consumer_group(id: &GroupId, result: ConsumerGroupResult<T>) -> GroupResult<T> {
-        let mut records = Record::of_consumer_group(id, result.records);
+        let mut records = Record::for_consumer_group(id, result.records);
         let completion = match result.completion {
             ConsumerGroupCompletion::None => GroupCompletion::None,
             ConsumerGroupCompletion::Renewal(renewal) => GroupCompletion::Renewal(renewal),

@@ -150,7 +150,7 @@ impl Group {
                 let settings = &cx.broker.share_group(cx.image.group_configs.get(id.as_str()));
                 let cx =
                     ShareGroupContext { now: cx.now, image: cx.image, settings, size_max: cx.config.share.size_max };
-                GroupResult::without_completion(Record::of_share_group(id, group.expire(grace_ends_at, &cx)), ())
+                GroupResult::without_completion(Record::for_share_group(id, group.expire(grace_ends_at, &cx)), ())
             }
         }
     }
@@ -266,8 +266,8 @@ impl Group {
     pub(super) fn tombstones(&self, id: &GroupId) -> Vec<Record> {
         match self {
             Group::Classic(_) => vec![Record::Group { group: id.clone(), stored: None }],
-            Group::Consumer(group) => Record::of_consumer_group(id, group.tombstones()),
-            Group::Share(_) => Record::of_share_group(id, ShareGroup::tombstones()),
+            Group::Consumer(group) => Record::for_consumer_group(id, group.tombstones()),
+            Group::Share(_) => Record::for_share_group(id, ShareGroup::tombstones()),
         }
     }
 }

@@ -162,7 +162,7 @@ conversions! {
 
 impl Record {
     /// Wraps the records of a consumer group.
-    pub(super) fn of_consumer_group(
+    pub(super) fn for_consumer_group(
         id: &GroupId,
         records: impl IntoIterator<Item = ConsumerGroupRecord>,
     ) -> Vec<Record> {
@@ -170,7 +170,7 @@ impl Record {
     }
 
     /// Wraps the records of a share group.
-    pub(super) fn of_share_group(id: &GroupId, records: impl IntoIterator<Item = ShareGroupRecord>) -> Vec<Record> {
+    pub(super) fn for_share_group(id: &GroupId, records: impl IntoIterator<Item = ShareGroupRecord>) -> Vec<Record> {
         records.into_iter().map(|record| Record::Share { group: id.clone(), record }).collect()
     }
 }

@@ -240,7 +240,7 @@ impl GroupCoordinator {
         decide: impl FnOnce(&Groups) -> Result<(Vec<ShareGroupRecord>, T), DetailedGroupError>,
     ) -> Result<T, DetailedGroupError> {
         let decide = |shard: &mut Groups, _| {
-            decide(shard).map(|(records, reply)| CoordinatorResult::new(Record::of_share_group(group, records), reply))
+            decide(shard).map(|(records, reply)| CoordinatorResult::new(Record::for_share_group(group, records), reply))
         };
         self.runtime.update_and_replicate(group, decide).await
     }

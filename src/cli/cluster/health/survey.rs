@@ -226,9 +226,9 @@ async fn working_logs(
     settings: &Settings,
     partitions: &[(String, i32)],
 ) -> Result<BTreeSet<(String, i32)>, Error> {
-    let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|of_topic| {
-        let indexes = of_topic.iter().map(|(_, index)| *index).collect();
-        DescribableLogDirTopic::default().with_topic(topic_name(&of_topic[0].0)).with_partitions(indexes)
+    let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|same_topic| {
+        let indexes = same_topic.iter().map(|(_, index)| *index).collect();
+        DescribableLogDirTopic::default().with_topic(topic_name(&same_topic[0].0)).with_partitions(indexes)
     });
     let topics: Vec<DescribableLogDirTopic> = topics.collect();
     let request = |_| DescribeLogDirsRequest::default().with_topics(Some(topics));

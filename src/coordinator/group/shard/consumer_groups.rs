@@ -45,7 +45,7 @@ impl Groups {
                 let upgraded = consumer::upgrade(id, classic, cx)?;
                 upgraded.iter().for_each(|record| new.apply(record.clone(), cx.now.instant));
                 records = group.tombstones(id);
-                records.extend(Record::of_consumer_group(id, upgraded));
+                records.extend(Record::for_consumer_group(id, upgraded));
                 &new
             }
             Some(_) => return Err(ConsumerGroup::other_kind_error(id)),

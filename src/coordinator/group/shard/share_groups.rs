@@ -53,6 +53,6 @@ impl Groups {
                 return Err(DetailedGroupError::new(GroupError::UnknownGroup, format!("Share group {id} not found.")));
             }
         };
-        Ok((Record::of_share_group(id, records), reply))
+        Ok((Record::for_share_group(id, records), reply))
     }
 }

@@ -4,7 +4,7 @@ use crate::types::{PartitionIndex, TopicName};
 const NOW: TimestampMs = TimestampMs(1000);
 const MINUTE: i32 = 60_000;
 
-fn of(id: i64, epoch: i16) -> ProducerIdAndEpoch {
+fn producer(id: i64, epoch: i16) -> ProducerIdAndEpoch {
     ProducerIdAndEpoch { id: ProducerId(id), epoch: ProducerEpoch(epoch) }
 }
 
@@ -21,8 +21,8 @@ fn begun(known: Option<&Transaction>, expected: Option<ProducerIdAndEpoch>, new_
 
 /// An open transaction with one partition, of producer 7 in epoch 3.
 fn ongoing(protocol: TransactionProtocol) -> Transaction {
-    let known = Transaction { producer: of(7, 3), ..begun(None, None, 7) };
-    known.with_partitions(of(7, 3), &[partition(0)], protocol, NOW).unwrap().unwrap()
+    let known = Transaction { producer: producer(7, 3), ..begun(None, None, 7) };
+    known.with_partitions(producer(7, 3), &[partition(0)], protocol, NOW).unwrap().unwrap()
 }
 
 fn prepared(
@@ -41,23 +41,23 @@ fn prepared(
 fn a_producer_gets_an_id_and_then_epochs() {
     assert_eq!(begin(None, MINUTE, None, None, NOW), Err(TransactionError::NeedsProducerId));
     let first = begun(None, None, 7);
-    assert_eq!((first.producer, first.state), (of(7, 0), TransactionState::Empty));
+    assert_eq!((first.producer, first.state), (producer(7, 0), TransactionState::Empty));
     let second = begun(Some(&first), None, 8);
-    assert_eq!(second.producer, of(7, 1));
-    let last = Transaction { producer: of(7, i16::MAX - 1), ..second };
-    assert_eq!(begun(Some(&last), None, 8).producer, of(8, 0), "the last epoch is reserved for fencing");
+    assert_eq!(second.producer, producer(7, 1));
+    let last = Transaction { producer: producer(7, i16::MAX - 1), ..second };
+    assert_eq!(begun(Some(&last), None, 8).producer, producer(8, 0), "the last epoch is reserved for fencing");
 }
 
 /// KIP-360.
 #[test]
 fn a_producer_may_repeat_init_producer_id() {
-    let first = Transaction { producer: of(7, 3), ..begun(None, None, 7) };
-    let next = begun(Some(&first), Some(of(7, 3)), 8);
-    assert_eq!(next.producer, of(7, 4));
-    assert_eq!(begun(Some(&next), Some(of(7, 3)), 8).producer, of(7, 4), "the response was lost");
+    let first = Transaction { producer: producer(7, 3), ..begun(None, None, 7) };
+    let next = begun(Some(&first), Some(producer(7, 3)), 8);
+    assert_eq!(next.producer, producer(7, 4));
+    assert_eq!(begun(Some(&next), Some(producer(7, 3)), 8).producer, producer(7, 4), "the response was lost");
     let other = begun(Some(&next), None, 8);
-    assert_eq!(begin(Some(&other), MINUTE, Some(of(7, 4)), None, NOW), Err(TransactionError::ProducerFenced));
-    assert_eq!(begin(Some(&other), MINUTE, Some(of(6, 5)), None, NOW), Err(TransactionError::ProducerFenced));
+    assert_eq!(begin(Some(&other), MINUTE, Some(producer(7, 4)), None, NOW), Err(TransactionError::ProducerFenced));
+    assert_eq!(begin(Some(&other), MINUTE, Some(producer(6, 5)), None, NOW), Err(TransactionError::ProducerFenced));
 }
 
 #[test]
@@ -67,17 +67,17 @@ fn an_open_transaction_is_aborted_before_another_producer_begins() {
         panic!("one was open")
     };
     let next = open.fenced(TransactionProtocol::V1, NOW);
-    assert_eq!((next.state, next.producer), (TransactionState::PrepareAbort, of(7, 4)));
+    assert_eq!((next.state, next.producer), (TransactionState::PrepareAbort, producer(7, 4)));
     assert_eq!(begin(Some(&next), MINUTE, None, None, NOW), Err(TransactionError::Concurrent));
     let done = next.completed(NOW).unwrap();
     assert_eq!((done.state, done.partitions.len()), (TransactionState::CompleteAbort, 0));
-    assert_eq!(begun(Some(&done), None, 8).producer, of(7, 5));
+    assert_eq!(begun(Some(&done), None, 8).producer, producer(7, 5));
 }
 
 #[test]
 fn only_a_commit_leaves_an_open_transaction_of_its_epoch_alone() {
     use TransactionProtocol::{V1, V2};
-    let ending = |end, protocol| prepared(&ongoing(protocol), of(7, 3), end, protocol);
+    let ending = |end, protocol| prepared(&ongoing(protocol), producer(7, 3), end, protocol);
     assert!(ending(TransactionEnd::Commit, V2).commits_in_new_epoch());
     assert!(!ending(TransactionEnd::Commit, V1).commits_in_new_epoch());
     assert!(!ending(TransactionEnd::Abort, V2).commits_in_new_epoch());
@@ -88,26 +88,26 @@ fn only_a_commit_leaves_an_open_transaction_of_its_epoch_alone() {
 fn only_the_current_producer_may_add_partitions() {
     let transaction = ongoing(TransactionProtocol::V1);
     let add = |producer| transaction.with_partitions(producer, &[partition(0)], TransactionProtocol::V1, NOW);
-    assert_eq!(add(of(7, 3)), Ok(None), "the partition has already been added");
-    assert_eq!(add(of(7, 2)), Err(TransactionError::ProducerFenced));
-    assert_eq!(add(of(8, 3)), Err(TransactionError::InvalidProducerIdMapping));
-    assert_eq!(transaction.verify(of(7, 3), &partition(0)), Ok(()));
-    assert_eq!(transaction.verify(of(7, 3), &partition(1)), Err(TransactionError::NotAdded));
-    let ending = prepared(&transaction, of(7, 3), TransactionEnd::Commit, TransactionProtocol::V1);
-    assert_eq!(ending.verify(of(7, 3), &partition(0)), Err(TransactionError::Concurrent));
+    assert_eq!(add(producer(7, 3)), Ok(None), "the partition has already been added");
+    assert_eq!(add(producer(7, 2)), Err(TransactionError::ProducerFenced));
+    assert_eq!(add(producer(8, 3)), Err(TransactionError::InvalidProducerIdMapping));
+    assert_eq!(transaction.verify(producer(7, 3), &partition(0)), Ok(()));
+    assert_eq!(transaction.verify(producer(7, 3), &partition(1)), Err(TransactionError::NotAdded));
+    let ending = prepared(&transaction, producer(7, 3), TransactionEnd::Commit, TransactionProtocol::V1);
+    assert_eq!(ending.verify(producer(7, 3), &partition(0)), Err(TransactionError::Concurrent));
 }
 
 #[test]
 fn ending_a_transaction_keeps_the_epoch_in_the_first_protocol() {
     use TransactionEnd::{Abort, Commit};
     let transaction = ongoing(TransactionProtocol::V1);
-    let ending = prepared(&transaction, of(7, 3), Commit, TransactionProtocol::V1);
-    assert_eq!((ending.state, ending.producer), (TransactionState::PrepareCommit, of(7, 3)));
-    let end = |known: &Transaction, end| known.ended(of(7, 3), end, TransactionProtocol::V1, None, NOW);
+    let ending = prepared(&transaction, producer(7, 3), Commit, TransactionProtocol::V1);
+    assert_eq!((ending.state, ending.producer), (TransactionState::PrepareCommit, producer(7, 3)));
+    let end = |known: &Transaction, end| known.ended(producer(7, 3), end, TransactionProtocol::V1, None, NOW);
     assert_eq!(end(&ending, Commit), Err(TransactionError::Concurrent));
     assert_eq!(end(&ending, Abort), Err(TransactionError::InvalidState));
     let done = ending.completed(NOW).unwrap();
-    assert_eq!(end(&done, Commit), Ok(EndOutcome::Already(of(7, 3))));
+    assert_eq!(end(&done, Commit), Ok(EndOutcome::Already(producer(7, 3))));
     assert_eq!(end(&done, Abort), Err(TransactionError::InvalidState));
     assert_eq!(end(&begun(None, None, 7), Abort), Err(TransactionError::ProducerFenced));
 }
@@ -117,12 +117,13 @@ fn ending_a_transaction_keeps_the_epoch_in_the_first_protocol() {
 #[test]
 fn ending_a_transaction_increases_the_epoch_in_the_second_protocol() {
     use TransactionEnd::{Abort, Commit};
-    let ending = prepared(&ongoing(TransactionProtocol::V2), of(7, 3), Commit, TransactionProtocol::V2);
-    assert_eq!(ending.producer, of(7, 4), "the markers and the next transaction have the same epoch");
+    let ending = prepared(&ongoing(TransactionProtocol::V2), producer(7, 3), Commit, TransactionProtocol::V2);
+    assert_eq!(ending.producer, producer(7, 4), "the markers and the next transaction have the same epoch");
     let committed = ending.completed(NOW).unwrap();
-    let aborted =
-        prepared(&ongoing(TransactionProtocol::V2), of(7, 3), Abort, TransactionProtocol::V2).completed(NOW).unwrap();
-    let empty = Transaction { producer: of(7, 4), ..begun(None, None, 7) };
+    let aborted = prepared(&ongoing(TransactionProtocol::V2), producer(7, 3), Abort, TransactionProtocol::V2)
+        .completed(NOW)
+        .unwrap();
+    let empty = Transaction { producer: producer(7, 4), ..begun(None, None, 7) };
     let bumped = |result: Result<EndOutcome, TransactionError>| match result {
         Ok(EndOutcome::Prepared(next)) => Ok(next.producer.epoch.0),
         Ok(EndOutcome::Already(producer)) => Ok(-producer.epoch.0),
@@ -136,7 +137,7 @@ fn ending_a_transaction_increases_the_epoch_in_the_second_protocol() {
     ] {
         let asked = [(3, Abort), (4, Abort), (3, Commit), (4, Commit)];
         let found =
-            asked.map(|(epoch, end)| bumped(known.ended(of(7, epoch), end, TransactionProtocol::V2, None, NOW)));
+            asked.map(|(epoch, end)| bumped(known.ended(producer(7, epoch), end, TransactionProtocol::V2, None, NOW)));
         assert_eq!(found, expected, "{:?}", known.state);
     }
 }
@@ -146,22 +147,26 @@ fn ending_a_transaction_increases_the_epoch_in_the_second_protocol() {
 fn a_producer_continues_after_its_transaction_timed_out() {
     use TransactionEnd::{Abort, Commit};
     let aborted = ongoing(TransactionProtocol::V2).fenced(TransactionProtocol::V2, NOW).completed(NOW).unwrap();
-    let end = |end| aborted.ended(of(7, 3), end, TransactionProtocol::V2, None, NOW);
-    assert_eq!(end(Abort), Ok(EndOutcome::Already(of(7, 4))));
+    let end = |end| aborted.ended(producer(7, 3), end, TransactionProtocol::V2, None, NOW);
+    assert_eq!(end(Abort), Ok(EndOutcome::Already(producer(7, 4))));
     assert_eq!(end(Commit), Err(TransactionError::InvalidState));
-    assert_eq!(begun(Some(&aborted), Some(of(7, 3)), 8).producer, of(7, 4), "older clients send InitProducerId");
+    assert_eq!(
+        begun(Some(&aborted), Some(producer(7, 3)), 8).producer,
+        producer(7, 4),
+        "older clients send InitProducerId"
+    );
     // Without transaction.version 2 the producer is fenced, as in Kafka.
     let aborted = ongoing(TransactionProtocol::V1).fenced(TransactionProtocol::V1, NOW).completed(NOW).unwrap();
     assert_eq!(
-        aborted.ended(of(7, 3), Abort, TransactionProtocol::V1, None, NOW),
+        aborted.ended(producer(7, 3), Abort, TransactionProtocol::V1, None, NOW),
         Err(TransactionError::ProducerFenced)
     );
-    assert_eq!(begin(Some(&aborted), MINUTE, Some(of(7, 3)), None, NOW), Err(TransactionError::ProducerFenced));
+    assert_eq!(begin(Some(&aborted), MINUTE, Some(producer(7, 3)), None, NOW), Err(TransactionError::ProducerFenced));
 }
 
 #[test]
 fn a_producer_whose_transaction_timed_out_in_its_last_epoch_continues_with_another_id() {
-    let last = of(7, i16::MAX - 1);
+    let last = producer(7, i16::MAX - 1);
     let open = Transaction { producer: last, ..ongoing(TransactionProtocol::V2) };
     let aborted = open.fenced(TransactionProtocol::V2, NOW).completed(NOW).unwrap();
     let end =
@@ -169,22 +174,22 @@ fn a_producer_whose_transaction_timed_out_in_its_last_epoch_continues_with_anoth
     assert_eq!(end(&aborted, None), Err(TransactionError::NeedsProducerId));
     let Ok(EndOutcome::Prepared(next)) = end(&aborted, Some(ProducerId(9))) else { panic!("it needs another id") };
     let next = next.completed(NOW).unwrap();
-    assert_eq!(next.producer, of(9, 0));
-    assert_eq!(end(&next, None), Ok(EndOutcome::Already(of(9, 0))), "the response was lost");
-    assert_eq!(begun(Some(&next), Some(last), 10).producer, of(9, 0), "this response was lost, too");
-    assert_eq!(begun(Some(&aborted), Some(last), 9).producer, of(9, 0), "by InitProducerId");
+    assert_eq!(next.producer, producer(9, 0));
+    assert_eq!(end(&next, None), Ok(EndOutcome::Already(producer(9, 0))), "the response was lost");
+    assert_eq!(begun(Some(&next), Some(last), 10).producer, producer(9, 0), "this response was lost, too");
+    assert_eq!(begun(Some(&aborted), Some(last), 9).producer, producer(9, 0), "by InitProducerId");
 }
 
 #[test]
 fn exhausted_epochs_give_the_next_transaction_another_producer_id() {
-    let last = Transaction { producer: of(7, i16::MAX - 1), ..ongoing(TransactionProtocol::V2) };
+    let last = Transaction { producer: producer(7, i16::MAX - 1), ..ongoing(TransactionProtocol::V2) };
     let end = |known: &Transaction, new_id| {
-        known.ended(of(7, i16::MAX - 1), TransactionEnd::Commit, TransactionProtocol::V2, new_id, NOW)
+        known.ended(producer(7, i16::MAX - 1), TransactionEnd::Commit, TransactionProtocol::V2, new_id, NOW)
     };
     assert_eq!(end(&last, None), Err(TransactionError::NeedsProducerId));
     let Ok(EndOutcome::Prepared(ending)) = end(&last, Some(ProducerId(9))) else { panic!("it was open") };
-    assert_eq!(ending.producer, of(7, i16::MAX), "the markers fence the previous epoch");
+    assert_eq!(ending.producer, producer(7, i16::MAX), "the markers fence the previous epoch");
     let done = ending.completed(NOW).unwrap();
-    assert_eq!(done.producer, of(9, 0));
-    assert_eq!(end(&done, None), Ok(EndOutcome::Already(of(9, 0))), "the response was lost");
+    assert_eq!(done.producer, producer(9, 0));
+    assert_eq!(end(&done, None), Ok(EndOutcome::Already(producer(9, 0))), "the response was lost");
 }

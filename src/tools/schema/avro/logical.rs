@@ -23,11 +23,11 @@ pub(super) enum TimeUnit {
 }
 
 impl TimeUnit {
-    pub(super) fn of_int(logical_type: &str) -> Option<TimeUnit> {
+    pub(super) fn for_int(logical_type: &str) -> Option<TimeUnit> {
         (logical_type == "date").then_some(TimeUnit::Days)
     }
 
-    pub(super) fn of_long(logical_type: &str) -> Option<TimeUnit> {
+    pub(super) fn for_long(logical_type: &str) -> Option<TimeUnit> {
         let (kind, unit) = logical_type.rsplit_once('-')?;
         let digits = match unit {
             "millis" => 3,
@@ -88,7 +88,7 @@ pub(super) struct Decimal {
 
 impl Decimal {
     /// `None` for other and for invalid logical types, which the specification says to ignore.
-    pub(super) fn of(json: &Value) -> Option<Decimal> {
+    pub(super) fn from_json(json: &Value) -> Option<Decimal> {
         let (precision, scale) = (json["precision"].as_u64()?, json["scale"].as_u64().unwrap_or(0));
         let is_valid = json["logicalType"] == "decimal" && scale <= precision.min(SCALE_MAX);
         is_valid.then_some(Decimal { precision: usize::try_from(precision).ok()?, scale: scale as usize })

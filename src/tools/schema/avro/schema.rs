@@ -115,11 +115,11 @@ impl Parser {
         Ok(match name.as_str() {
             "null" => Type::Null,
             "boolean" => Type::Boolean,
-            "int" => Type::Int(TimeUnit::of_int(logical)),
-            "long" => Type::Long(TimeUnit::of_long(logical)),
+            "int" => Type::Int(TimeUnit::for_int(logical)),
+            "long" => Type::Long(TimeUnit::for_long(logical)),
             "float" => Type::Float,
             "double" => Type::Double,
-            "bytes" => Type::Bytes(Decimal::of(json)),
+            "bytes" => Type::Bytes(Decimal::from_json(json)),
             "string" => Type::String,
             "array" if json.is_object() => Type::Array(Box::new(self.parse(&json["items"], namespace)?)),
             "map" if json.is_object() => Type::Map(Box::new(self.parse(&json["values"], namespace)?)),
@@ -149,7 +149,7 @@ impl Parser {
             }
             Some("fixed") => {
                 let size = json["size"].as_u64().and_then(|size| usize::try_from(size).ok());
-                Named::Fixed(size.ok_or_else(|| format!("{name} has no size"))?, Decimal::of(json))
+                Named::Fixed(size.ok_or_else(|| format!("{name} has no size"))?, Decimal::from_json(json))
             }
             _ => {
                 let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
