@@ -68,7 +68,7 @@ fn verify(arguments: &Verify) -> Result<ExitCode, String> {
     let (directory, names) = directory_and_names(arguments)?;
     let verifier = Verifier::open(&directory).map_err(|error| error.to_string())?;
     let selected = select(&verifier, names)?;
-    let (mut out, mut progress) = (Output::default(), Progress::new(selected.len()));
+    let (mut out, mut progress) = (Output::default(), VerifyProgress::new(selected.len()));
     let mut rows: Vec<(String, VerifierSummary)> = Vec::new();
     let mut total = VerifierSummary::default();
     if names.is_empty() {
@@ -137,16 +137,16 @@ impl Output {
     }
 }
 
-struct Progress {
+struct VerifyProgress {
     partitions: usize,
     partitions_done: usize,
     bytes: u64,
     printed_at: Instant,
 }
 
-impl Progress {
-    fn new(partitions: usize) -> Progress {
-        Progress { partitions, partitions_done: 0, bytes: 0, printed_at: Instant::now() }
+impl VerifyProgress {
+    fn new(partitions: usize) -> VerifyProgress {
+        VerifyProgress { partitions, partitions_done: 0, bytes: 0, printed_at: Instant::now() }
     }
 
     fn take(&mut self, news: VerifierEvent<'_>) {

@@ -109,7 +109,7 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
     let mut ends: HashMap<Partition, i64> = cluster.offsets(all(OffsetSpec::End), isolation).await?;
     ends.retain(|partition, end| starts.get(partition).is_none_or(|start| start < end));
     let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
-    let mut progress = Progress::new(total as u64);
+    let mut progress = CopyProgress::new(total as u64);
     let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
     let mut producer = producer.limit_bytes(message_bytes_max(cluster, to).await);
     let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
@@ -145,25 +145,25 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
 }
 
 /// A line on the terminal that shows how far the copy is. Without a terminal, nothing is shown.
-struct Progress {
+struct CopyProgress {
     total: u64,
     done: u64,
     since: Instant,
     shown_at: Option<Instant>,
 }
 
-impl Progress {
+impl CopyProgress {
     const PAUSE: Duration = Duration::from_millis(200);
     /// Moves to the start of the line and clears it.
     const CLEAR: &str = "\r\x1b[K";
 
-    fn new(total: u64) -> Progress {
-        Progress { total, done: 0, since: Instant::now(), shown_at: None }
+    fn new(total: u64) -> CopyProgress {
+        CopyProgress { total, done: 0, since: Instant::now(), shown_at: None }
     }
 
     fn add(&mut self, records: u64) {
         self.done += records;
-        if !stderr().is_terminal() || self.shown_at.is_some_and(|at| at.elapsed() < Progress::PAUSE) {
+        if !stderr().is_terminal() || self.shown_at.is_some_and(|at| at.elapsed() < CopyProgress::PAUSE) {
             return;
         }
         self.shown_at = Some(Instant::now());
@@ -171,7 +171,7 @@ impl Progress {
         let seconds_left = self.total.saturating_sub(self.done) as f64 / per_second;
         eprint!(
             "{}{} of {} offsets, {per_second:.0}/s, {seconds_left:.0} s left",
-            Progress::CLEAR,
+            CopyProgress::CLEAR,
             self.done,
             self.total
         );
@@ -179,7 +179,7 @@ impl Progress {
 
     fn clear(&self) {
         if self.shown_at.is_some() {
-            eprint!("{}", Progress::CLEAR);
+            eprint!("{}", CopyProgress::CLEAR);
         }
     }
 }

@@ -30,7 +30,7 @@ const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').r
 const ACCEPTED: &str = "application/vnd.schemaregistry.v1+json, application/json";
 
 /// A schema as the registry returns it.
-pub(super) struct Source {
+pub(super) struct RegisteredSchema {
     pub(super) tag: Tag,
     pub(super) format: Format,
     pub(super) text: String,
@@ -88,7 +88,7 @@ impl Api {
     }
 
     /// Reads a schema with its references.
-    pub(super) fn source(&self, selector: &Selector) -> Result<Source, Error> {
+    pub(super) fn source(&self, selector: &Selector) -> Result<RegisteredSchema, Error> {
         let subject = match selector {
             Selector::Id(id) => return self.tagged(Tag::Id(*id), None),
             Selector::Subject(subject) => subject,
@@ -100,7 +100,7 @@ impl Api {
     }
 
     /// Reads the schema of a record with its references. The registry looks for an id in the context that has `subject`.
-    pub(super) fn tagged(&self, tag: Tag, subject: Option<&str>) -> Result<Source, Error> {
+    pub(super) fn tagged(&self, tag: Tag, subject: Option<&str>) -> Result<RegisteredSchema, Error> {
         let path = match tag {
             Tag::Id(id) => format!("/schemas/ids/{id}"),
             Tag::Guid(guid) => format!("/schemas/guids/{guid}"),
@@ -125,14 +125,14 @@ impl Api {
         self.complete(tag, response)
     }
 
-    fn complete(&self, tag: Tag, response: Response) -> Result<Source, Error> {
+    fn complete(&self, tag: Tag, response: Response) -> Result<RegisteredSchema, Error> {
         let format = match response.schema_type.as_deref() {
             Some("AVRO") | None => Format::Avro,
             Some("PROTOBUF") => Format::Protobuf,
             Some("JSON") => Format::Json,
             Some(other) => return Err(Error::Schema(tag, format!("its type is {other}, not AVRO, PROTOBUF or JSON"))),
         };
-        let mut source = Source { tag, format, text: response.schema, references: Vec::new() };
+        let mut source = RegisteredSchema { tag, format, text: response.schema, references: Vec::new() };
         // Records with a JSON Schema are readable without it.
         if format != Format::Json {
             let context = context_of(response.subject.as_deref().unwrap_or_default());
@@ -144,7 +144,7 @@ impl Api {
     /// `context` is that of the schema that has these references.
     fn add_references(
         &self,
-        source: &mut Source,
+        source: &mut RegisteredSchema,
         references: Option<Vec<Reference>>,
         context: &str,
         seen: &mut HashSet<String>,

@@ -4,7 +4,7 @@
 //! * the JSON of a record and its [`Supplement`] are encoded as the bytes of that record;
 //! * the original bytes never replace JSON that was edited.
 
-use super::api::Source;
+use super::api::RegisteredSchema;
 use super::{Decoded, Error, Format, Json, MAGIC, SchemaId, Supplement, Tag, Tagged, avro, json, protobuf};
 
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Encoder {
 }
 
 impl Schema {
-    pub(super) fn compile(source: &Source) -> Result<Schema, Error> {
+    pub(super) fn compile(source: &RegisteredSchema) -> Result<Schema, Error> {
         let schema = match source.format {
             Format::Avro => avro::Schema::parse(&source.text, &source.references).map(Schema::Avro),
             Format::Protobuf => protobuf::Schema::parse(&source.text, &source.references).map(Schema::Protobuf),
@@ -77,7 +77,7 @@ impl Schema {
 }
 
 impl Encoder {
-    pub(super) fn new(id: SchemaId, source: &Source, message: Option<&str>) -> Result<Encoder, Error> {
+    pub(super) fn new(id: SchemaId, source: &RegisteredSchema, message: Option<&str>) -> Result<Encoder, Error> {
         let schema = Schema::compile(source)?;
         let unusable = |reason| Error::Schema(source.tag, reason);
         if let Schema::Protobuf(schema) = &schema {

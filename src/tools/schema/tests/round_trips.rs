@@ -1,6 +1,6 @@
 //! Decodes records, and encodes their JSON with its supplement.
 
-use crate::tools::schema::api::Source;
+use crate::tools::schema::api::RegisteredSchema;
 use crate::tools::schema::codec::Schema;
 use crate::tools::schema::*;
 use crate::types::test_caps::Caps;
@@ -22,7 +22,7 @@ struct Codec {
 
 impl Codec {
     fn new(format: Format, text: &str) -> Codec {
-        let source = Source { tag: Tag::Id(SchemaId(1)), format, text: text.into(), references: Vec::new() };
+        let source = RegisteredSchema { tag: Tag::Id(SchemaId(1)), format, text: text.into(), references: Vec::new() };
         Codec { schema: Schema::compile(&source).unwrap(), encoder: Encoder::new(SchemaId(1), &source, None).unwrap() }
     }
 
@@ -161,7 +161,8 @@ fn edited_json_is_encoded_unless_fields_would_be_lost() {
 #[test]
 fn a_removed_field_does_not_return_through_a_schema_that_lacks_it() {
     let text = r#"syntax = "proto3"; message Approved { map<int32, int32> counts = 2; }"#;
-    let source = Source { tag: Tag::Id(SchemaId(2)), format: Format::Protobuf, text: text.into(), references: vec![] };
+    let source =
+        RegisteredSchema { tag: Tag::Id(SchemaId(2)), format: Format::Protobuf, text: text.into(), references: vec![] };
     let narrow = Encoder::new(SchemaId(2), &source, None).unwrap();
     let encode = |data: &[u8]| narrow.encode_again(br#"{"counts":{}}"#, &PROTO_CODEC.decode(data).unwrap().1);
     assert_eq!(encode(b"\0\x08\x01\x08\x07").unwrap(), b"\0\0\0\0\x02\0");
