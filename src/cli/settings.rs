@@ -94,7 +94,7 @@ impl ResourceType {
         (is_int && number > i32::MAX.into()).then(|| format!("{name} is at most {}", i32::MAX))
     }
 
-    /// Adds the likely mistake in `settings` to a broker's refusal. The broker decides, because it can have settings that Klamm lacks.
+    /// Adds the likely mistake in `settings` to a broker's error. The broker decides, because it can have settings that Klamm lacks.
     pub(super) fn with_hint(self, error: Error, settings: &[String]) -> Error {
         let Error::Refused(refused) = &error else { return error };
         let mut pairs = settings.iter().filter_map(|setting| setting.split_once('='));

@@ -81,17 +81,17 @@ fn check_caught_up(quorum: &PartitionData, replica: &ReplicaState) -> Result<(),
 /// Asks each of Klamm's controllers to finish the takeover. Only the one that leads it can.
 pub(super) async fn force_take_over(settings: &Settings, arguments: &TakeOver) -> Result<ExitCode, Failure> {
     for (id, address) in arguments.voters()? {
-        let refusal = async {
+        let error = async {
             let request = |_| EnvelopeRequest::default().with_request_data(FORCE_TAKEOVER.into());
             let response = Connection::open(&address, settings).await?.ask(request).await?;
             check(response.error_code, None, "takeover").map(|()| response.response_data.unwrap_or_default())
         };
-        match refusal.await {
-            Ok(refusal) if refusal.is_empty() => {
+        match error.await {
+            Ok(error) if error.is_empty() => {
                 println!("Klamm's controllers have taken over");
                 return Ok(ExitCode::SUCCESS);
             }
-            Ok(refusal) => eprintln!("klamm: controller {id}: {}", String::from_utf8_lossy(&refusal)),
+            Ok(error) => eprintln!("klamm: controller {id}: {}", String::from_utf8_lossy(&error)),
             Err(error) => eprintln!("klamm: controller {id}: {error}"),
         }
     }
@@ -110,7 +110,7 @@ pub(super) async fn hand_over(cluster: &mut Cluster, ids: &[i32]) -> Result<Exit
     until_one_leads(cluster, ids, step).await
 }
 
-/// Repeats a step until one of these controllers is active. Reports each new problem.
+/// Repeats a step until one of these controllers is active. Reports each new obstacle.
 async fn until_one_leads(
     cluster: &mut Cluster,
     ids: &[i32],
@@ -125,7 +125,7 @@ async fn until_one_leads(
                 false => step(cluster, &quorum).await.map(|()| None),
             }
         });
-        let problem = match attempt.await {
+        let obstacle = match attempt.await {
             Ok(Ok(Some(leader))) => {
                 println!("controller {leader} is active");
                 return Ok(ExitCode::SUCCESS);
@@ -135,12 +135,12 @@ async fn until_one_leads(
             Err(_) => "no controller is active".into(),
         };
         if Instant::now() >= deadline {
-            eprintln!("klamm: {problem}. docs/operations/migration.md says how to continue");
+            eprintln!("klamm: {obstacle}. docs/operations/migration.md says how to continue");
             return Ok(ExitCode::from(crate::cli::FAILED));
         }
-        if problem != reported {
-            eprintln!("waiting: {problem}");
-            reported = problem;
+        if obstacle != reported {
+            eprintln!("waiting: {obstacle}");
+            reported = obstacle;
         }
         sleep(RETRY_PAUSE).await;
     }

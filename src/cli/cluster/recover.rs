@@ -38,8 +38,8 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let flags = Flags { data_dir: arguments.data_dir.clone(), ..Flags::default() };
     let config = BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &flags);
     let config = config.map_err(|error| usage(error.to_string()))?;
-    let (path, folder) = (&config.data_dir, config.metadata_folder());
-    if !matches!(Quorum::find(&folder).map_err(failed(path))?, Found::Log(_)) {
+    let (path, metadata_dir) = (&config.data_dir, config.metadata_folder());
+    if !matches!(Quorum::find(&metadata_dir).map_err(failed(path))?, Found::Log(_)) {
         return Err(failed(path)(
             "it is not the data directory of a controller. If the node has a metadata.log.dir, use --config",
         ));
@@ -50,12 +50,12 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         return Err(failed(path)("meta.properties is missing or damaged; start the node once, which restores it"));
     };
     let identity = QuorumConfig { node_id, cluster_id, directory_id: directory_id.0, disk: Disk::system() };
-    let is_only_voter = Quorum::read_voters(&folder, &identity).is_ok_and(|voters| voters == [node_id]);
+    let is_only_voter = Quorum::read_voters(&metadata_dir, &identity).is_ok_and(|voters| voters == [node_id]);
     if is_only_voter && !arguments.restored {
         println!("node {node_id} is the only voter already. If its metadata log comes from a backup, add --restored");
         return Ok(ExitCode::SUCCESS);
     }
-    let recovery = Recovery::read(&folder, identity).map_err(failed(path))?;
+    let recovery = Recovery::read(&metadata_dir, identity).map_err(failed(path))?;
     if is_only_voter {
         return continue_restored(recovery, arguments, path);
     }

@@ -95,8 +95,8 @@ async fn internal_partitions(cluster: &mut Cluster, topic: &str) -> Result<Vec<P
     }
 }
 
-/// Waits for coordinators that are starting. A broker that restarts holds requests back, and then answers them before it leads again,
-/// with empty lists and no error. So only a list after its first answer and the election is complete.
+/// Waits for coordinators that are starting. A broker that restarts holds requests back, and then responds before it leads again,
+/// with empty lists and no error. So only a list after its first response and the election is complete.
 pub(in crate::cli) async fn await_group_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.admin().all_groups().await?;
     await_leaders(cluster, OFFSETS_TOPIC).await

@@ -138,13 +138,15 @@ fn each_batch(
 ) -> io::Result<()> {
     for path in paths {
         for segment in segments(path)? {
-            let folder = segment.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
-            // A folder that was set aside is called `TOPIC-PARTITION.UNIQUE…-stray`.
-            let name =
-                folder.strip_suffix("-stray").and_then(|name| name.rsplit_once('.')).map_or(&*folder, |parts| parts.0);
+            let directory = segment.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
+            // A directory that was set aside is called `TOPIC-PARTITION.UNIQUE…-stray`.
+            let name = directory
+                .strip_suffix("-stray")
+                .and_then(|name| name.rsplit_once('.'))
+                .map_or(&*directory, |parts| parts.0);
             let of = name.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
             let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", segment.display()));
-            read(&segment, |batch| show(of.unwrap_or((&folder, -1)), batch)).map_err(named)?;
+            read(&segment, |batch| show(of.unwrap_or((&directory, -1)), batch)).map_err(named)?;
         }
     }
     Ok(())

@@ -58,8 +58,8 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         Command::Inspect(arguments) => return dump::inspect(arguments),
         Command::Cat(arguments) => return dump::cat(arguments),
     };
-    outcome.unwrap_or_else(|refusal| {
-        eprintln!("klamm: {refusal}");
+    outcome.unwrap_or_else(|error| {
+        eprintln!("klamm: {error}");
         ExitCode::from(USAGE)
     })
 }

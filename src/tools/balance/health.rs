@@ -1,4 +1,4 @@
-//! What is wrong with a cluster, from what its brokers and controllers have answered.
+//! What is wrong with a cluster, from what its brokers and controllers report.
 //!
 //! Invariant: a broker counts as working only if it has said so itself. The metadata of another broker may be old.
 
@@ -7,7 +7,7 @@ use crate::types::is_internal;
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the nodes of a cluster have answered.
+/// What the nodes of a cluster report.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
     /// The registered brokers, each with its fault if it has one.
@@ -15,21 +15,21 @@ pub struct Survey {
     /// The partitions, by topic and number. Sizes and rates are not needed.
     pub partitions: BTreeMap<(String, i32), PartitionState>,
     /// The metadata quorum.
-    pub quorum: QuorumAnswer,
+    pub quorum: QuorumResponse,
     /// The addresses of controllers that belong to another cluster with the same ID.
     pub namesakes: Vec<String>,
     /// The partitions whose leaders serve nothing, because the logs have later leader epochs than the metadata.
     pub refused: BTreeSet<(String, i32)>,
 }
 
-/// The answer to a request for the active controller.
+/// The response to a request for the active controller.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub enum QuorumAnswer {
+pub enum QuorumResponse {
     /// The active controller has described the quorum.
     Described(Box<PartitionData>),
     /// A controller is active, but the client may not see the quorum, or the cluster has none.
     Hidden,
-    /// No controller has answered.
+    /// No controller has responded.
     #[default]
     Missing,
 }
@@ -151,7 +151,7 @@ impl Survey {
         // Internal topics continue in the reserve.
         let is_full = !is_internal(&name.0) && self.brokers.get(&state.leader) == Some(&Some(BrokerFault::DiskFull));
         // Only a controller can remove a follower from the ISR. Until then, the leader waits for it.
-        let is_blocked = self.quorum == QuorumAnswer::Missing && state.isr.iter().any(|id| !self.is_serving(*id));
+        let is_blocked = self.quorum == QuorumResponse::Missing && state.isr.iter().any(|id| !self.is_serving(*id));
         let has_too_few = state.replicas.len() - missing.len() < state.min_isr.min(state.replicas.len());
         let impact = if state.leader < 0 {
             Impact::NoLeader
@@ -187,9 +187,9 @@ impl Survey {
 
     fn quorum_causes(&self) -> Vec<Cause> {
         let quorum = match &self.quorum {
-            QuorumAnswer::Described(quorum) => quorum,
-            QuorumAnswer::Hidden => return Vec::new(),
-            QuorumAnswer::Missing => return vec![Cause::NoController],
+            QuorumResponse::Described(quorum) => quorum,
+            QuorumResponse::Hidden => return Vec::new(),
+            QuorumResponse::Missing => return vec![Cause::NoController],
         };
         let behind = quorum.current_voters.iter().filter(|voter| !is_caught_up(quorum, voter));
         let behind: BTreeSet<i32> = behind.map(|voter| voter.replica_id.0).collect();
@@ -213,7 +213,7 @@ mod tests {
             (("t".into(), index), state)
         });
         let brokers = (1..=3).map(|id| (id, None)).collect();
-        Survey { brokers, partitions: partitions.collect(), quorum: QuorumAnswer::Hidden, ..Survey::default() }
+        Survey { brokers, partitions: partitions.collect(), quorum: QuorumResponse::Hidden, ..Survey::default() }
     }
 
     fn impacts(survey: &Survey) -> Vec<Impact> {
@@ -237,14 +237,14 @@ mod tests {
 
     #[test]
     fn without_a_controller_a_dead_member_of_the_isr_stops_writes() {
-        let mut survey = Survey { quorum: QuorumAnswer::Missing, ..survey(&[(1, &[1, 2, 3]), (1, &[1, 2])]) };
+        let mut survey = Survey { quorum: QuorumResponse::Missing, ..survey(&[(1, &[1, 2, 3]), (1, &[1, 2])]) };
         survey.brokers.insert(3, Some(down()));
         assert_eq!(impacts(&survey), [Impact::NoWrites, Impact::UnderReplicated]);
     }
 
     #[test]
     fn a_hanging_disk_stops_all_partitions_of_its_broker_and_a_failed_log_does_not() {
-        let mut survey = Survey { quorum: QuorumAnswer::Missing, ..survey(&[(1, &[1, 2, 3]), (3, &[1, 2, 3])]) };
+        let mut survey = Survey { quorum: QuorumResponse::Missing, ..survey(&[(1, &[1, 2, 3]), (3, &[1, 2, 3])]) };
         survey.brokers.extend([1, 2].map(|id| (id, Some(BrokerFault::DiskFailed))));
         assert_eq!(impacts(&survey), [Impact::LeaderDown, Impact::NoWrites]);
         survey.brokers.extend([1, 2].map(|id| (id, Some(BrokerFault::LogFailed))));
@@ -284,12 +284,13 @@ mod tests {
 
     #[test]
     fn faults_of_nodes_count_without_any_partition() {
-        let mut survey = Survey { quorum: QuorumAnswer::Missing, ..survey(&[]) };
+        let mut survey = Survey { quorum: QuorumResponse::Missing, ..survey(&[]) };
         assert_eq!(survey.diagnose().causes, [Cause::NoController]);
         let voter =
             |(id, at): (i32, i64)| ReplicaState::default().with_replica_id(id.into()).with_last_caught_up_timestamp(at);
         let voters = [(1, 60_000), (2, 59_500), (3, 1_000), (100, -1)].map(voter);
-        survey.quorum = QuorumAnswer::Described(Box::new(PartitionData::default().with_current_voters(voters.into())));
+        survey.quorum =
+            QuorumResponse::Described(Box::new(PartitionData::default().with_current_voters(voters.into())));
         survey.brokers.insert(3, Some(down()));
         assert_eq!(survey.diagnose().causes, [Cause::Broker(3, down()), Cause::Voter(100)]);
     }

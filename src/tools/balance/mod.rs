@@ -8,6 +8,6 @@ pub(crate) mod plan;
 #[cfg(test)]
 mod tests;
 
-pub use health::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumAnswer, Survey};
+pub use health::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumResponse, Survey};
 pub use overview::{BrokerState, NodeSummary, Overview, PartitionState, is_caught_up};
 pub use plan::{Goals, Move, plan};

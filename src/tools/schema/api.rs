@@ -177,7 +177,7 @@ impl Api {
         Ok(())
     }
 
-    /// The response of the first server that gives one. `None` if the schema does not exist. A refusal concerns only `tag`.
+    /// The response of the first server that gives one. `None` if the schema does not exist. A denied request concerns only `tag`.
     fn get<T: DeserializeOwned>(&self, path: &str, tag: Option<Tag>) -> Result<Option<T>, Error> {
         let mut pauses = RETRY_PAUSES.into_iter();
         loop {

@@ -8,7 +8,7 @@ use crate::cli::output::{Output, Table};
 use crate::cli::units::plural;
 use crate::cli::{ConnectionOptions, FAILED, Failure, printable};
 use crate::client::{Error, Settings};
-use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumAnswer};
+use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumResponse};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -34,7 +34,7 @@ pub(in crate::cli) async fn run(connection: &ConnectionOptions, output: Output) 
         );
     }
     let survey = survey?;
-    if survey.quorum == QuorumAnswer::Hidden {
+    if survey.quorum == QuorumResponse::Hidden {
         eprintln!("klamm: the voters of the quorum were not checked, which needs KRaft and Describe on the cluster");
     }
     let diagnosis = survey.diagnose();

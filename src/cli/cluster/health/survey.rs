@@ -6,7 +6,7 @@
 
 use crate::cli::cluster::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
-use crate::tools::balance::{BrokerFault, PartitionState, QuorumAnswer, Survey};
+use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
 use crate::wire::{ErrorCode, founding, refused_leads};
 use futures_util::future::{join, join_all, select_ok};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -45,7 +45,7 @@ struct Listed {
     is_fenced: bool,
 }
 
-/// What a broker has answered about itself.
+/// What a broker reports about itself.
 #[derive(Default)]
 struct Report {
     fault: Option<BrokerFault>,
@@ -72,10 +72,10 @@ pub(super) async fn survey(settings: &Settings) -> Result<Survey, Error> {
         view = newer;
         survey = ask_nodes(&view, settings).await.0;
     }
-    if let QuorumAnswer::Described(quorum) = &survey.quorum {
+    if let QuorumResponse::Described(quorum) = &survey.quorum {
         survey.namesakes = founding::decode_namesakes(&quorum.unknown_tagged_fields);
     }
-    if survey.quorum == QuorumAnswer::Missing {
+    if survey.quorum == QuorumResponse::Missing {
         find_waiting(&mut survey, &view).await;
     }
     let ill = survey.diagnose().partitions;
@@ -112,19 +112,19 @@ async fn ask_nodes(view: &View, settings: &Settings) -> (Survey, Option<String>)
         let (report, quorum) = join(ask_broker(*id, view, settings), ask_quorum(&listed.address, view, settings)).await;
         (*id, listed, report, quorum)
     });
-    let (answers, quorum) = join(join_all(of_brokers), ask_quorum(&view.address, view, settings)).await;
+    let (responses, quorum) = join(join_all(of_brokers), ask_quorum(&view.address, view, settings)).await;
     let mut survey =
         Survey { brokers: BTreeMap::new(), partitions: view.partitions.clone(), quorum, ..Survey::default() };
-    let in_contact = answers.iter().find(|(.., report, quorum)| {
-        *quorum != QuorumAnswer::Missing && !matches!(report.fault, Some(BrokerFault::OtherCluster(_)))
+    let in_contact = responses.iter().find(|(.., report, quorum)| {
+        *quorum != QuorumResponse::Missing && !matches!(report.fault, Some(BrokerFault::OtherCluster(_)))
     });
     let mut better_source = None;
-    if let Some((_, listed, _, quorum)) = in_contact.filter(|_| survey.quorum == QuorumAnswer::Missing) {
+    if let Some((_, listed, _, quorum)) = in_contact.filter(|_| survey.quorum == QuorumResponse::Missing) {
         survey.quorum = quorum.clone();
         better_source = Some(listed.address.clone());
     }
-    for (id, _, report, quorum) in answers {
-        let is_cut_off = quorum == QuorumAnswer::Missing && survey.quorum != QuorumAnswer::Missing;
+    for (id, _, report, quorum) in responses {
+        let is_cut_off = quorum == QuorumResponse::Missing && survey.quorum != QuorumResponse::Missing;
         survey.brokers.insert(id, report.fault.or(is_cut_off.then_some(BrokerFault::CutOff)));
         // The broker's own metadata may be older than the view.
         let leads = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader == id);
@@ -269,22 +269,22 @@ fn is_full(directory: &DescribeLogDirsResult) -> bool {
 }
 
 /// Asks the active controller through this broker.
-async fn ask_quorum(address: &str, view: &View, settings: &Settings) -> QuorumAnswer {
+async fn ask_quorum(address: &str, view: &View, settings: &Settings) -> QuorumResponse {
     let described = converse(address, settings, async |connection| {
         let described = connection.ask(|_| quorum_request()).await?;
         check(described.error_code, None, "the metadata quorum")?;
-        // A leader that has just lost its majority still describes the quorum. Klamm's answers this request only with a majority.
+        // A leader that has just lost its majority still describes the quorum. Klamm's responds to this request only with a majority.
         let no_moves = |_| ListPartitionReassignmentsRequest::default().with_topics(Some(Vec::new()));
         check(connection.ask(no_moves).await?.error_code, None, "the active controller")?;
         Ok(described.topics.into_iter().flat_map(|topic| topic.partitions).find(|quorum| quorum.error_code == 0))
     });
     match described.await {
-        Ok(Some(quorum)) => QuorumAnswer::Described(Box::new(quorum)),
+        Ok(Some(quorum)) => QuorumResponse::Described(Box::new(quorum)),
         // Only the active controller checks the permissions for a forwarded request.
-        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed.code()) => QuorumAnswer::Hidden,
+        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed.code()) => QuorumResponse::Hidden,
         // With ZooKeeper, the metadata names the real controller.
-        Err(Error::Unsupported { .. }) if view.has_controller => QuorumAnswer::Hidden,
-        Ok(None) | Err(_) => QuorumAnswer::Missing,
+        Err(Error::Unsupported { .. }) if view.has_controller => QuorumResponse::Hidden,
+        Ok(None) | Err(_) => QuorumResponse::Missing,
     }
 }
 

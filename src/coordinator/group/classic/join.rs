@@ -22,7 +22,7 @@ impl ClassicGroup {
         sender: ReplySender<JoinReply>,
         cx: &mut ClassicGroupContext<'_>,
     ) {
-        let refusal = if !self.has_room_for(&request.member_id, cx.config.size_max as usize) {
+        let error_reply = if !self.has_room_for(&request.member_id, cx.config.size_max as usize) {
             self.remove(&request.member_id);
             Some(JoinReply::refused(GroupError::MaxSizeReached, MemberId::default()))
         } else if !self.supports(&request) {
@@ -30,8 +30,8 @@ impl ClassicGroup {
         } else {
             None
         };
-        match refusal {
-            Some(refusal) => cx.reply_to_join(sender, refusal),
+        match error_reply {
+            Some(error_reply) => cx.reply_to_join(sender, error_reply),
             None if request.member_id.is_some() => self.join_with_id(request, sender, cx),
             None => self.join_without_id(request, sender, cx),
         }

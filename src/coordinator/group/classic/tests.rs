@@ -15,12 +15,12 @@ struct World {
     now: Now,
     config: GroupsConfig,
     log: Vec<StoredGroup>,
-    refusal: Option<GroupError>,
+    append_error: Option<GroupError>,
     grace_ends_at: Option<Instant>,
 }
 
-type JoinAnswer = oneshot::Receiver<JoinReply>;
-type SyncAnswer = oneshot::Receiver<SyncReply>;
+type JoinReceiver = oneshot::Receiver<JoinReply>;
+type SyncReceiver = oneshot::Receiver<SyncReply>;
 
 impl World {
     fn new() -> World {
@@ -32,18 +32,18 @@ impl World {
             now,
             config,
             log: Vec::new(),
-            refusal: None,
+            append_error: None,
             grace_ends_at: None,
         }
     }
 
     fn with<T>(&mut self, operation: impl FnOnce(&mut ClassicGroup, &mut ClassicGroupContext<'_>) -> T) -> T {
-        let World { group, now, config, log, refusal, .. } = self;
+        let World { group, now, config, log, append_error, .. } = self;
         let mut replies = Vec::new();
         let mut cx = ClassicGroupContext { now: *now, config, replies: &mut replies, append: None };
         let value = operation(group, &mut cx);
         if let Some((stored, completion)) = cx.append.take() {
-            let appended = refusal.map_or(Ok(()), Err);
+            let appended = append_error.map_or(Ok(()), Err);
             if appended.is_ok() {
                 group.apply(stored.clone(), now.instant);
                 log.push(stored);
@@ -76,19 +76,19 @@ impl World {
         self.grace_ends_at = Some(self.now.instant + grace);
     }
 
-    fn join(&mut self, request: JoinRequest) -> JoinAnswer {
-        let (ticket, answer) = oneshot::channel();
+    fn join(&mut self, request: JoinRequest) -> JoinReceiver {
+        let (ticket, receiver) = oneshot::channel();
         self.with(|group, cx| group.join(request, ticket, cx));
-        answer
+        receiver
     }
 
     /// A new member joins. The reply is sent when all members have joined.
-    fn come(&mut self, client: &str) -> JoinAnswer {
+    fn come(&mut self, client: &str) -> JoinReceiver {
         self.join(request(client, ""))
     }
 
-    fn sync(&mut self, member: &MemberId, assignments: &[(&MemberId, &'static str)]) -> SyncAnswer {
-        let (ticket, answer) = oneshot::channel();
+    fn sync(&mut self, member: &MemberId, assignments: &[(&MemberId, &'static str)]) -> SyncReceiver {
+        let (ticket, receiver) = oneshot::channel();
         let request = SyncRequest {
             member: self.claim(member),
             protocol_type: None,
@@ -99,7 +99,7 @@ impl World {
                 .collect(),
         };
         self.with(|group, cx| group.sync(request, ticket, cx));
-        answer
+        receiver
     }
 
     fn claim(&self, member: &MemberId) -> Claim {
@@ -157,27 +157,27 @@ fn subscription(topics: &[&str]) -> Bytes {
 }
 
 #[track_caller]
-fn joined(mut answer: JoinAnswer) -> JoinReply {
-    let reply = answer.try_recv().expect("there is a reply");
+fn joined(mut receiver: JoinReceiver) -> JoinReply {
+    let reply = receiver.try_recv().expect("there is a reply");
     assert_eq!(reply.error, None);
     reply
 }
 
 #[track_caller]
-fn refused(mut answer: JoinAnswer) -> GroupError {
-    answer.try_recv().expect("there is a reply").error.expect("the reply is an error")
+fn refused(mut receiver: JoinReceiver) -> GroupError {
+    receiver.try_recv().expect("there is a reply").error.expect("the reply is an error")
 }
 
 #[track_caller]
-fn synced(mut answer: SyncAnswer) -> String {
-    let reply = answer.try_recv().expect("there is a reply");
+fn synced(mut receiver: SyncReceiver) -> String {
+    let reply = receiver.try_recv().expect("there is a reply");
     assert_eq!(reply.error, None);
     String::from_utf8(reply.assignment.to_vec()).unwrap()
 }
 
 #[track_caller]
-fn waits<T>(answer: &mut oneshot::Receiver<T>) {
-    assert!(matches!(answer.try_recv(), Err(TryRecvError::Empty)), "there is no reply yet");
+fn waits<T>(receiver: &mut oneshot::Receiver<T>) {
+    assert!(matches!(receiver.try_recv(), Err(TryRecvError::Empty)), "there is no reply yet");
 }
 
 #[test]
@@ -218,13 +218,13 @@ fn the_initial_delay_ends_with_the_rebalance_timeout() {
 fn a_new_member_gets_its_id_first_and_must_join_with_it_in_time() {
     let mut world = World::new();
     let first = JoinRequest { takes_id_first: true, ..request("a", "") };
-    let mut answer = world.join(first.clone());
-    let reply = answer.try_recv().unwrap();
+    let mut receiver = world.join(first.clone());
+    let reply = receiver.try_recv().unwrap();
     assert_eq!(reply.error, Some(GroupError::MemberIdRequired));
     assert!(reply.member_id.as_str().starts_with("a-"));
-    let answer = world.join(JoinRequest { member_id: reply.member_id.clone(), ..first.clone() });
+    let receiver = world.join(JoinRequest { member_id: reply.member_id.clone(), ..first.clone() });
     world.pass(Duration::ZERO);
-    assert_eq!(joined(answer).member_id, reply.member_id);
+    assert_eq!(joined(receiver).member_id, reply.member_id);
 
     let late = world.join(first.clone()).try_recv().unwrap().member_id;
     world.pass(SESSION);
@@ -379,12 +379,12 @@ fn the_protocol_is_supported_by_all_members_and_preferred_by_most() {
         protocols: names.iter().map(|name| Protocol { name: (*name).into(), metadata: Bytes::new() }).collect(),
         ..request("a", "")
     };
-    let answers = [&["x", "b", "a"][..], &["a", "b"], &["b", "a"]].map(|names| world.join(with(names)));
+    let receivers = [&["x", "b", "a"][..], &["a", "b"], &["b", "a"]].map(|names| world.join(with(names)));
     assert_eq!(refused(world.join(with(&["x"]))), GroupError::InconsistentProtocol);
     let other = JoinRequest { protocol_type: "connect".into(), ..with(&["a"]) };
     assert_eq!(refused(world.join(other)), GroupError::InconsistentProtocol);
     world.pass(Duration::ZERO);
-    let members = answers.map(joined);
+    let members = receivers.map(joined);
     assert!(members.iter().all(|member| member.protocol.as_deref() == Some("b")));
     let leader = members[0].leader.clone();
     world.sync(&leader, &[(&leader, "x")]);
@@ -416,7 +416,7 @@ fn a_static_member_returns_to_its_assignment_and_its_former_id_is_fenced() {
     let former = JoinRequest { member_id: first.clone(), ..fixed.clone() };
     assert_eq!(refused(world.join(former)), GroupError::FencedInstanceId);
 
-    world.refusal = Some(GroupError::Unavailable(Unavailable::NotAvailable));
+    world.append_error = Some(GroupError::Unavailable(Unavailable::NotAvailable));
     assert_eq!(refused(world.join(fixed)), GroupError::Unavailable(Unavailable::NotAvailable));
     assert_eq!(world.beat(&again.member_id), Ok(()), "the failed append has changed nothing");
 }
@@ -427,7 +427,7 @@ fn an_assignment_that_cannot_be_written_starts_a_rebalance() {
     let first = world.come("a");
     world.pass(Duration::ZERO);
     let first = joined(first).member_id;
-    world.refusal = Some(GroupError::Unavailable(Unavailable::NotCoordinator));
+    world.append_error = Some(GroupError::Unavailable(Unavailable::NotCoordinator));
     let refused = world.sync(&first, &[(&first, "x")]).try_recv().unwrap();
     assert_eq!(
         (refused.error, refused.assignment),

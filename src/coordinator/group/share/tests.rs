@@ -53,7 +53,7 @@ impl World {
             client_host: "/h".into(),
         };
         let cx = ShareGroupContext { now: self.now, image: &self.image, settings: &self.settings, size_max: 2 };
-        let (records, reply) = self.group.heartbeat(&request, &cx).map_err(|refusal| refusal.error)?;
+        let (records, reply) = self.group.heartbeat(&request, &cx).map_err(|detailed| detailed.error)?;
         self.apply(records);
         let cx = ShareGroupContext { now: self.now, image: &self.image, settings: &self.settings, size_max: 2 };
         self.group.renew_session(&request.member_id, &cx);

@@ -110,8 +110,8 @@ fn for_each_of_kafkas(column: usize, mut check: impl FnMut(&Case, Assignment, &s
     let mut checked = 0;
     for (number, row) in (0..).zip(rows) {
         let case = Case::new(&mut Random::new(848, number));
-        let answer = case.read(row.split('\t').nth(column).unwrap());
-        check(&case, answer, row);
+        let recorded = case.read(row.split('\t').nth(column).unwrap());
+        check(&case, recorded, row);
         checked += 1;
     }
     assert!(checked >= 3000);

@@ -45,8 +45,8 @@ impl Client {
         HeartbeatRequest { instance: self.instance.clone(), ..request }
     }
 
-    fn handle(&mut self, answer: Result<HeartbeatReply, DetailedGroupError>) {
-        match answer {
+    fn handle(&mut self, response: Result<HeartbeatReply, DetailedGroupError>) {
+        match response {
             Ok(reply) => {
                 (self.is_in, self.epoch) = (true, reply.epoch.0);
                 if let Some(assignment) = reply.assignment {
@@ -137,9 +137,9 @@ fn run(seed: u64) {
             _ => {
                 let id = &ids[random.below(ids.len())];
                 let client = clients.get_mut(id).unwrap();
-                let answer = world.heartbeat(&client.heartbeat(id, &mut random));
+                let response = world.heartbeat(&client.heartbeat(id, &mut random));
                 if !random.one_in(5) {
-                    client.handle(answer);
+                    client.handle(response);
                 }
             }
         }
