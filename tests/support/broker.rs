@@ -4,6 +4,7 @@
 //! * Its console listens on a free port, never on the default one, unless the command sets `KLAMM_ADMIN_LISTEN` or `--admin-listen`.
 //! * If the test fails, the process's log is printed.
 //! * An external broker (`KLAMM_TEST_BOOTSTRAP`) ignores the settings that tests pass here.
+//! * With `KLAMM_TEST_NODES=3`, a broker that is started with settings is the first of [three nodes](three_nodes).
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -14,6 +15,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use super::cluster::routing::{ADDRESSED_NODE, Addresses};
+use super::cluster::three_nodes::{self, Peers};
 use super::cluster::{Process, open_log};
 use super::raw::Client;
 
@@ -22,6 +25,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The data directory, beside the log.
 pub const DATA: &str = "data";
+/// The settings of [`Broker::start`].
+pub const DEFAULT_SETTINGS: &[&str] = &["num.partitions=4", "group.initial.rebalance.delay.ms=0"];
 const CONSOLE_VARIABLE: &str = "KLAMM_ADMIN_LISTEN";
 const LOG_BYTES_PRINTED: usize = 64 << 10;
 
@@ -39,12 +44,17 @@ struct Ours {
     directory: TempDir,
     /// The command of the first start.
     command: Command,
+    /// The other nodes, if the process is the first of three.
+    peers: Option<Box<Peers>>,
 }
 
 impl Broker {
     /// Starts a broker whose automatically created topics have four partitions, and whose groups start without a rebalance delay.
     pub fn start() -> Broker {
-        Broker::start_with(&["num.partitions=4", "group.initial.rebalance.delay.ms=0"])
+        if let Some(shared) = Addresses::shared() {
+            return Broker { address: shared.broker(ADDRESSED_NODE).to_owned(), ready: String::new(), ours: None };
+        }
+        Broker::start_with(DEFAULT_SETTINGS)
     }
 
     /// Starts a broker with these settings of server.properties, each as `name=value`.
@@ -52,7 +62,7 @@ impl Broker {
         if let Ok(address) = std::env::var("KLAMM_TEST_BOOTSTRAP") {
             return Broker { address, ready: String::new(), ours: None };
         }
-        Broker::start_in(tempfile::tempdir().expect("a temporary directory can be made"), overrides)
+        Broker::start_ours(overrides)
     }
 
     /// Starts a process with its data and log in this directory, which may contain the data of an earlier one.
@@ -64,7 +74,8 @@ impl Broker {
     /// Runs this command, with its log in this directory. Returns the broker and its ready line.
     pub fn start_by(directory: TempDir, mut command: Command) -> (Broker, String) {
         let (process, address, ready) = launch(&directory, &mut command);
-        let broker = Broker { address, ready: ready.clone(), ours: Some(Ours { process, directory, command }) };
+        let broker =
+            Broker { address, ready: ready.clone(), ours: Some(Ours { process, directory, command, peers: None }) };
         (broker, ready)
     }
 
@@ -78,7 +89,7 @@ impl Broker {
     pub fn try_start_by(directory: TempDir, mut command: Command) -> Result<Broker, (TempDir, String)> {
         match try_launch(&directory, &mut command) {
             Ok((process, address, ready)) => {
-                Ok(Broker { address, ready, ours: Some(Ours { process, directory, command }) })
+                Ok(Broker { address, ready, ours: Some(Ours { process, directory, command, peers: None }) })
             }
             Err(_) => {
                 let log = std::fs::read_to_string(log_path(&directory)).unwrap_or_default();
@@ -90,12 +101,36 @@ impl Broker {
     /// Like [`Broker::start_by`], but does not wait for the ready line. The broker has no address.
     pub fn spawn(directory: TempDir, mut command: Command) -> Broker {
         let process = spawn(&directory, command.stdout(Stdio::null()));
-        Broker { address: String::new(), ready: String::new(), ours: Some(Ours { process, directory, command }) }
+        Broker {
+            address: String::new(),
+            ready: String::new(),
+            ours: Some(Ours { process, directory, command, peers: None }),
+        }
     }
 
     /// Like [`Broker::start_with`], but ignores `KLAMM_TEST_BOOTSTRAP`.
     pub fn start_ours(overrides: &[&str]) -> Broker {
-        Broker::start_in(tempfile::tempdir().expect("a temporary directory can be made"), overrides)
+        let directory = tempfile::tempdir().expect("a temporary directory can be made");
+        if three_nodes::replaces_broker() {
+            return three_nodes::start(directory, overrides);
+        }
+        Broker::start_in(directory, overrides)
+    }
+
+    /// Makes this process the first of three nodes.
+    pub(super) fn with_peers(mut self, peers: Peers) -> Broker {
+        self.ours_mut().peers = Some(Box::new(peers));
+        self
+    }
+
+    /// The other nodes, if the test started this broker as the first of three.
+    pub fn peers(&self) -> Option<&Peers> {
+        self.ours.as_ref()?.peers.as_deref()
+    }
+
+    /// The number of brokers that clients see, for tests that also run against three nodes.
+    pub fn node_count(&self) -> usize {
+        if self.peers().is_some() || Addresses::find(&self.address).is_some() { 3 } else { 1 }
     }
 
     /// Starts a process in this directory with this text as its configuration file.
@@ -112,6 +147,9 @@ impl Broker {
     pub fn start_listening(directory: TempDir, listeners: &[&str], text: &str) -> Broker {
         let file = directory.path().join("klamm.toml");
         std::fs::write(&file, text).expect("the configuration can be written");
+        if three_nodes::replaces_broker() {
+            return three_nodes::start_listening(directory, listeners, Some(&file), &[]);
+        }
         let first = format!("{}://127.0.0.1:0", listeners[0]);
         let mut command = command_at(&first, &directory.path().join(DATA), &[]);
         command.arg("--config").arg(file);
@@ -155,7 +193,7 @@ impl Broker {
 
     /// Whether the broker is Klamm. Tests check this where Klamm is deliberately stricter than Apache Kafka.
     pub fn is_klamm(&self) -> bool {
-        self.ours.is_some()
+        self.ours.is_some() || self.node_count() > 1
     }
 
     /// Kills the process (SIGKILL) and restarts it on the same data. Only for a process started here.
@@ -216,7 +254,7 @@ impl Broker {
 
     /// Restarts an ended process on the same data with only these settings, and returns its ready line.
     pub fn start_again(&mut self, overrides: &[&str]) -> String {
-        self.start_again_by(command(&self.data(), overrides))
+        self.start_again_at("127.0.0.1:0", overrides)
     }
 
     /// Runs this command in place of an ended process, and returns its ready line.
@@ -236,7 +274,20 @@ impl Broker {
 
     /// Like [`Broker::start_again_in_place`], with these settings.
     pub fn start_again_in_place_with(&mut self, overrides: &[&str]) -> String {
-        self.start_again_by(command_at(&self.address, &self.data(), overrides))
+        self.start_again_at(&self.address.clone(), overrides)
+    }
+
+    /// The first of three nodes always keeps its address.
+    fn start_again_at(&mut self, address: &str, overrides: &[&str]) -> String {
+        let command = match self.peers() {
+            Some(peers) => peers.restart_command(self.directory(), overrides),
+            None => command_at(address, &self.data(), overrides),
+        };
+        let ready = self.start_again_by(command);
+        if let Some(peers) = self.peers() {
+            peers.restore_leaders();
+        }
+        ready
     }
 
     /// The process ID. Only for a process started here.
@@ -249,10 +300,12 @@ impl Broker {
         self.ours().directory.path().join(DATA)
     }
 
-    /// The log of this process and its predecessors. Only for a process started here.
+    /// The log of this process and its predecessors, after those of its peers. Only for a process started here.
     pub fn log(&self) -> String {
-        String::from_utf8_lossy(&std::fs::read(log_path(&self.ours().directory)).expect("the log can be read"))
-            .into_owned()
+        let own = std::fs::read(log_path(&self.ours().directory)).expect("the log can be read");
+        let mut log = self.peers().map(Peers::log).unwrap_or_default();
+        log.push_str(&String::from_utf8_lossy(&own));
+        log
     }
 
     /// `host:port` of the console and the metrics, which changes with each start. Only for a process started here.

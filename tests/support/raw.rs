@@ -3,8 +3,9 @@
 //! * Frames are built here, and bodies by the `kafka-protocol` crate, which is independent of the broker's decoders.
 //! * A response must decode completely and have the expected correlation ID.
 //! * Reads time out after `READ_TIMEOUT`.
+//! * On a connection to the first of three nodes, [`Client::call`] follows the rules in [`routing`].
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -14,6 +15,8 @@ use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes};
 use socket2::{Domain, Socket, Type};
 
+use super::cluster::routing::{self, ADDRESSED_NODE, Addresses, MetadataWatch};
+
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One connection to a broker.
@@ -22,6 +25,15 @@ pub struct Client {
     next_correlation_id: i32,
     due: VecDeque<i32>,
     id: StrBytes,
+    /// Set if the broker is the first of three nodes.
+    nodes: Option<Box<Nodes>>,
+}
+
+/// The further connections of a client of three nodes, each opened at its first use.
+struct Nodes {
+    addresses: Addresses,
+    others: BTreeMap<i32, Client>,
+    watch: Option<MetadataWatch>,
 }
 
 impl Client {
@@ -66,14 +78,44 @@ impl Client {
     fn on(stream: TcpStream) -> Client {
         stream.set_nodelay(true).expect("a socket takes TCP_NODELAY");
         stream.set_read_timeout(Some(READ_TIMEOUT)).expect("a socket takes a timeout");
-        Client { stream, next_correlation_id: 1, due: VecDeque::new(), id: StrBytes::from_static_str("raw") }
+        let addresses = stream.peer_addr().ok().and_then(|address| Addresses::find(&address.to_string()));
+        let nodes = addresses.map(|addresses| Box::new(Nodes { addresses, others: BTreeMap::new(), watch: None }));
+        Client { stream, next_correlation_id: 1, due: VecDeque::new(), id: StrBytes::from_static_str("raw"), nodes }
+    }
+
+    /// Whether the broker is the first of three nodes.
+    pub fn has_three_nodes(&self) -> bool {
+        self.nodes.is_some()
+    }
+
+    /// A connection to this one of three nodes, with the same client ID and address. For any other broker, this connection.
+    pub fn at_node(&mut self, node: i32) -> &mut Client {
+        if !self.has_three_nodes() || node == ADDRESSED_NODE {
+            return self;
+        }
+        let host = self.stream.local_addr().expect("the socket is bound").ip();
+        let id = self.id.clone();
+        let Nodes { addresses, others, .. } = self.nodes.as_deref_mut().expect("there are three nodes");
+        others.entry(node).or_insert_with(|| Client { id, ..Client::connect_from(host, addresses.broker(node)) })
+    }
+
+    /// Waits until each of three nodes has the controller's metadata. Does nothing for any other broker.
+    pub fn wait_for_metadata(&mut self) {
+        if let Some(Nodes { addresses, watch, .. }) = self.nodes.as_deref_mut() {
+            watch.get_or_insert_with(|| MetadataWatch::connect(addresses)).wait();
+        }
     }
 
     /// Sends the request and waits for its response.
     pub fn call<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
         assert!(self.due.is_empty(), "earlier responses are still due");
-        self.send(request, version);
-        self.receive::<R>(version)
+        let connection = self.at_node(routing::destination(R::KEY));
+        connection.send(request, version);
+        let response = connection.receive::<R>(version);
+        if routing::is_forwarded(R::KEY) {
+            self.wait_for_metadata();
+        }
+        response
     }
 
     /// Like [`Client::call`], but returns `None` if the broker was killed.

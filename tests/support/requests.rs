@@ -1,6 +1,6 @@
 //! Common requests at any version, and topics for them.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -27,6 +27,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::batch::{self, Stored};
+use super::cluster::routing::ADDRESSED_NODE;
 use super::raw::Client;
 use super::wait_until;
 
@@ -42,10 +43,29 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// Creates a topic and waits until it accepts records.
+    /// Creates a topic and waits until it accepts records. On three nodes, it has three replicas, and the first node leads it.
     pub fn create(client: &mut Client, partitions: i32, configs: &[(&str, &str)]) -> Topic {
-        let name = new_name();
-        let response = client.call(&create_request(&name, partitions, configs), 7);
+        Topic::create_named(client, new_name(), partitions, configs)
+    }
+
+    /// Like [`Topic::create`], with this name.
+    pub fn create_named(client: &mut Client, name: TopicName, partitions: i32, configs: &[(&str, &str)]) -> Topic {
+        Topic::create_on(client, name, &vec![&[ADDRESSED_NODE, 2, 3][..]; partitions as usize], configs)
+    }
+
+    /// Creates a topic with one partition and no followers, whose records are readable as soon as the leader has them.
+    pub fn create_unreplicated(client: &mut Client, configs: &[(&str, &str)]) -> Topic {
+        Topic::create_on(client, new_name(), &[&[ADDRESSED_NODE]], configs)
+    }
+
+    /// The replicas only apply to three nodes.
+    fn create_on(client: &mut Client, name: TopicName, replicas: &[&[i32]], configs: &[(&str, &str)]) -> Topic {
+        let request = if client.has_three_nodes() {
+            create_request_on(&name, replicas, configs)
+        } else {
+            create_request(&name, replicas.len() as i32, configs)
+        };
+        let response = client.call(&request, 7);
         assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
         // Apache Kafka responds before the broker has the new metadata.
         let topic = wait_until_led(client, &name);
@@ -150,7 +170,8 @@ pub fn wait_until_led(client: &mut Client, name: &TopicName) -> MetadataResponse
         let led = topic.error_code == 0
             && !topic.partitions.is_empty()
             && topic.partitions.iter().all(|each| each.leader_id.0 >= 0);
-        if led && is_served(client, &topic) {
+        let leaders: BTreeSet<i32> = topic.partitions.iter().map(|each| each.leader_id.0).collect();
+        if led && leaders.into_iter().all(|leader| is_served(client.at_node(leader), &topic, leader)) {
             return topic;
         }
         assert!(Instant::now() < deadline, "the topic has no leader: {topic:?}");
@@ -158,16 +179,27 @@ pub fn wait_until_led(client: &mut Client, name: &TopicName) -> MetadataResponse
     }
 }
 
-/// Whether every partition answers ListOffsets.
-fn is_served(client: &mut Client, topic: &MetadataResponseTopic) -> bool {
+/// Whether every partition with this leader answers ListOffsets.
+fn is_served(client: &mut Client, topic: &MetadataResponseTopic, leader: i32) -> bool {
     let partition = |index: i32| {
         ListOffsetsPartition::default().with_partition_index(index).with_timestamp(-1).with_current_leader_epoch(-1)
     };
-    let partitions = topic.partitions.iter().map(|each| partition(each.partition_index)).collect();
+    let led = topic.partitions.iter().filter(|each| each.leader_id.0 == leader);
+    let partitions = led.map(|each| partition(each.partition_index)).collect();
     let name = topic.name.clone().expect("the request named the topic");
     let of_topic = ListOffsetsTopic::default().with_name(name).with_partitions(partitions);
     let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![of_topic]);
     client.call(&request, 4).topics[0].partitions.iter().all(|each| each.error_code == 0)
+}
+
+/// The connection to the leader of a partition that the controller has placed, which may be any of three nodes.
+pub fn leader<'a>(client: &'a mut Client, topic: &Topic, partition: i32) -> &'a mut Client {
+    if !client.has_three_nodes() {
+        return client;
+    }
+    let partitions = wait_until_led(client, &topic.name).partitions;
+    let found = partitions.iter().find(|each| each.partition_index == partition).expect("the partition exists");
+    client.at_node(found.leader_id.0)
 }
 
 /// Requests a new idempotent producer ID.

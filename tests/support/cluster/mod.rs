@@ -20,6 +20,8 @@ mod place;
 mod ports;
 mod process;
 mod role;
+pub mod routing;
+pub mod three_nodes;
 
 pub use node::Node;
 pub use place::{Place, under};

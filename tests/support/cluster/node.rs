@@ -48,6 +48,12 @@ impl Node {
     pub fn in_directory(self, directory: TempDir) -> Node {
         Node { directory, ..self }
     }
+
+    /// Uses a directory that the caller owns.
+    pub fn at_path(self, directory: &Path) -> Node<PathBuf> {
+        let Node { id, listeners, settings, environment, file, data, .. } = self;
+        Node { id, listeners, settings, environment, file, directory: directory.to_owned(), data }
+    }
 }
 
 impl Node<PathBuf> {

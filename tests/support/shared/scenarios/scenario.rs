@@ -23,7 +23,7 @@ use super::ranges;
 use super::render::{Line, lines};
 use crate::support::acls::{self, Grant};
 use crate::support::raw::{Client, with_length};
-use crate::support::requests::{Topic, create_request, new_group, topic_name, wait_until_led};
+use crate::support::requests::{Topic, new_group, topic_name, wait_until_led};
 use crate::support::transactions::find_coordinator;
 use crate::support::wait_until;
 
@@ -135,9 +135,9 @@ impl Run {
     /// Creates a topic of this run, and waits until it accepts records.
     pub fn topic(&mut self, topic: &str, partitions: i32, configs: &[(&str, &str)]) -> Topic {
         let name = self.name(topic);
-        let response = self.client.call(&create_request(&name, partitions, configs), 7);
-        assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
-        self.created(topic)
+        let topic = Topic::create_named(&mut self.client, name, partitions, configs);
+        self.names.add_topic(&topic.name, topic.id);
+        topic
     }
 
     /// Returns a topic of this run that a step created, once it accepts records.
