@@ -18,7 +18,7 @@ use crate::protocol::{connect, wait_until};
 use crate::support::batch::{Batch, LOG_APPEND_TIME};
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, batches, fetch, new_name, produce, text, values, wait_until_led};
+use crate::support::requests::{Topic, batches, fetch, leader, new_name, produce, text, values, wait_until_led};
 
 const TOPIC: i8 = 2;
 const SET: i8 = 0;
@@ -58,7 +58,7 @@ fn kip_195_create_partitions_adds_partitions_at_every_version() {
             // Apache Kafka's brokers apply the change after the response.
             assert!(!broker.is_klamm() && Instant::now() < deadline, "{version}: the partition does not exist");
         }
-        let answer = produce(&mut client, 9, &topic, count - 1, Batch::of(&["a"]).build());
+        let answer = produce(leader(&mut client, &topic, count - 1), 9, &topic, count - 1, Batch::of(&["a"]).build());
         assert_eq!((answer.error_code, answer.base_offset), (0, 0), "the new partition accepts records");
     }
 }
@@ -83,7 +83,7 @@ fn create_partitions_fails_only_for_the_topics_that_are_invalid() {
             assert_eq!(answers[0].error_code, error.code(), "{version}: {:?}", answers[0].error_message);
         }
     }
-    let other = Topic::create(&mut client, 1, &[]);
+    let other = Topic::create_unreplicated(&mut client, &[]);
     let mut mixed = create_partitions(
         &mut client,
         3,

@@ -52,7 +52,7 @@ fn describe(topics: &[&Topic], limit: i32) -> DescribeTopicPartitionsRequest {
 
 #[test]
 fn kip_966_describe_topic_partitions_returns_pages_sorted_by_name() {
-    let (_broker, mut client) = connect();
+    let (broker, mut client) = connect();
     let mut topics = [Topic::create(&mut client, 3, &[]), Topic::create(&mut client, 2, &[])];
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let all = [&topics[1], &topics[0]];
@@ -64,10 +64,9 @@ fn kip_966_describe_topic_partitions_returns_pages_sorted_by_name() {
         assert_eq!((described.error_code, described.topic_id, described.is_internal), (0, topic.id, false));
         for (partition, index) in described.partitions.iter().zip(0..) {
             assert_eq!((partition.error_code, partition.partition_index, partition.leader_epoch), (0, index, 0));
-            assert_eq!(
-                (&partition.replica_nodes, &partition.isr_nodes),
-                (&vec![partition.leader_id], &vec![partition.leader_id])
-            );
+            let replicas = &partition.replica_nodes;
+            assert_eq!((replicas[0], replicas.len()), (partition.leader_id, broker.node_count()));
+            assert_eq!(&partition.isr_nodes, replicas);
         }
     }
 

@@ -41,11 +41,11 @@ fn requests_after_a_waiting_fetch_are_answered_after_it() {
 
 #[test]
 fn api_versions_and_metadata_sent_together_as_by_kafka_python_2_0_2_are_answered() {
-    let (_broker, mut client) = connect();
+    let (broker, mut client) = connect();
     client.send(&ApiVersionsRequest::default(), 0);
     client.send(&MetadataRequest::default().with_topics(Some(Vec::new())), 0);
     assert_eq!(client.receive::<ApiVersionsRequest>(0).error_code, 0);
-    assert_eq!(client.receive::<MetadataRequest>(0).brokers.len(), 1);
+    assert_eq!(client.receive::<MetadataRequest>(0).brokers.len(), broker.node_count());
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::protocol::connect;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, metadata_request, produce, text, topic_name, wait_until_led};
+use crate::support::requests::{Topic, metadata_request, produce, text, topic_name};
 
 fn describe(client: &mut Client, version: i16, topics: Option<Vec<(&Topic, Vec<i32>)>>) -> DescribeLogDirsResult {
     let wanted = |(topic, partitions): (&Topic, Vec<i32>)| {
@@ -134,10 +134,7 @@ fn a_move_fails_if_the_topic_name_is_too_long_for_the_future_directory() {
     let random = Topic::unknown().name.to_string();
     for (length, code) in [(213, 0), (214, ResponseError::InvalidTopicException.code())] {
         let name = topic_name(&format!("{random:x<length$}"));
-        let created = client.call(&create_request(&name, 1, &[]), 7);
-        assert_eq!(created.topics[0].error_code, 0);
-        let topic = Topic { name, id: created.topics[0].topic_id };
-        wait_until_led(&mut client, &topic.name);
+        let topic = Topic::create_named(&mut client, name, 1, &[]);
         let codes = alter(&mut client, 2, vec![move_to(&here, &[(&topic, &[0])])]);
         assert_eq!(codes, [(topic.name.to_string(), 0, code)], "{length} characters");
     }

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::protocol::connect;
 use crate::support::batch::Batch;
-use crate::support::requests::{Topic, metadata_request, new_name, produce_at, topic_name, wait_until_led};
+use crate::support::requests::{Topic, leader, metadata_request, new_name, produce_at, topic_name, wait_until_led};
 
 const VERSIONS: std::ops::RangeInclusive<i16> = 0..=13;
 const NOT_REQUESTED: i32 = i32::MIN;
@@ -105,7 +105,8 @@ fn metadata_creates_a_missing_topic_with_the_default_partition_count_at_every_ve
         }
         let topic = wait_until_led(&mut client, &name);
         assert_eq!(topic.partitions.len(), 4, "version {version}");
-        produce_at(&mut client, &Topic { name, id: topic.topic_id }, 3, Batch::of(&["x"]).build(), 0);
+        let topic = Topic { name, id: topic.topic_id };
+        produce_at(leader(&mut client, &topic, 3), &topic, 3, Batch::of(&["x"]).build(), 0);
     }
 }
 

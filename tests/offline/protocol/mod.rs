@@ -4,6 +4,7 @@
 //! * A test names each KIP that Klamm supports.
 //! * All tests also run against Apache Kafka (`KLAMM_TEST_BOOTSTRAP`, see `docs/internals/testing.md`). Where Klamm differs on purpose, the
 //!   test calls `Broker::is_klamm` and gives the reason.
+//! * All tests also run against three nodes; see `tests/offline/three_nodes`.
 
 mod alterations;
 mod api_versions;

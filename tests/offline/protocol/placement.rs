@@ -106,7 +106,7 @@ fn kip_455_a_partition_can_only_be_assigned_to_the_only_broker_at_every_version(
 fn assigning_a_partition_to_its_current_replicas_writes_no_metadata() {
     let broker = Broker::start_ours(&[]);
     let mut client = Client::connect(broker.address());
-    let topic = Topic::create(&mut client, 1, &[]);
+    let topic = Topic::create_unreplicated(&mut client, &[]);
     let leader = wait_until_led(&mut client, &topic.name).partitions[0].leader_id.0;
     // The epoch of the features is the end of the metadata log.
     let versions =
@@ -120,7 +120,7 @@ fn assigning_a_partition_to_its_current_replicas_writes_no_metadata() {
 #[test]
 fn kip_1142_config_resources_are_listed_by_type() {
     let (topic_type, broker_type) = (2i8, 4i8);
-    let (_broker, mut client) = connect();
+    let (broker, mut client) = connect();
     let topic = Topic::create(&mut client, 1, &[]);
     let list = |client: &mut Client, version, types: Vec<i8>| {
         client.call(&ListConfigResourcesRequest::default().with_resource_types(types), version)
@@ -131,7 +131,7 @@ fn kip_1142_config_resources_are_listed_by_type() {
     assert!(topics.config_resources.iter().all(|each| each.resource_type == topic_type));
     assert!(topics.config_resources.iter().any(|each| each.resource_name == topic.name.0));
     let brokers = list(&mut client, 1, vec![broker_type]);
-    assert_eq!((brokers.error_code, brokers.config_resources.len()), (0, 1), "{brokers:?}");
+    assert_eq!((brokers.error_code, brokers.config_resources.len()), (0, broker.node_count()), "{brokers:?}");
     assert_eq!(brokers.config_resources[0].resource_type, broker_type);
     let all = list(&mut client, 1, vec![]);
     for kind in [topic_type, broker_type, 8] {

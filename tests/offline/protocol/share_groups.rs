@@ -1,6 +1,6 @@
 //! Share groups (KIP-932) where Klamm does more than Apache Kafka: fetches that wake, settings that are refused, dead letters that wait.
 
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{CreatePartitionsRequest, GroupId, ShareGroupHeartbeatRequest};
 use klamm::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
@@ -8,7 +8,7 @@ use klamm::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest}
 use klamm::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
 
 use crate::support::batch::Batch;
-use crate::support::broker::{Broker, DATA, command};
+use crate::support::broker::Broker;
 use crate::support::programs::shell::Shell;
 use crate::support::queues::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
 use crate::support::queues::share_requests::describe_offsets;
@@ -43,9 +43,7 @@ struct Member {
 
 impl Fixture {
     fn start(settings: &[(&str, &str)]) -> Fixture {
-        let directory = tempfile::tempdir().unwrap();
-        let command = command(&directory.path().join(DATA), &SETTINGS);
-        let (broker, _) = Broker::start_by(directory, command);
+        let broker = Broker::start_ours(&SETTINGS);
         let mut client = Client::connect(broker.address());
         let topic = Topic::create(&mut client, 1, &[]);
         create_group(&[broker.address().to_owned()], GROUP, &topic, settings);
@@ -225,7 +223,10 @@ fn a_group_whose_offsets_were_set_while_it_was_empty_reads_from_there() {
 #[test]
 fn a_partition_that_is_added_is_read_from_its_first_record() {
     let Fixture { broker: _broker, mut client, topic } = Fixture::start(&[]);
-    let more = CreatePartitionsTopic::default().with_name(topic.name.clone()).with_count(2).with_assignments(None);
+    let replicas = wait_until_led(&mut client, &topic.name).partitions.remove(0).replica_nodes;
+    let assignments = Some(vec![CreatePartitionsAssignment::default().with_broker_ids(replicas)]);
+    let more =
+        CreatePartitionsTopic::default().with_name(topic.name.clone()).with_count(2).with_assignments(assignments);
     let request = CreatePartitionsRequest::default().with_topics(vec![more]).with_timeout_ms(LONG_MS);
     assert_eq!(client.call(&request, 3).results[0].error_code, 0);
     wait_until_led(&mut client, &topic.name);
@@ -248,8 +249,8 @@ fn a_topic_that_is_created_again_is_read_from_its_first_record_by_a_new_coordina
     let join = heartbeat.clone().with_subscribed_topic_names(Some(vec![name.clone()]));
     let heartbeat = heartbeat.with_member_epoch(fixture.client.call(&join, 1).member_epoch);
     let shell = Shell::new(fixture.broker.address());
-    shell.output(&format!("klamm topic delete {0} -y; klamm topic create {0} -p 1", &*name));
-    fixture.topic.id = wait_until_led(&mut fixture.client, &name).topic_id;
+    shell.output(&format!("klamm topic delete {} -y", &*name));
+    fixture.topic = Topic::create_named(&mut fixture.client, name, 1, &[]);
     fixture.produce(&Batch::of(&["job"]), 0);
     fixture.broker.kill();
     fixture.broker.start_again_in_place_with(&SETTINGS);

@@ -12,7 +12,7 @@ use crate::protocol::connect;
 use crate::support::batch::Batch;
 use crate::support::raw::Client;
 use crate::support::requests::{
-    Topic, create_request, fetch, metadata_request, new_name, produce, topic_name, values, wait_until_led,
+    Topic, create_request, fetch, leader, metadata_request, new_name, produce, topic_name, values, wait_until_led,
 };
 
 fn create(client: &mut Client, version: i16, request: &CreateTopicsRequest) -> CreatableTopicResult {
@@ -77,7 +77,8 @@ fn create_topics_creates_a_topic_that_accepts_records_at_every_version() {
         }
         // Klamm accepts records as soon as it has responded: clients need no retry.
         let topic = Topic { name, id: created.topic_id };
-        assert_eq!(produce(&mut client, 9, &topic, 1, Batch::of(&["x"]).build()).error_code, 0, "version {version}");
+        let leader = leader(&mut client, &topic, 1);
+        assert_eq!(produce(leader, 9, &topic, 1, Batch::of(&["x"]).build()).error_code, 0, "version {version}");
     }
 }
 
@@ -235,7 +236,7 @@ fn delete_topics_removes_a_topic_and_its_records_at_every_version() {
         assert_eq!(create(&mut client, 7, &create_request(&topic.name, 1, &[])).error_code, 0);
         let again = wait_until_led(&mut client, &topic.name);
         assert_ne!(again.topic_id, topic.id);
-        let fetched = fetch(&mut client, 12, &topic, 0, 0);
+        let fetched = fetch(leader(&mut client, &topic, 0), 12, &topic, 0, 0);
         assert_eq!((fetched.error_code, values(&fetched).len()), (0, 0), "version {version}");
         let by_old_id = fetch(&mut client, 13, &topic, 0, 0);
         assert_eq!(by_old_id.error_code, ResponseError::UnknownTopicId.code(), "KIP-516: the old id stays unknown");

@@ -8,6 +8,7 @@ use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, OffsetForLeaderEp
 
 use crate::protocol::connect;
 use crate::support::batch::Batch;
+use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, batches, fetch, fetch_request, produce_at, the_partition, wait_until_led};
 
@@ -77,13 +78,11 @@ fn offset_for_leader_epoch_rejects_unknown_partitions_and_epochs() {
 
 #[test]
 fn kip_101_a_kill_increases_the_epoch_and_the_old_one_is_fenced_with_a_known_end() {
-    let (mut broker, mut client) = connect();
-    if !broker.is_klamm() {
-        return; // Only a broker that this test started can be killed.
-    }
+    let mut broker = Broker::start_ours(&[]);
+    let mut client = broker.client();
     let topic = Topic::create(&mut client, 1, &[]);
     produce_at(&mut client, &topic, 0, Batch::of(&["a", "b"]).build(), 0);
-    broker.kill_and_restart(&["num.partitions=4"]);
+    broker.kill_and_restart(&[]);
     let mut client = Client::connect(broker.address());
     let epoch = wait_until_led(&mut client, &topic.name).partitions[0].leader_epoch;
     assert!(epoch > 0, "a leader that may have lost records needs a new epoch");
@@ -110,10 +109,8 @@ fn kip_101_a_kill_increases_the_epoch_and_the_old_one_is_fenced_with_a_known_end
 
 #[test]
 fn kip_595_a_deleted_offset_is_out_of_range_and_not_a_diverging_epoch() {
-    let (mut broker, mut client) = connect();
-    if !broker.is_klamm() {
-        return; // Only a broker that this test started can be killed.
-    }
+    let mut broker = Broker::start_ours(&[]);
+    let mut client = broker.client();
     let topic = Topic::create(&mut client, 1, &[]);
     produce_at(&mut client, &topic, 0, Batch::of(&["a", "b", "c"]).build(), 0);
     // The log has no records of the epoch between the two kills.

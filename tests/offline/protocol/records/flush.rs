@@ -20,7 +20,7 @@ fn with_acks(acks: i16, version: i16, topic: &Topic, batch: Batch) -> ProduceReq
 #[test]
 fn records_acknowledged_after_a_sync_are_readable_at_every_version_and_acks() {
     let (broker, mut client) = connect();
-    let topic = Topic::create(&mut client, 1, &[("flush.messages", "1"), ("segment.bytes", "1048576")]);
+    let topic = Topic::create_unreplicated(&mut client, &[("flush.messages", "1"), ("segment.bytes", "1048576")]);
     let mut other = Client::connect(broker.address());
     let large = "v".repeat(200_000);
     let mut expected = 0;
@@ -89,7 +89,7 @@ fn flush_settings_have_kafkas_bounds() {
 #[test]
 fn flush_settings_can_change_under_load() {
     let (broker, mut client) = connect();
-    let topic = Topic::create(&mut client, 1, &[]);
+    let topic = Topic::create_unreplicated(&mut client, &[]);
     let load = {
         let (topic, mut client) = (topic.clone(), Client::connect(broker.address()));
         std::thread::spawn(move || {

@@ -250,7 +250,7 @@ fn acks_other_than_0_1_and_all_are_rejected() {
 #[test]
 fn acks_0_has_no_response_and_the_connection_stays_open() {
     let (_broker, mut client) = connect();
-    let topic = Topic::create(&mut client, 1, &[]);
+    let topic = Topic::create_unreplicated(&mut client, &[]);
     for version in VERSIONS {
         client.send_without_answer(
             &produce_request(version, &topic, &[(0, Batch::of(&["x"]).build())]).with_acks(0),

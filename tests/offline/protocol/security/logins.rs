@@ -40,14 +40,14 @@ fn kip_43_and_152_a_client_logs_in_at_every_version() {
         assert_eq!(handshake(&mut client, "PLAIN", 1), 0);
         let answer = authenticate(&mut client, PLAIN, version);
         assert_eq!((answer.error_code, answer.session_lifetime_ms), (0, 0));
-        assert_eq!(client.call(&MetadataRequest::default(), 1).brokers.len(), 1);
+        assert_eq!(client.call(&MetadataRequest::default(), 1).brokers.len(), secured.broker.node_count());
     }
     // After version 0 of SaslHandshake, tokens are sent without a Kafka header.
     let mut client = connect(&secured);
     assert_eq!(handshake(&mut client, "PLAIN", 0), 0);
     client.send_bytes(&[&(PLAIN.len() as u32).to_be_bytes(), PLAIN].concat());
     assert_eq!(client.receive_frame().unwrap(), Bytes::new());
-    assert_eq!(client.call(&MetadataRequest::default(), 1).brokers.len(), 1);
+    assert_eq!(client.call(&MetadataRequest::default(), 1).brokers.len(), secured.broker.node_count());
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn no_request_is_processed_before_the_client_is_authenticated() {
     }
     let mut known = Client::connect(&secured.broker.address_of("PLAINTEXT"));
     let all = known.call(&MetadataRequest::default().with_topics(None), 1).topics;
-    assert!(all.is_empty(), "{all:?}");
+    assert!(all.iter().all(|topic| topic.is_internal), "{all:?}");
     let log = secured.broker.log();
     for line in
         ["received Metadata before login", "received Produce before login", "user=\"carol\" error=wrong password"]
