@@ -23,4 +23,5 @@ mod recorded_cluster;
 mod release;
 mod released;
 mod source;
+mod three_nodes;
 mod transaction_coordinator;

@@ -170,14 +170,14 @@ pub struct Found {
     pub step: String,
     pub version: i16,
     pub field: String,
-    pub kafka: String,
-    pub ours: String,
+    pub expected: String,
+    pub actual: String,
 }
 
 impl Found {
     /// Whether the field differs in the same way in another version.
     pub fn is_like(&self, other: &Found) -> bool {
-        let all = |found: &Found| [&found.step, &found.field, &found.kafka, &found.ours].map(String::clone);
+        let all = |found: &Found| [&found.step, &found.field, &found.expected, &found.actual].map(String::clone);
         self.scenario == other.scenario && all(self) == all(other)
     }
 }
@@ -193,13 +193,13 @@ pub fn differences(scenario: &'static str, recorded: &Answers, ours: &Answers) -
             "{scenario}, {step}: its versions changed, record the responses again"
         );
         for ((version, theirs), ours) in recorded.iter().zip(ours.values()) {
-            let differing = differing(theirs, ours).into_iter().map(|(field, kafka, ours)| Found {
+            let differing = differing(theirs, ours).into_iter().map(|(field, expected, actual)| Found {
                 scenario,
                 step: step.clone(),
                 version: *version,
                 field,
-                kafka,
-                ours,
+                expected,
+                actual,
             });
             found.extend(differing);
         }
@@ -229,13 +229,13 @@ impl Difference {
         self.scenario == found.scenario
             && matches(self.step, &found.step)
             && matches(self.field, &found.field)
-            && matches(self.kafka, &found.kafka)
-            && matches(self.ours, &found.ours)
+            && matches(self.kafka, &found.expected)
+            && matches(self.ours, &found.actual)
     }
 }
 
 /// Whether the text matches the pattern, in which `*` stands for any text.
-fn matches(pattern: &str, text: &str) -> bool {
+pub fn matches(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == text,
         Some((start, rest)) => text

@@ -5,8 +5,11 @@
 //!   accepted differences.
 //! * The supported ranges of versions are recorded too, and Klamm must have the same.
 
-mod known_differences;
+pub mod known_differences;
 mod share_differences;
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use crate::scenarios::catalogue::{GUARDED, LAST, SCENARIOS};
 use crate::scenarios::golden::{self, Answers};
@@ -21,18 +24,32 @@ use klamm::wire::ApiKey;
 use klamm::wire::api::{APIS, NodeRole};
 use known_differences::{ACCEPTED, Difference, Found};
 
+/// The responses to each scenario, by its name.
+pub type Responses = BTreeMap<&'static str, Answers>;
+
+/// The responses of a single broker, with which `three_nodes` compares too.
+pub static RESPONSES: LazyLock<Responses> = LazyLock::new(|| {
+    let broker = Broker::start_in(memory_directory::make(), SETTINGS);
+    let mut responses = run(&broker, SCENARIOS);
+    responses.extend(run(&broker, LAST));
+    responses
+});
+
+/// Like [`RESPONSES`], with an authorizer.
+pub static GUARDED_RESPONSES: LazyLock<Responses> = LazyLock::new(|| {
+    let broker = Broker::start_in(memory_directory::make(), &[SETTINGS, acls::SETTINGS].concat());
+    acls::allow_only_localhost(broker.address());
+    run(&broker, GUARDED)
+});
+
 #[test]
 fn klamm_responds_like_apache_kafka() {
-    let broker = Broker::start_in(memory_directory::make(), SETTINGS);
-    compare(broker.address(), SCENARIOS);
-    compare(broker.address(), LAST);
+    compare(&RESPONSES);
 }
 
 #[test]
 fn klamm_responds_like_apache_kafka_with_an_authorizer() {
-    let broker = Broker::start_in(memory_directory::make(), &[SETTINGS, acls::SETTINGS].concat());
-    acls::allow_only_localhost(broker.address());
-    compare(broker.address(), GUARDED);
+    compare(&GUARDED_RESPONSES);
 }
 
 #[test]
@@ -47,27 +64,23 @@ fn klamm_returns_out_of_range_below_the_start_of_the_log_and_no_diverging_epoch(
     assert_eq!(epochs::fetch_after_deletion(broker.address(), &topic), epochs::EXPECTED);
 }
 
-/// Runs the scenarios against Klamm, and compares its responses with the recorded ones.
-fn compare(address: &str, scenarios: &'static [Scenario]) {
-    let all: Vec<_> = scenarios.iter().collect();
-    let answers = run_all(&all, &target(address));
-    let found: Vec<Found> = all
+fn run(broker: &Broker, scenarios: &'static [Scenario]) -> Responses {
+    run_all(&scenarios.iter().collect::<Vec<_>>(), &target(broker.address()))
+}
+
+/// Compares Klamm's responses with the recorded ones.
+fn compare(responses: &Responses) {
+    let found: Vec<Found> = responses
         .iter()
-        .flat_map(|scenario| {
-            known_differences::differences(scenario.name, &recorded(scenario), &answers[scenario.name])
-        })
+        .flat_map(|(name, answers)| known_differences::differences(name, &recorded(name), answers))
         .collect();
     let accepted = || ACCEPTED.iter().chain(share_differences::ACCEPTED);
     let explains = |found: &Found| accepted().any(|difference| difference.explains(found));
-    let unexplained = describe(found.iter().filter(|each| !explains(each)));
+    let unexplained = describe(found.iter().filter(|each| !explains(each)), ["Kafka", "Klamm"]);
     assert!(unexplained.is_empty(), "{} fields differ:\n{}", unexplained.len(), unexplained.join("\n"));
     let is_gone = |difference: &&Difference| !found.iter().any(|each| difference.explains(each));
     for obsolete in accepted().filter(is_gone) {
-        assert!(
-            !all.iter().any(|scenario| scenario.name == obsolete.scenario),
-            "no longer different: {}",
-            named(obsolete)
-        );
+        assert!(!responses.contains_key(obsolete.scenario), "no longer different: {}", named(obsolete));
     }
 }
 
@@ -104,13 +117,14 @@ fn golden_files_can_be_written_and_read_back() {
     assert_eq!(Answers::read(&format!("# head\n\n{}", answers.write())), answers);
 }
 
-fn recorded(scenario: &Scenario) -> Answers {
-    let path = golden::path(scenario.name);
+fn recorded(scenario: &str) -> Answers {
+    let path = golden::path(scenario);
     Answers::read(&std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display())))
 }
 
-/// Returns a paragraph for each field, with the versions in which it differs in the same way.
-fn describe<'a>(found: impl Iterator<Item = &'a Found>) -> Vec<String> {
+/// Returns a paragraph for each field, with the versions in which it differs in the same way. `sides` names who returned the expected and
+/// the actual value.
+pub fn describe<'a>(found: impl Iterator<Item = &'a Found>, sides: [&str; 2]) -> Vec<String> {
     let mut fields: Vec<(&Found, Vec<i16>)> = Vec::new();
     for each in found {
         match fields.iter_mut().find(|(first, _)| first.is_like(each)) {
@@ -119,8 +133,8 @@ fn describe<'a>(found: impl Iterator<Item = &'a Found>) -> Vec<String> {
         }
     }
     let describe = |(found, versions): (&Found, Vec<i16>)| {
-        let Found { scenario, step, field, kafka, ours, .. } = found;
-        format!("{scenario}, {step:?}, {versions:?}: {field}\n    Kafka: {kafka}\n    Klamm: {ours}")
+        let Found { scenario, step, field, expected, actual, .. } = found;
+        format!("{scenario}, {step:?}, {versions:?}: {field}\n    {}: {expected}\n    {}: {actual}", sides[0], sides[1])
     };
     fields.into_iter().map(describe).collect()
 }
