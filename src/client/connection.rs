@@ -78,6 +78,11 @@ impl Connection {
     }
 
     async fn connect(address: &str, settings: &Settings) -> Result<Connection, Error> {
+        #[cfg(test)]
+        if let Some(simulation) = crate::runtime::simulation::current() {
+            let stream = simulation.connect(&settings.client_id, address);
+            return Connection::begin(Box::new(stream), address, settings).await;
+        }
         let unreachable = |reason: String| Error::Unreachable { address: address.to_owned(), reason };
         let stream = match timeout(settings.timeout.min(Duration::from_secs(10)), TcpStream::connect(address)).await {
             Err(_) => return Err(unreachable("the connection timed out".into())),

@@ -46,6 +46,11 @@ impl Listener {
             socket.set_only_v6(false)?;
         }
         socket.set_nonblocking(true)?;
+        #[cfg(test)]
+        if crate::runtime::simulation::current().is_some() {
+            let unbound = TcpListener::from_std(socket.into())?;
+            return Ok(Listener { socket: unbound, address, is_exhausted: AtomicBool::new(false) });
+        }
         socket.bind(&address.into())?;
         socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
         let socket = TcpListener::from_std(socket.into())?;
@@ -60,6 +65,10 @@ impl Listener {
 
     /// Waits for the next connection. While the process is out of file descriptors, clients wait in the backlog.
     pub async fn accept(&self) -> (TcpStream, SocketAddr) {
+        #[cfg(test)]
+        if let Some(simulation) = crate::runtime::simulation::current() {
+            return simulation.accept(self.address).await;
+        }
         loop {
             let accepted = match self.check_reserve() {
                 Ok(()) => self.socket.accept().await,

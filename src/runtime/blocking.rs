@@ -1,6 +1,6 @@
-//! Limits how much blocking work runs at the same time.
+//! Runs blocking work on tokio's pool, or limits how much of it runs at the same time.
 //!
-//! The work runs on the thread of the task that requests it. Before that, tokio moves the other tasks of this worker to another thread.
+//! Work with a permit runs on the thread of the task that requests it. Before that, tokio moves the other tasks of this worker to another thread.
 //!
 //! Invariants:
 //! * the caller waits for the work, so the requests of a connection keep their order;
@@ -10,7 +10,7 @@
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Semaphore, SemaphorePermit, TryAcquireError};
-use tokio::task::block_in_place;
+use tokio::task::{JoinHandle, block_in_place};
 
 /// The permits for one kind of blocking work.
 #[derive(Debug)]
@@ -47,6 +47,29 @@ impl BlockingPermit<'_> {
     /// Runs `work` on this thread after moving the worker's other tasks to another one.
     pub fn run_blocking<T>(&self, work: impl FnOnce() -> T) -> T {
         leave_worker(work)
+    }
+}
+
+/// Starts `work` on the pool of blocking threads. Unlike tokio's function, this one can be simulated.
+pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    #[cfg(test)]
+    if let Some(simulation) = super::simulation::current() {
+        let delay = simulation.blocking_delay(std::any::type_name_of_val(&work));
+        return tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            work()
+        });
+    }
+    tokio::task::spawn_blocking(work)
+}
+
+/// Runs `work` on the pool of blocking threads, and passes its panic on. The work continues if the future is dropped.
+pub async fn on_blocking_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
+        Ok(done) => done,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is stopping, and drops the caller too.
+        Err(Err(_)) => std::future::pending().await,
     }
 }
 

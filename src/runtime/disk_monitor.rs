@@ -96,6 +96,10 @@ impl DiskMonitor {
     ) -> io::Result<Arc<DiskMonitor>> {
         let runtime = Handle::current();
         let monitor = Arc::new(DiskMonitor::new(runtime.metrics().num_workers()));
+        #[cfg(test)]
+        if super::simulation::current().is_some() {
+            return Ok(monitor);
+        }
         let shared = monitor.clone();
         thread::Builder::new().name("disk-monitor".into()).spawn(move || shared.run(&runtime, &probe, &stop))?;
         Ok(monitor)

@@ -15,10 +15,12 @@ pub(crate) mod metrics;
 mod outgoing;
 mod parallel;
 pub(crate) mod polled;
+#[cfg(test)]
+pub(crate) mod simulation;
 mod system_calls;
 mod task;
 
-pub use blocking::{BlockingPermit, BlockingPermits};
+pub use blocking::{BlockingPermit, BlockingPermits, on_blocking_pool, spawn_blocking};
 pub use clock::Clock;
 pub use deadline::{READ_WITHIN, grace, missed_by, sleep_until, timeout_at};
 pub use disk::{Change, Disk, DiskWatcher, Reach, Space, cannot_allocate, is_disk_full};

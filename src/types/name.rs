@@ -116,6 +116,10 @@ impl TopicId {
 
     /// A new random ID. It never starts with `-`, because Kafka's tools would take it for an option.
     pub fn random() -> TopicId {
+        #[cfg(test)]
+        if let Some(simulation) = crate::runtime::simulation::current() {
+            return TopicId(simulation.new_id());
+        }
         loop {
             let id = TopicId(Uuid::new_v4());
             if !id.to_string().starts_with('-') {

@@ -182,6 +182,13 @@ impl Quorum {
     /// # Errors
     /// As [`open`](Quorum::open).
     pub async fn open_for_cluster(path: &Path, config: QuorumConfig, peers: PeerSettings) -> Result<Quorum, Error> {
+        #[cfg(test)]
+        if let Some(simulation) = crate::runtime::simulation::current() {
+            let node = config.node_id;
+            let quorum = Self::open_simulated(path, config, peers, simulation.snapshot_interval(node)).await?;
+            simulation.observe_quorum(node, &quorum);
+            return Ok(quorum);
+        }
         Self::open_retaining(path, config, Retention::default(), peers).await
     }
 
