@@ -9,12 +9,13 @@ use crate::config::BrokerConfig;
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
 use crate::quota::ClientQuotas;
-use crate::runtime::Task;
+use crate::runtime::{Task, on_blocking_pool, spawn_blocking};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::warn;
 
@@ -103,17 +104,17 @@ async fn repeat(interval: Duration, work: impl Fn() + Clone + Send + 'static) {
 
 /// Flushes partitions when they are due, several in parallel.
 pub(super) async fn flush_due(maintenance: Arc<Maintenance>) {
-    let mut running = JoinSet::new();
+    let mut running = FuturesUnordered::new();
     loop {
         let due = maintenance.due_flushes(running.len());
         for _ in 0..due.threads {
             let maintenance = maintenance.clone();
-            running.spawn_blocking(move || maintenance.flush_due());
+            running.push(spawn_blocking(move || maintenance.flush_due()));
         }
         tokio::select! {
             () = maintenance.flush_asked() => {}
             () = tokio::time::sleep_until(due.next.unwrap_or_else(|| Instant::now() + FOREVER)) => {}
-            Some(done) = running.join_next() => done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())),
+            Some(done) = running.next() => done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())),
         }
     }
 }
@@ -191,8 +192,4 @@ async fn checkpoint_recovery_points(maintenance: Arc<Maintenance>) {
         on_blocking_pool(move || moved.checkpoint()).await;
         tokio::time::sleep(CHECKPOINT_PAUSE).await;
     }
-}
-
-async fn on_blocking_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
 }

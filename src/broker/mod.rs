@@ -43,6 +43,7 @@ use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
 use crate::quota::ClientQuotas;
 use crate::replication::{Replication, await_confirmation};
+use crate::runtime::on_blocking_pool;
 use crate::security::{ListenerSecurity, Sasl};
 use crate::server::Server;
 use crate::server::api::Services;
@@ -359,8 +360,7 @@ impl Broker {
         let (config, waiting) = self.partitions.config().reloaded(&read)?;
         certificates::reload(&self.listener_security).await;
         let partitions = self.partitions.clone();
-        let reconfigured = tokio::task::spawn_blocking(move || partitions.reconfigure(config)).await;
-        reconfigured.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+        on_blocking_pool(move || partitions.reconfigure(config)).await;
         Ok(waiting)
     }
 
@@ -384,7 +384,7 @@ impl Broker {
         self.server.stopped().await;
         let partitions = self.partitions.clone();
         let broker_epoch = self.member.as_ref().and_then(ClusterMembership::epoch_for_next_start);
-        let closed = tokio::task::spawn_blocking(move || partitions.close(broker_epoch)).await;
+        let closed = on_blocking_pool(move || partitions.close(broker_epoch)).await;
         if let Some(controller) = &self.services.controller {
             controller.quorum().shutdown().await;
         }
@@ -394,7 +394,7 @@ impl Broker {
         if let Some(admin) = self.admin.take() {
             admin.stop().await;
         }
-        closed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))?;
+        closed?;
         Ok(())
     }
 }
@@ -497,18 +497,17 @@ fn controller(config: &Arc<BrokerConfig>, quorum: Quorum, clock: &Clock) -> Cont
 
 async fn apply_quotas(quotas: &Arc<ClientQuotas>, image: Arc<ClusterImage>) {
     let quotas = quotas.clone();
-    let applied = tokio::task::spawn_blocking(move || quotas.apply(&image, housekeeping::address_of));
-    applied.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+    on_blocking_pool(move || quotas.apply(&image, housekeeping::address_of)).await;
 }
 
 async fn open_partitions(partitions: &Arc<PartitionManager>, image: Arc<ClusterImage>) -> Result<(), Error> {
     let partitions = partitions.clone();
-    let opened = tokio::task::spawn_blocking(move || {
+    on_blocking_pool(move || {
         partitions.begin()?;
         partitions.rename_stray_partitions(&image)?;
         partitions.apply(&image);
         partitions.reopen_after_full_disk();
         Ok(())
-    });
-    opened.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
+    })
+    .await
 }

@@ -6,6 +6,7 @@ use super::Error;
 use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, SaslMechanism, read_text};
 use crate::kraft::controller::{self, Controller, ScramChange};
 use crate::metadata::{ClusterImage, ScramMechanism};
+use crate::runtime::spawn_blocking;
 use crate::security::sasl::scram::{is_password, of_password};
 use crate::security::{ListenerSecurity, Principal, unmatched_acls};
 use crate::server::api::Services;
@@ -60,7 +61,7 @@ async fn create_missing(
         info!(user = name, "created user from [security] first_users");
     }
     // Each comparison hashes a password thousands of times. Do this in the background, to avoid delaying the startup.
-    tokio::task::spawn_blocking(move || {
+    spawn_blocking(move || {
         for user in with_other_passwords(&image, &known) {
             warn!(
                 user,

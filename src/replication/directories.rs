@@ -14,6 +14,7 @@ use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::directory_id::{LOST, MIGRATING, UNASSIGNED};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::partition::{HostedTopic, LogHealth};
+use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,8 +97,7 @@ impl Replication {
         failures.mark_changed();
         while failures.changed().await.is_ok() {
             let partitions = self.partitions.clone();
-            let checked = tokio::task::spawn_blocking(move || partitions.check_directory()).await;
-            if let Err(error) = checked.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())) {
+            if let Err(error) = on_blocking_pool(move || partitions.check_directory()).await {
                 self.member.report_failed_directory(format!(
                     "the data directory has failed: {error}. Repair or replace the disk, then restart the broker"
                 ));

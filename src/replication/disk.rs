@@ -7,6 +7,7 @@ use super::session::Key;
 use super::{Replication, key};
 use crate::kraft::membership::{DiskReport, IsrExit};
 use crate::partition::LogHealth;
+use crate::runtime::on_blocking_pool;
 use crate::types::{LeaderEpoch, PartitionIndex};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,11 +40,7 @@ impl Replication {
         loop {
             let was_full = self.partitions.is_disk_full();
             let partitions = self.partitions.clone();
-            let checked = tokio::task::spawn_blocking(move || partitions.check_space()).await;
-            // The runtime cancels the check when it stops.
-            if let Err(Ok(panic)) = checked.map_err(|error| error.try_into_panic()) {
-                std::panic::resume_unwind(panic);
-            }
+            on_blocking_pool(move || partitions.check_space()).await;
             let is_full = self.partitions.is_disk_full();
             if is_full && !was_full {
                 warn!("disk is full; other replicas take over until there is space");

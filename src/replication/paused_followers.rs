@@ -6,6 +6,7 @@ use super::{Replication, leader_offsets};
 use crate::client::{Error, check};
 use crate::kraft::membership::RepeatedErrors;
 use crate::partition::Partition;
+use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, LeaderEpoch};
 use crate::wire::ErrorCode;
 use futures_util::future::join_all;
@@ -70,10 +71,7 @@ impl Replication {
                 }
             }
         };
-        // The runtime cancels the task when it stops.
-        if let Err(Ok(panic)) = tokio::task::spawn_blocking(advance).await.map_err(|error| error.try_into_panic()) {
-            std::panic::resume_unwind(panic);
-        }
+        on_blocking_pool(advance).await;
         self.log_start_moved.notify_one();
         if is_denied {
             return check(ErrorCode::TopicAuthorizationFailed.code(), None, "Describe on topics");

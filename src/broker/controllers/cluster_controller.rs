@@ -17,7 +17,7 @@ use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{BrokerRegistration, ClusterSettings, Controller, check_finalized};
 use crate::kraft::quorum::{Leader, Quorum};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage};
-use crate::runtime::{Clock, Disk};
+use crate::runtime::{Clock, Disk, spawn_blocking};
 use crate::storage::{DataDirectory, RestoreMark};
 use crate::types::{ClusterId, Offset};
 use crate::wire::api::QUORUM_MESSAGE;
@@ -148,7 +148,7 @@ impl ClusterController {
             if let Some(mark) = restored {
                 self.controller.skip_producer_ids(leader.id).await?;
                 *self.restored.lock() = None;
-                drop(tokio::task::spawn_blocking(move || mark.remove()));
+                drop(spawn_blocking(move || mark.remove()));
             }
             users::create(&self.controller, first_users.clone()).await?;
             self.controller.controller_registration(self.request()).await

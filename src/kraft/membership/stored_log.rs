@@ -8,7 +8,7 @@
 
 use super::RepeatedErrors;
 use crate::metadata::{Replay, SnapshotWriter};
-use crate::runtime::{Disk, with_awaited_syncs};
+use crate::runtime::{Disk, on_blocking_pool, with_awaited_syncs};
 use crate::storage::{self, MetadataLog, MetadataOwner, MetadataSnapshots, QuorumStateFile, StoredMetadata};
 use crate::types::{OffsetAndEpoch, TimestampMs};
 use bytes::Bytes;
@@ -133,9 +133,7 @@ impl StoredLog {
 }
 
 async fn run(work: impl FnOnce() + Send + 'static) {
-    tokio::task::spawn_blocking(|| with_awaited_syncs(work))
-        .await
-        .unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+    on_blocking_pool(|| with_awaited_syncs(work)).await;
 }
 
 impl Files {

@@ -11,6 +11,7 @@ use crate::partition::{Branch, Continuation, FetchState, FetchedRecords, Followe
 use crate::replication::session::Key;
 use crate::replication::stalls::Cause;
 use crate::replication::{key, leader_offsets};
+use crate::runtime::on_blocking_pool;
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -210,8 +211,7 @@ impl Fetcher {
             return;
         }
         let partitions = self.replication.partitions.clone();
-        let failed = tokio::task::spawn_blocking(move || partitions.truncate_followers(&truncations)).await;
-        let failed = failed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+        let failed = on_blocking_pool(move || partitions.truncate_followers(&truncations)).await;
         // The other partitions keep their delays.
         let delayed = std::mem::take(&mut self.delayed);
         self.find_partitions();
@@ -234,8 +234,7 @@ impl Fetcher {
         }
         let manager = self.replication.partitions.clone();
         let partitions: Vec<_> = all.iter().map(|fetched| fetched.partition.clone()).collect();
-        let allowed = tokio::task::spawn_blocking(move || manager.allow_gaps(&partitions)).await;
-        let Err(error) = allowed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())) else { return true };
+        let Err(error) = on_blocking_pool(move || manager.allow_gaps(&partitions)).await else { return true };
         let error = Arc::new(error);
         all.iter().for_each(|fetched| self.stall(&fetched.partition, Cause::Storage(error.clone().into())));
         false

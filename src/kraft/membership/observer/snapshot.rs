@@ -3,6 +3,7 @@
 use super::Observer;
 use super::error::FetchFailure;
 use crate::client::Connection;
+use crate::runtime::on_blocking_pool;
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use kafka_protocol::messages::fetch_response::SnapshotId;
 use tracing::info;
@@ -23,8 +24,7 @@ impl Observer {
         info!(offset = %end.offset, bytes = bytes.len(), "loaded a metadata snapshot");
         self.reset(end);
         let (mut replay, snapshot) = (self.replay.clone(), bytes.clone());
-        let replayed = tokio::task::spawn_blocking(move || replay.snapshot(end, &snapshot).map(|()| replay)).await;
-        self.replay = replayed.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))?;
+        self.replay = on_blocking_pool(move || replay.snapshot(end, &snapshot).map(|()| replay)).await?;
         self.high_watermark = self.high_watermark.max(end.offset.0);
         self.stored.restart(end, bytes).await;
         let changed = self.replay.changed_image();

@@ -9,6 +9,7 @@
 //! `Partition.deleteRecordsOnLeader` (KIP-107).
 
 use crate::partition::Partition;
+use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{lookup_error, read_error, unacknowledged};
 use crate::server::api::{Call, Services, milliseconds};
@@ -70,8 +71,7 @@ pub(in crate::server) async fn handle(
 /// After a failure, the partitions whose log start is not saved get KAFKA_STORAGE_ERROR.
 async fn save_log_starts(services: &Services) {
     let partitions = services.partitions.clone();
-    let saved = tokio::task::spawn_blocking(move || partitions.save_log_starts()).await;
-    if let Err(error) = saved.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())) {
+    if let Err(error) = on_blocking_pool(move || partitions.save_log_starts()).await {
         error!(%error, "could not save log start offsets");
     }
 }
@@ -104,6 +104,5 @@ async fn delete(services: &Services, topic: &str, wanted: &DeleteRecordsPartitio
         offset => Some(Offset(offset)),
     };
     let delete = move || partition.delete_records(to).map(|log_start| Deletion { partition, log_start });
-    let deleted = tokio::task::spawn_blocking(delete).await;
-    deleted.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())).map_err(|e| read_error(&e))
+    on_blocking_pool(delete).await.map_err(|e| read_error(&e))
 }

@@ -18,6 +18,7 @@
 //! Source: `KafkaApis.handleListOffsetRequest`, `UnifiedLog.fetchOffsetByTimestamp`.
 
 use crate::partition::{Bound, Partition, ReadError, TimestampOffset};
+use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{lookup_error, read_error};
 use crate::server::api::{Call, Services};
@@ -162,7 +163,7 @@ async fn search(
         Point::Time(at) => partition.offset_for_timestamp(at, bound, epoch),
         _ => partition.offset_of_max_timestamp(epoch),
     };
-    tokio::task::spawn_blocking(search).await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
+    on_blocking_pool(search).await
 }
 
 #[cfg(test)]
