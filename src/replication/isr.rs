@@ -105,14 +105,14 @@ impl Replication {
 }
 
 /// Which followers may be in an ISR.
-pub(crate) fn criteria(image: &ClusterImage, lag_max: Duration) -> IsrCriteria {
+fn criteria(image: &ClusterImage, lag_max: Duration) -> IsrCriteria {
     let eligible = image.brokers.values().filter(|broker| broker.is_active());
     IsrCriteria { lag_max, eligible: eligible.map(|broker| (broker.id, broker.epoch)).collect() }
 }
 
 /// The result of one change (`Partition.handleAlterPartitionError`). The request may be a repetition after a lost response, so that only
 /// two errors prove that the change was never applied.
-pub(crate) fn result_of(change: &IsrChange, found: Option<&PartitionResult>) -> IsrChangeResult {
+fn result_of(change: &IsrChange, found: Option<&PartitionResult>) -> IsrChangeResult {
     let Some(found) = found else { return IsrChangeResult::Unknown };
     match found.error_code.err() {
         None if found.partition_epoch > change.partition_epoch.0 => IsrChangeResult::Changed,
@@ -130,7 +130,7 @@ pub(crate) fn result_of(change: &IsrChange, found: Option<&PartitionResult>) -> 
     }
 }
 
-pub(crate) fn request(changes: &[(Arc<Partition>, IsrChange)]) -> AlterPartitionRequest {
+fn request(changes: &[(Arc<Partition>, IsrChange)]) -> AlterPartitionRequest {
     let mut topics: BTreeMap<TopicId, Vec<PartitionData>> = BTreeMap::new();
     for (_, change) in changes {
         let isr = change.isr.iter().map(|(id, epoch)| {

@@ -12,6 +12,7 @@ use crate::client::{Error, LeaderlessPartition};
 use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::PartitionManager;
+use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{COMPARED_TAG, LogEnd, ReplicaLog, TAG};
@@ -61,16 +62,11 @@ impl Replication {
             return later;
         }
         let partitions = self.partitions.clone();
-        let repeated = tokio::task::spawn_blocking(move || {
+        let compared = on_blocking_pool(move || {
             repeat_deletions(&partitions, &later);
             later
-        });
-        let compared = match repeated.await.map_err(|error| error.try_into_panic()) {
-            Ok(later) => later,
-            Err(Ok(panic)) => std::panic::resume_unwind(panic),
-            // The runtime cancels the task when it stops.
-            Err(Err(_)) => Vec::new(),
-        };
+        })
+        .await;
         self.log_start_moved.notify_one();
         compared
     }
@@ -111,7 +107,7 @@ impl Replication {
 }
 
 /// The local logs of the partitions that have no leader and other replicas.
-pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_epoch: BrokerEpoch) -> Vec<ReplicaLog> {
+fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_epoch: BrokerEpoch) -> Vec<ReplicaLog> {
     let hosted = partitions.hosted();
     let logs = hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|partition| {
         let leadership = partition.leadership();
@@ -136,19 +132,19 @@ pub(crate) fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_e
 }
 
 /// The request that reports these logs. It changes no ISR.
-pub(crate) fn request(logs: &[ReplicaLog], compared: &[ReplicaLog]) -> AlterPartitionRequest {
+fn request(logs: &[ReplicaLog], compared: &[ReplicaLog]) -> AlterPartitionRequest {
     AlterPartitionRequest::default()
         .with_unknown_tagged_field(TAG, ReplicaLog::encode(logs))
         .with_unknown_tagged_field(COMPARED_TAG, ReplicaLog::encode(compared))
 }
 
 /// The logs of other replicas that start after the reported ones; `None` if the controller has not read the report.
-pub(crate) fn later_starts(response: &AlterPartitionResponse) -> Option<Vec<ReplicaLog>> {
+fn later_starts(response: &AlterPartitionResponse) -> Option<Vec<ReplicaLog>> {
     ReplicaLog::decode(response.unknown_tagged_fields.get(&TAG)?)
 }
 
 /// Deletes from the local logs what these logs of other replicas have deleted. Blocks on the disk.
-pub(crate) fn repeat_deletions(partitions: &PartitionManager, later: &[ReplicaLog]) {
+fn repeat_deletions(partitions: &PartitionManager, later: &[ReplicaLog]) {
     let hosted = partitions.hosted();
     for other in later {
         let local = hosted.topic_by_id(other.topic).and_then(|topic| topic.partition(other.index).ok());

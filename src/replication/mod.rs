@@ -13,9 +13,9 @@
 mod directories;
 mod disk;
 mod fetcher;
-pub(crate) mod isr;
+mod isr;
 mod leader_offsets;
-pub(crate) mod leaderless;
+mod leaderless;
 mod outdated;
 mod paused_followers;
 mod session;
@@ -27,7 +27,7 @@ use crate::config::ClusterConfig;
 use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
 use crate::partition::{Partition, PartitionManager};
 use crate::quota::ReplicationTraffic;
-use crate::runtime::Task;
+use crate::runtime::{Task, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
 use session::Key;
@@ -97,8 +97,7 @@ impl Replication {
         loop {
             self.log_start_moved.notified().await;
             let partitions = self.partitions.clone();
-            let saved = tokio::task::spawn_blocking(move || partitions.save_log_starts()).await;
-            let Err(error) = saved.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic())) else {
+            let Err(error) = on_blocking_pool(move || partitions.save_log_starts()).await else {
                 repeated_errors.end();
                 continue;
             };

@@ -171,7 +171,7 @@ pub(super) fn identity(
 }
 
 /// The acknowledged records of the previous process that the directory certainly still has.
-pub(super) fn retained_records(directory: &DataDirectory) -> Option<RetainedRecords> {
+fn retained_records(directory: &DataDirectory) -> Option<RetainedRecords> {
     let previous = directory.previous_registration()?;
     let topics =
         if directory.may_lack_records() { RetainedTopics::Synced(previous.synced_topics) } else { RetainedTopics::All };

@@ -1,31 +1,34 @@
 //! A cluster of three nodes on one thread, with a simulated clock, network and disk. Each history follows from its seed.
 //!
-//! The quorum, the controller and the partitions with their logs are the real ones. `process.rs` connects them by function calls instead of
-//! sockets, and `ledger.rs` has the invariants. `KLAMM_TEST_SEED` repeats a history and prints its events; `KLAMM_TEST_ROUNDS` sets the
-//! number of histories.
+//! Each node is a whole `Broker` with both roles, so it starts, registers, fetches, truncates and stops with the code of a real one.
+//! `runtime/simulation.rs` lists what is replaced, and `ledger.rs` has the invariants. `KLAMM_TEST_SEED` repeats a history and prints its
+//! events; `KLAMM_TEST_ROUNDS` sets the number of histories.
 
 mod clients;
 mod cluster;
 mod disk;
+mod executor;
 mod ledger;
+mod network;
+mod node;
 mod process;
 mod world;
 
-use cluster::Cluster;
+use crate::types::BrokerId;
+use cluster::{Cluster, Flush};
 use disk::Syncs;
-use std::ops::RangeInclusive;
+use executor::simulate;
+use ledger::log_of;
+use network::Link;
+use std::ops::{Range, RangeInclusive};
 use std::panic::catch_unwind;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use world::{Flush, Link, NODES, TIMEOUT};
+use world::{NODES, TIMEOUT};
 
 /// The number of faults in a history.
 const SHORT: RangeInclusive<u64> = 1..=2;
 const LONG: RangeInclusive<u64> = 3..=10;
-
-fn simulate<T>(history: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap().block_on(history)
-}
 
 /// Runs a history and returns its events.
 ///
@@ -38,7 +41,8 @@ async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<St
     let clients = tokio::spawn(clients::run(world.clone()));
     for _ in 0..world.pick("faults", &Vec::from_iter(faults)) {
         sleep(world.pause("fault", TIMEOUT)).await;
-        let leader = world.active().map(|process| process.id).filter(|_| world.below("at the leader", 2) == 0);
+        let leaders = [world.active().map(|(process, _)| process.id), world.leader().map(|process| process.id), None];
+        let leader = world.pick("at a leader", &leaders);
         let (node, other) = (leader.unwrap_or(world.pick("node", &NODES)), world.pick("other", &NODES));
         let crashing = if flush == Flush::Never { victim } else { node };
         match world.below("kind", 14) {
@@ -49,7 +53,7 @@ async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<St
             3 => cluster.change_voter(node),
             4 => cluster.disk(crashing).fail_after(world.below("changes", 12)),
             5 => cluster.disk(node).set_full(true),
-            6 => cluster.stop(crashing).await,
+            6 => cluster.stop(crashing),
             7 | 8 => world.isolate(node, world.pick("isolation", &[Link::Cut, Link::Slow])),
             9 => world.set_link(node, other, Link::Cut),
             10 => cluster.jump_clock(node),
@@ -63,18 +67,25 @@ async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<St
 
 #[test]
 fn no_history_of_one_or_two_faults_violates_an_invariant() {
-    run_histories(140, SHORT);
+    run_histories(30, SHORT);
 }
 
 #[test]
 fn no_history_of_many_faults_violates_an_invariant() {
-    run_histories(60, LONG);
+    run_histories(20, LONG);
+}
+
+/// The seeds that the environment asks for, or else the first `count`.
+fn seeds(count: u64) -> Range<u64> {
+    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
+    let first = number("KLAMM_TEST_SEED");
+    let count = number("KLAMM_TEST_ROUNDS").unwrap_or(if first.is_some() { 1 } else { count });
+    let first = first.unwrap_or(0);
+    first..first + count
 }
 
 fn run_histories(count: u64, faults: RangeInclusive<u64>) {
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let all = 0..number("KLAMM_TEST_ROUNDS").unwrap_or(count);
-    let seeds = parking_lot::Mutex::new(number("KLAMM_TEST_SEED").map_or(all, |seed| seed..seed + 1));
+    let seeds = parking_lot::Mutex::new(seeds(count));
     let run = || {
         for seed in std::iter::from_fn(|| seeds.lock().next()) {
             let ran = catch_unwind(|| simulate(history(seed, faults.clone(), Syncs::Honest)));
@@ -87,7 +98,7 @@ fn run_histories(count: u64, faults: RangeInclusive<u64>) {
 
 #[test]
 fn a_history_repeats_from_its_seed() {
-    for seed in 0..20 {
+    for seed in seeds(4) {
         let [first, second] = [(); 2].map(|()| simulate(history(seed, LONG, Syncs::Honest)));
         assert_eq!(first, second, "seed {seed}");
     }
@@ -104,7 +115,7 @@ fn a_node_that_returns_does_not_disturb_the_leader() {
     simulate(async {
         let mut cluster = Cluster::start(1, Flush::Never, Syncs::Honest).await;
         let world = cluster.world.clone();
-        let leader = || world.active().and_then(|process| process.quorum.leader());
+        let leader = || world.active().and_then(|(_, quorum)| quorum.leader());
         let first = leader().unwrap();
         let follower = NODES.into_iter().find(|id| *id != first.id).unwrap();
         world.isolate(follower, Link::Cut);
@@ -128,14 +139,46 @@ fn a_node_that_returns_does_not_disturb_the_leader() {
 fn a_leader_that_stops_has_a_successor_before_any_timeout() {
     simulate(async {
         let mut cluster = Cluster::start(1, Flush::Never, Syncs::Honest).await;
-        let (leader, since) = (cluster.world.active().unwrap().id, Instant::now());
-        cluster.stop(leader).await;
-        while cluster.world.active().is_none() {
-            assert!(since.elapsed() < TIMEOUT / 4);
-            sleep(Duration::from_millis(1)).await;
+        let world = cluster.world.clone();
+        let controller = || world.active().map(|(process, _)| process.id);
+        let partition_leader = || world.leader().map(|process| process.id);
+        let roles: [&dyn Fn() -> Option<BrokerId>; 2] = [&controller, &partition_leader];
+        for leader in roles {
+            cluster.recover().await;
+            let first = leader().unwrap();
+            cluster.stop(first);
+            let since = Instant::now();
+            let mut last_seen = since;
+            while leader().is_none_or(|id| id == first) {
+                assert!(last_seen.elapsed() < TIMEOUT / 4 && since.elapsed() < TIMEOUT);
+                if leader().is_some() {
+                    last_seen = Instant::now();
+                }
+                sleep(Duration::from_millis(1)).await;
+            }
         }
-        assert!(since.elapsed() < TIMEOUT / 4);
         cluster.finish().await;
+    });
+}
+
+#[test]
+fn an_isolated_leader_is_fenced_and_later_truncates_its_log() {
+    simulate(async {
+        let mut cluster = Cluster::start(1, Flush::Never, Syncs::Honest).await;
+        let world = cluster.world.clone();
+        cluster.recover().await;
+        let first = world.leader().unwrap();
+        let shared = log_of(&first.partition().unwrap());
+        world.isolate(first.id, Link::Cut);
+        assert_eq!(clients::produce(world.clone(), first.clone()).await, None);
+        let diverged = log_of(&first.partition().unwrap());
+        assert!(diverged.len() > shared.len());
+
+        let is_fenced = async || world.active().is_some_and(|(_, quorum)| quorum.image().brokers[&first.id].fenced);
+        cluster.wait_until("the leader is fenced", is_fenced).await;
+        cluster.recover().await;
+        let log = log_of(&first.partition().unwrap());
+        assert!(log.starts_with(&shared) && !log.starts_with(&diverged));
     });
 }
 

@@ -1,6 +1,7 @@
 //! Clients that use every node which takes itself for a leader, including one that has been replaced.
 
-use super::world::{Process, TIMEOUT, World};
+use super::process::Process;
+use super::world::{TIMEOUT, World};
 use crate::kraft::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::kraft::quorum::{Fetched, Quorum};
 use crate::metadata::Replay;
@@ -11,14 +12,14 @@ use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
 pub(super) async fn run(world: Arc<World>) {
-    let mut broker = Replay::new(world.running()[0].quorum.image().cluster_id.clone());
+    let mut broker = Replay::new(world.running()[0].quorum.get().unwrap().image().cluster_id.clone());
     loop {
         for process in world.running() {
             let killed = process.killed.clone();
             tokio::spawn(killed.clone().run_until_cancelled_owned(produce(world.clone(), process.clone())));
-            if process.quorum.is_active() {
-                follow_metadata(&world, &process.quorum, &mut broker);
-                tokio::spawn(killed.run_until_cancelled_owned(command(world.clone(), process)));
+            if let Some(quorum) = process.quorum.get().filter(|quorum| quorum.is_active()) {
+                follow_metadata(&world, quorum, &mut broker);
+                tokio::spawn(killed.run_until_cancelled_owned(command(world.clone(), process.clone())));
             }
         }
         sleep(world.pause("clients", TIMEOUT * 2 / 3)).await;
@@ -34,7 +35,6 @@ pub(super) async fn produce(world: Arc<World>, process: Arc<Process>) -> Option<
     let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());
     let offset = partition.positions().log_end.offset;
     partition.append_as_leader(&mut [batch], Acks::All, process.clock.now()).ok()?;
-    process.changed.notify_waiters();
     partition.wait_until_acknowledged(offset.plus(1), Acks::All, Instant::now() + TIMEOUT * 2).await.ok()?;
     world.record(format_args!("node {} acknowledged offset {offset}", process.id));
     world.ledger.lock().acknowledge(offset, partition.leadership().epoch, record);
@@ -51,7 +51,7 @@ async fn command(world: Arc<World>, process: Arc<Process>) -> Option<()> {
     };
     let mode = world.pick(("mode", process.id), &[Mode::Apply, Mode::Validate]);
     let finished_before = world.ledger.lock().metadata_end;
-    let end = process.controller.alter_configs(vec![change], mode).await.ok()?.end;
+    let end = process.serving()?.controller.alter_configs(vec![change], mode).await.ok()?.end;
     world.record(format_args!("node {} finished {mode:?} of {name} at {end}", process.id));
     let mut ledger = world.ledger.lock();
     ledger.finish_command(finished_before, end);

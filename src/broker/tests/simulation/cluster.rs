@@ -1,50 +1,46 @@
-//! Starts the simulated nodes, injects their faults, and checks that they recover.
+//! Founds a simulated cluster, injects its faults, and checks that it recovers.
 
 use super::clients::produce;
-use super::disk::{Mount, SimulatedDisk, Syncs};
+use super::disk::{SimulatedDisk, Syncs};
 use super::ledger::log_of;
-use super::process::Tasks;
-use super::world::{Flush, Interface, Link, NODES, Process, TIMEOUT, TOPIC, World};
-use crate::broker::membership::retained_records;
-use crate::broker::{METADATA_FOLDER, controller};
-use crate::config::BrokerConfig;
-use crate::kraft::controller::{ClusterSettings, Mode, NewTopic};
-use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig, VoterEndpoint};
-use crate::partition::PartitionManager;
+use super::network::Link;
+use super::node::{Exit, Node};
+use super::process::{Process, TOPIC};
+use super::world::{NODES, TIMEOUT, World};
+use crate::kraft::controller::{Mode, NewTopic};
 use crate::quota::MutationQuota;
-use crate::runtime::{Clock, Disk};
-use crate::storage::{Allocation, DataDirectory, Tuning};
-use crate::types::{BrokerId, ClusterId, TimestampMs, TopicId};
+use crate::runtime::simulation;
+use crate::types::{BrokerId, TimestampMs};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::{Arc, LazyLock};
-use std::time::Duration;
+use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
-use uuid::Uuid;
 
-/// Reading the defaults takes longer than a part of a history.
-static DEFAULTS: LazyLock<BrokerConfig> = LazyLock::new(BrokerConfig::default);
+/// When the topic's records are synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flush {
+    EachRecord,
+    Never,
+}
 
 pub(super) struct Cluster {
     pub(super) world: Arc<World>,
-    disks: BTreeMap<BrokerId, Arc<SimulatedDisk>>,
-    folder: TempDir,
+    nodes: BTreeMap<BrokerId, Node>,
+    _directory: TempDir,
 }
 
 impl Cluster {
     /// Founds a cluster, and creates a topic with one partition on all nodes.
     pub(super) async fn start(seed: u64, flush: Flush, syncs: Syncs) -> Cluster {
-        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        let disks = NODES.map(|id| (id, SimulatedDisk::new(syncs))).into();
-        let mut cluster = Cluster { world: World::new(seed), disks, folder };
+        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        let world = World::new(seed);
+        let node = |id: BrokerId| (id, Node::new(world.clone(), id, &directory.path().join(id.to_string()), syncs));
+        let nodes = NODES.map(node).into();
+        let mut cluster = Cluster { world: world.clone(), nodes, _directory: directory };
+        simulation::set_current(Some(world.clone()));
         cluster.heal().await;
-        let world = cluster.world.clone();
-        let unfenced = |at: Arc<Process>| at.quorum.image().brokers.values().filter(|broker| !broker.fenced).count();
-        cluster
-            .wait_until("all brokers are unfenced", async || world.active().map(unfenced) == Some(NODES.len()))
-            .await;
+        let serving = || world.running().iter().filter(|process| process.serving().is_some()).count();
+        cluster.wait_until("all brokers serve", async || serving() == NODES.len() && world.active().is_some()).await;
         let mut replicas = NODES.map(|id| id.0).to_vec();
         replicas.rotate_left(world.pick("leader", &[0, 1, 2]));
         let configs = (flush == Flush::EachRecord).then(|| ("flush.messages".into(), Some("1".into())));
@@ -54,103 +50,42 @@ impl Cluster {
             configs: configs.into_iter().collect(),
             ..NewTopic::default()
         };
-        let controller = world.active().unwrap().controller.clone();
+        let controller = world.active().unwrap().0.serving().unwrap().controller.clone();
         controller.create_topics(vec![topic], Mode::Apply, &mut MutationQuota::unlimited()).await.unwrap();
         cluster
     }
 
-    fn path(&self, id: BrokerId) -> PathBuf {
-        self.folder.path().join(id.to_string())
+    fn node(&mut self, id: BrokerId) -> &mut Node {
+        self.nodes.get_mut(&id).unwrap()
     }
 
     /// The disk of a node, for a fault.
     pub(super) fn disk(&self, id: BrokerId) -> &SimulatedDisk {
         self.world.record(format_args!("the disk of node {id} has a fault"));
-        &self.disks[&id]
-    }
-
-    async fn start_node(&self, id: BrokerId) {
-        let (world, killed, path) = (self.world.clone(), CancellationToken::new(), self.path(id));
-        world.record(format_args!("node {id} starts"));
-        let disk = Disk::watched(Arc::new(Mount { disk: self.disks[&id].clone(), killed: killed.clone() }));
-        let without_maps = Tuning { allocation: Allocation::Never, ..Tuning::default() };
-        let mut directory = DataDirectory::inspect(disk.clone(), &path, id, without_maps).unwrap();
-        let cluster_id = ClusterId("simulated".into());
-        if directory.cluster_id().is_none() {
-            let directory_id = Uuid::from_u64_pair(1, world.below(("directory", id), u64::MAX));
-            directory.format_as(&cluster_id, TopicId(directory_id)).unwrap();
-        }
-        let directory_id = directory.directory_id().unwrap().0;
-        let retained = retained_records(&directory);
-        let incarnation = Uuid::from_u64_pair(1, world.below(("incarnation", id), u64::MAX));
-        let peers = PeerSettings {
-            endpoints: vec![VoterEndpoint { name: "CONTROLLER".into(), host: id.to_string(), port: 0 }],
-            initial_voters: NODES.map(|id| (id, format!("{id}:0"))).into(),
-            joins_as_voter: true,
-            timeout: TIMEOUT,
-            transport: Some(Arc::new(Interface { world: world.clone(), id, killed: killed.clone() })),
-            ..PeerSettings::default()
-        };
-        let (identity, snapshot_every) =
-            (QuorumConfig { node_id: id, cluster_id, directory_id, disk }, 4 + world.below(id, 30));
-        let quorum =
-            Quorum::open_simulated(&path.join(METADATA_FOLDER), identity, peers, snapshot_every).await.unwrap();
-        let mut config = DEFAULTS.clone();
-        (config.node_id, config.data_dir, config.storage.flush_delay) = (id, path, None);
-        let (config, clock) = (Arc::new(config), Clock::simulated());
-        let settings =
-            ClusterSettings { session_timeout: TIMEOUT, min_insync_replicas: 2, ..ClusterSettings::default() };
-        let controller = Arc::new(controller(&config, quorum.clone(), &clock).with_cluster_settings(settings));
-        let partitions = Arc::new(PartitionManager::new(config, directory, clock.clone()));
-        partitions.set_incarnation(incarnation);
-        let process =
-            Process { id, clock, quorum, controller, partitions, changed: Default::default(), killed: killed.clone() };
-        let process = Arc::new(process);
-        world.processes.lock().insert(id, process.clone());
-        let tasks = Tasks { world: world.clone(), process, directory: directory_id, incarnation, retained };
-        let running = tokio::spawn(killed.clone().run_until_cancelled_owned(tasks.run()));
-        tokio::spawn(async move {
-            let ended = running.await;
-            world.ledger.lock().expect(killed.is_cancelled(), || format!("node {id} failed: {ended:?}"));
-        });
+        &self.nodes[&id].disk
     }
 
     pub(super) async fn kill(&mut self, id: BrokerId) {
-        let Some(process) = self.world.processes.lock().remove(&id) else { return };
-        self.world.record(format_args!("node {id} is killed"));
-        process.killed.cancel();
-        process.quorum.shutdown().await;
-        // Its tasks end, and release the data directory.
-        sleep(Duration::from_millis(1)).await;
+        self.nodes[&id].kill();
+        self.node(id).wait_for_exit().await;
     }
 
-    /// Ends a node after it has handed over the quorum.
-    pub(super) async fn stop(&mut self, id: BrokerId) {
-        if let Some(process) = self.world.running().into_iter().find(|process| process.id == id) {
-            process.quorum.resign().await;
-        }
-        self.kill(id).await;
+    /// Begins a controlled shutdown, during which other faults may happen.
+    pub(super) fn stop(&self, id: BrokerId) {
+        self.nodes[&id].stop();
     }
 
     pub(super) async fn cut_power(&mut self, nodes: &[BrokerId]) {
-        self.world
-            .running()
-            .iter()
-            .filter(|process| nodes.contains(&process.id))
-            .for_each(|process| process.killed.cancel());
+        nodes.iter().for_each(|id| self.nodes[id].kill());
         for id in nodes {
-            self.kill(*id).await;
-            self.world.record(format_args!("node {id} loses power"));
-            self.disks[id].cut_power(self.world.pick(("kept", id), &[0, 0, 30, 70]));
-            // Without this file, the next start counts as another boot of the machine.
-            let _ = std::fs::remove_file(self.path(*id).join("klamm.boot"));
+            self.node(*id).wait_for_exit().await;
+            self.nodes[id].cut_power();
         }
     }
 
     pub(super) async fn lose_disk(&mut self, id: BrokerId) {
         self.kill(id).await;
-        self.world.record(format_args!("node {id} loses its disk"));
-        let _ = std::fs::remove_dir_all(self.path(id));
+        self.nodes[&id].lose_disk();
     }
 
     pub(super) fn jump_clock(&self, id: BrokerId) {
@@ -160,12 +95,14 @@ impl Cluster {
 
     /// Removes a voter or adds an observer, while other faults continue.
     pub(super) fn change_voter(&self, id: BrokerId) {
-        let (Some(active), world) = (self.world.active(), self.world.clone()) else { return };
-        let Some(member) = active.quorum.members().into_iter().find(|member| member.id == id) else { return };
-        tokio::spawn(active.killed.clone().run_until_cancelled_owned(async move {
-            let result = match member.is_voter {
-                true => active.quorum.remove_voter(id, member.voter.directory_id).await,
-                false => active.quorum.add_voter(id, member.voter.directory_id).await,
+        let Some((process, quorum)) = self.world.active() else { return };
+        let Some(member) = quorum.members().into_iter().find(|member| member.id == id) else { return };
+        let world = self.world.clone();
+        tokio::spawn(process.killed.clone().run_until_cancelled_owned(async move {
+            let result = if member.is_voter {
+                quorum.remove_voter(id, member.voter.directory_id).await
+            } else {
+                quorum.add_voter(id, member.voter.directory_id).await
             };
             world.record(format_args!("node {id} changes from voter={}: {result:?}", member.is_voter));
         }));
@@ -173,16 +110,18 @@ impl Cluster {
 
     /// Ends all faults.
     pub(super) async fn heal(&mut self) {
-        for id in NODES {
-            self.world.isolate(id, Link::Healthy);
-            self.disks[&id].repair();
-            let has_failed = self.world.processes.lock().get(&id).is_some_and(|process| process.killed.is_cancelled());
-            if has_failed {
-                self.cut_power(&[id]).await;
+        for (id, node) in &mut self.nodes {
+            self.world.isolate(*id, Link::Healthy);
+            node.disk.repair();
+            node.start();
+        }
+        // A controlled shutdown may need the nodes that have just started.
+        for node in self.nodes.values_mut() {
+            if node.wait_for_exit().await == Some(Exit::Killed) {
+                // Its disk has failed.
+                node.cut_power();
             }
-            if !self.world.processes.lock().contains_key(&id) {
-                self.start_node(id).await;
-            }
+            node.start();
         }
     }
 
@@ -191,13 +130,14 @@ impl Cluster {
         self.heal().await;
         let world = &self.world;
         let is_whole = || {
-            let (all, Some(active)) = (world.running(), world.active()) else { return false };
-            let is_in_sync = |process: &Arc<Process>| {
+            let Some((_, active)) = world.active() else { return false };
+            let is_in_sync = |process: Arc<Process>| {
                 process.partition().is_some_and(|partition| partition.leadership().isr.len() == NODES.len())
-                    && process.quorum.image().position == active.quorum.image().position
-                    && process.quorum.leader().is_some()
+                    && process.quorum.get().is_some_and(|quorum| {
+                        quorum.image().position == active.image().position && quorum.leader().is_some()
+                    })
             };
-            all.iter().all(is_in_sync)
+            NODES.into_iter().all(|id| world.process(id).is_some_and(is_in_sync))
         };
         let accepts_record = async || {
             let written = world.running().into_iter().map(|process| produce(world.clone(), process));
@@ -206,13 +146,13 @@ impl Cluster {
         self.wait_until("the cluster recovers", async || is_whole() && accepts_record().await && is_whole()).await;
         let logs: Vec<_> = world.running().iter().map(|process| log_of(&process.partition().unwrap())).collect();
         assert!(logs.iter().all(|log| *log == logs[0]), "the replicas differ");
-        let image = world.active().unwrap().quorum.image();
+        let image = world.active().unwrap().1.image();
         for name in &world.ledger.lock().settings {
             assert!(image.client_metrics.contains_key(name), "the acknowledged setting {name} is lost");
         }
     }
 
-    async fn wait_until(&self, what: &str, holds: impl AsyncFn() -> bool) {
+    pub(super) async fn wait_until(&self, what: &str, holds: impl AsyncFn() -> bool) {
         let deadline = Instant::now() + TIMEOUT * 60;
         loop {
             let is_done = holds().await;
@@ -220,8 +160,8 @@ impl Cluster {
             if is_done {
                 return;
             }
-            let states =
-                || self.world.running().iter().map(|at| (at.quorum.state(), at.quorum.members())).collect::<Vec<_>>();
+            let state = |at: &Arc<Process>| at.quorum.get().map(|quorum| (quorum.state(), quorum.members()));
+            let states = || self.world.running().iter().map(state).collect::<Vec<_>>();
             assert!(Instant::now() < deadline, "timed out until {what}: {:?}", states());
             sleep(TIMEOUT / 8).await;
         }
@@ -241,7 +181,7 @@ impl Drop for Cluster {
         if std::thread::panicking() || std::env::var_os("KLAMM_TEST_SEED").is_some() {
             println!("{}", self.world.events.lock().join("\n"));
         }
-        // The processes refer to the world.
+        simulation::set_current(None);
         let processes = std::mem::take(&mut *self.world.processes.lock());
         processes.values().for_each(|process| process.killed.cancel());
     }

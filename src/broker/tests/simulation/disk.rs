@@ -2,7 +2,7 @@
 //!
 //! Changes of folders count as durable at once; `tests/offline/disk` covers their loss.
 
-use crate::runtime::{Change, DiskWatcher};
+use crate::runtime::{Change, DiskWatcher, Space};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs::File;
@@ -12,6 +12,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+
+const DISK_BYTES: u64 = 1 << 40;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Syncs {
@@ -70,7 +72,7 @@ impl SimulatedDisk {
 }
 
 fn is_metadata(path: &Path) -> bool {
-    path.parent().is_some_and(|folder| folder.ends_with(crate::broker::METADATA_FOLDER))
+    path.parent().is_some_and(|folder| folder.ends_with(crate::types::METADATA_FOLDER))
 }
 
 fn has_records(file: &File) -> bool {
@@ -95,6 +97,8 @@ impl DiskWatcher for Mount {
             Change::Reserve { .. } if state.is_full => return Err(io::ErrorKind::StorageFull.into()),
             // Nothing is reserved ahead, so that a full disk affects the next entry.
             Change::Reserve { .. } => return Err(rustix::io::Errno::OPNOTSUPP.into()),
+            // Without allocation, segments are not mapped, and end with their last write.
+            Change::Allocate { .. } => return Err(rustix::io::Errno::OPNOTSUPP.into()),
             Change::Write { file, position, .. } => {
                 let known = state.unsynced.entry(file.metadata()?.ino());
                 let (_, durable) = known.or_insert_with(|| (file.try_clone().unwrap(), *position));
@@ -106,5 +110,9 @@ impl DiskWatcher for Mount {
             _ => {}
         }
         Ok(())
+    }
+
+    fn space(&self) -> Option<Space> {
+        Some(Space { total_bytes: DISK_BYTES, free_bytes: if self.disk.0.lock().is_full { 0 } else { DISK_BYTES } })
     }
 }

@@ -1,64 +1,35 @@
-//! The running processes, the network between them, and the source of chance.
+//! The running processes, the links between them, and the source of chance.
 
 use super::ledger::Ledger;
-use crate::kraft::controller::Controller;
-use crate::kraft::quorum::{Quorum, Transport};
-use crate::partition::{Partition, PartitionManager};
-use crate::runtime::Clock;
-use crate::types::{BrokerId, PartitionIndex};
-use bytes::Bytes;
+use super::network::{self, Link};
+use super::process::Process;
+use crate::kraft::quorum::Quorum;
+use crate::runtime::simulation::Simulation;
+use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
+use tokio::io::DuplexStream;
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+use uuid::Uuid;
 
 pub(super) const NODES: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
-pub(super) const TOPIC: &str = "orders";
 /// The timeout of the quorum, of sessions and of followers.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
-
-/// When the topic's records are synced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Flush {
-    EachRecord,
-    Never,
-}
-
-/// One direction between two nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Link {
-    Healthy,
-    /// Messages overtake each other, and some arrive after the sender has given up.
-    Slow,
-    Cut,
-}
-
-/// A running node.
-pub(super) struct Process {
-    pub(super) id: BrokerId,
-    pub(super) clock: Clock,
-    pub(super) quorum: Quorum,
-    pub(super) controller: Arc<Controller>,
-    pub(super) partitions: Arc<PartitionManager>,
-    /// The partition has new records or new metadata.
-    pub(super) changed: Notify,
-    pub(super) killed: CancellationToken,
-}
-
-impl Process {
-    pub(super) fn partition(&self) -> Option<Arc<Partition>> {
-        self.partitions.find(TOPIC, PartitionIndex(0)).ok().filter(|_| !self.killed.is_cancelled())
-    }
-}
+/// The longest wait for work on the disk, such as a sync, a truncation or the application of metadata.
+pub(super) const BLOCKING_DELAY_MAX: Duration = Duration::from_millis(100);
 
 pub(super) struct World {
     seed: u64,
     start: Instant,
+    ids: AtomicU64,
     links: Mutex<BTreeMap<(BrokerId, BrokerId), Link>>,
     pub(super) processes: Mutex<BTreeMap<BrokerId, Arc<Process>>>,
     pub(super) ledger: Mutex<Ledger>,
@@ -67,8 +38,8 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(seed: u64) -> Arc<World> {
-        let (links, processes, ledger, events) = Default::default();
-        Arc::new(World { seed, start: Instant::now(), links, processes, ledger, events })
+        let (ids, links, processes, ledger, events) = Default::default();
+        Arc::new(World { seed, start: Instant::now(), ids, links, processes, ledger, events })
     }
 
     pub(super) fn now_ms(&self) -> i64 {
@@ -93,13 +64,31 @@ impl World {
     }
 
     pub(super) fn running(&self) -> Vec<Arc<Process>> {
-        self.processes.lock().values().filter(|process| !process.killed.is_cancelled()).cloned().collect()
+        NODES.into_iter().filter_map(|id| self.process(id)).collect()
+    }
+
+    pub(super) fn process(&self, id: BrokerId) -> Option<Arc<Process>> {
+        self.processes.lock().get(&id).filter(|process| !process.killed.is_cancelled()).cloned()
     }
 
     /// The active controller with the highest epoch.
-    pub(super) fn active(&self) -> Option<Arc<Process>> {
-        let active = self.running().into_iter().filter(|process| process.quorum.is_active());
-        active.max_by_key(|process| process.quorum.state().epoch)
+    pub(super) fn active(&self) -> Option<(Arc<Process>, Quorum)> {
+        let quorums =
+            self.running().into_iter().filter_map(|process| Some((process.clone(), process.quorum.get()?.clone())));
+        quorums.filter(|(_, quorum)| quorum.is_active()).max_by_key(|(_, quorum)| quorum.state().epoch)
+    }
+
+    /// The leader of the partition with the highest epoch.
+    pub(super) fn leader(&self) -> Option<Arc<Process>> {
+        let epoch = |process: &Arc<Process>| {
+            let leadership = process.partition()?.leadership();
+            leadership.is_local.then_some(leadership.epoch)
+        };
+        self.running().into_iter().filter(|process| epoch(process).is_some()).max_by_key(epoch)
+    }
+
+    pub(super) fn link(&self, from: BrokerId, to: BrokerId) -> Link {
+        self.links.lock().get(&(from, to)).copied().unwrap_or(Link::Healthy)
     }
 
     pub(super) fn set_link(&self, from: BrokerId, to: BrokerId, link: Link) {
@@ -116,55 +105,52 @@ impl World {
         }
     }
 
-    /// Carries a message. `None` if it is lost, which the sender notices by a timeout.
-    async fn carry(&self, from: BrokerId, to: BrokerId) -> Option<()> {
-        let link = self.links.lock().get(&(from, to)).copied().unwrap_or(Link::Healthy);
-        let delay = match link {
-            Link::Healthy => self.pause((from, to), TIMEOUT / 50),
-            Link::Slow => self.pause((from, to), TIMEOUT * 3 / 2),
-            Link::Cut => TIMEOUT,
-        };
-        sleep(delay).await;
-        (link != Link::Cut).then_some(())
-    }
-
-    /// Sends a request to a node, and returns its response. The request continues on its way if the sender gives up or dies.
-    pub(super) async fn call<R>(
-        self: &Arc<Self>,
-        (from, to): (BrokerId, BrokerId),
-        request: impl FnOnce(Arc<Process>) -> R + Send + 'static,
-    ) -> Option<R::Output>
-    where
-        R: Future<Output: Send> + Send + 'static,
-    {
-        let world = self.clone();
-        let travel = tokio::spawn(async move {
-            world.carry(from, to).await?;
-            let process = world.processes.lock().get(&to)?.clone();
-            let killed = process.killed.clone();
-            let response = killed.run_until_cancelled(request(process)).await.filter(|_| !killed.is_cancelled())?;
-            world.carry(to, from).await.map(|()| response)
-        });
-        travel.await.unwrap_or_else(|error| {
-            self.ledger.lock().expect(error.is_cancelled(), || format!("node {to} failed: {error}"));
-            None
-        })
+    /// Checks each image and each leader that a node publishes.
+    async fn check_quorum(self: Arc<Self>, quorum: Quorum) {
+        let (mut images, mut leaders) = (quorum.subscribe(), quorum.subscribe_leader());
+        loop {
+            let image = images.borrow_and_update().clone();
+            self.ledger.lock().check_image(&image);
+            if let Some(leader) = quorum.leader() {
+                self.ledger.lock().check_only_leader("quorum", leader.epoch, leader.id);
+            }
+            tokio::select! {
+                biased;
+                Ok(()) = images.changed() => {}
+                Ok(()) = leaders.changed() => {}
+                else => return,
+            }
+        }
     }
 }
 
-/// The network as the quorum of one process uses it. The host of a node is its id.
-pub(super) struct Interface {
-    pub(super) world: Arc<World>,
-    pub(super) id: BrokerId,
-    pub(super) killed: CancellationToken,
-}
+impl Simulation for World {
+    fn connect(self: Arc<Self>, client_id: &str, address: &str) -> DuplexStream {
+        network::connect(self, client_id, address)
+    }
 
-impl Transport for Interface {
-    fn send<'a>(&'a self, address: &'a str, message: Bytes) -> BoxFuture<'a, Result<Bytes, String>> {
-        Box::pin(async move {
-            let to = BrokerId(address.split_once(':').unwrap().0.parse().unwrap());
-            let call = self.world.call((self.id, to), |process| async move { process.quorum.receive(message).await });
-            self.killed.run_until_cancelled(call).await.flatten().ok_or_else(|| "no response".into())
-        })
+    fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)> {
+        network::accept(self, address)
+    }
+
+    fn blocking_delay(&self, work: &'static str) -> Duration {
+        let is_slow = self.below(("slow", work), 8) == 0;
+        self.pause(work, if is_slow { BLOCKING_DELAY_MAX } else { BLOCKING_DELAY_MAX / 5 })
+    }
+
+    fn new_id(&self) -> Uuid {
+        Uuid::from_u64_pair(1, self.below(("id", self.ids.fetch_add(1, Ordering::Relaxed)), u64::MAX))
+    }
+
+    fn snapshot_interval(&self, node: BrokerId) -> u64 {
+        4 + self.below(("snapshots", node), 30)
+    }
+
+    fn observe_quorum(self: Arc<Self>, node: BrokerId, quorum: &dyn Any) {
+        let quorum: &Quorum = quorum.downcast_ref().unwrap();
+        // A process that was killed meanwhile is listed until it has stopped its quorum.
+        let process = self.processes.lock()[&node].clone();
+        process.quorum.get_or_init(|| quorum.clone());
+        tokio::spawn(process.killed.clone().run_until_cancelled_owned(self.check_quorum(quorum.clone())));
     }
 }

@@ -1,0 +1,147 @@
+//! The simulated transport: it carries the bytes of connections between nodes, and delays or loses them.
+//!
+//! Invariants:
+//! * as with TCP, the bytes of a connection arrive in order and without gaps, until it ends. Connections overtake each other;
+//! * bytes continue on their way if their sender gives up or dies, but a dead process sends nothing more.
+//!
+//! A node's server gets one end of a socket pair, so that it runs the same code as for a client on the network.
+
+use super::world::{NODES, TIMEOUT, World};
+use crate::net::connected_pair;
+use crate::types::BrokerId;
+use futures_util::future::BoxFuture;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::debug;
+
+pub(super) const BROKER_PORT: u16 = 9092;
+pub(super) const CONTROLLER_PORT: u16 = 9093;
+const BACKLOG_MAX: usize = 1024;
+/// The most bytes that travel together.
+const PACKET_BYTES_MAX: usize = 16 << 10;
+
+/// One direction between two nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Link {
+    Healthy,
+    /// Some bytes arrive after the sender has given up.
+    Slow,
+    /// A connection hangs until the link works again, or fails.
+    Cut,
+}
+
+/// The connections that wait for a listener.
+pub(super) struct Backlog {
+    sender: mpsc::Sender<(TcpStream, SocketAddr)>,
+    receiver: Arc<Mutex<mpsc::Receiver<(TcpStream, SocketAddr)>>>,
+}
+
+/// One direction of a connection.
+#[derive(Clone, Copy, Debug, Hash)]
+struct Route {
+    from: BrokerId,
+    to: BrokerId,
+    /// The port of the listener.
+    port: u16,
+}
+
+impl Backlog {
+    pub(super) fn new() -> Backlog {
+        let (sender, receiver) = mpsc::channel(BACKLOG_MAX);
+        Backlog { sender, receiver: Arc::new(Mutex::new(receiver)) }
+    }
+}
+
+/// The address of a node. No socket is bound to it.
+pub(super) fn host(id: BrokerId) -> IpAddr {
+    Ipv4Addr::new(127, 0, 0, id.0.try_into().unwrap()).into()
+}
+
+fn node_at(address: SocketAddr) -> BrokerId {
+    NODES.into_iter().find(|id| host(*id) == address.ip()).expect("nodes connect only to each other")
+}
+
+/// Opens a connection. Like `broker-1` or `controller-1`, the client id ends with the id of the node.
+pub(super) fn connect(world: Arc<World>, client_id: &str, address: &str) -> DuplexStream {
+    let from = BrokerId(client_id.rsplit_once('-').unwrap().1.parse().unwrap());
+    let address: SocketAddr = address.parse().unwrap();
+    let route = Route { from, to: node_at(address), port: address.port() };
+    let (near, far) = tokio::io::duplex(PACKET_BYTES_MAX);
+    if let Some(client) = world.process(from).map(|process| process.killed.clone()) {
+        tokio::spawn(async move { run_connection(&world, route, far, client).await });
+    }
+    near
+}
+
+pub(super) fn accept(world: &World, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)> {
+    let backlog = world.process(node_at(address)).map(|process| process.backlogs[&address.port()].receiver.clone());
+    Box::pin(async move {
+        if let Some(backlog) = backlog
+            && let Some(accepted) = backlog.lock().await.recv().await
+        {
+            return accepted;
+        }
+        std::future::pending().await
+    })
+}
+
+async fn run_connection(world: &World, route: Route, client: DuplexStream, killed: CancellationToken) -> Option<()> {
+    travel(world, route).await?;
+    let (mut server, server_killed) = {
+        let process = world.process(route.to)?;
+        let (near, far) = connected_pair().unwrap();
+        process.backlogs[&route.port].sender.try_send((far, (host(route.from), 0).into())).ok()?;
+        (near, process.killed.clone())
+    };
+    let (requests, to_client) = tokio::io::split(client);
+    let (responses, to_server) = server.split();
+    let back = Route { from: route.to, to: route.from, ..route };
+    tokio::select! {
+        biased;
+        end = carry(world, route, &killed, requests, to_server) => end,
+        end = carry(world, back, &server_killed, responses, to_client) => end,
+    }
+}
+
+/// Carries bytes until the end of the stream has arrived, or they are lost.
+async fn carry(
+    world: &World,
+    route: Route,
+    sender_killed: &CancellationToken,
+    mut source: impl AsyncRead + Unpin,
+    mut target: impl AsyncWrite + Unpin,
+) -> Option<()> {
+    let mut packet = Vec::with_capacity(PACKET_BYTES_MAX);
+    loop {
+        packet.clear();
+        let is_end = source.read_buf(&mut packet).await.unwrap_or(0) == 0 || sender_killed.is_cancelled();
+        debug!(?route, bytes = packet.len(), start = ?packet.get(4..8), "sent");
+        travel(world, route).await?;
+        if is_end {
+            return Some(());
+        }
+        // If the receiver has left, the other direction ends the connection, after the bytes that are still on their way.
+        let _ = target.write_all(&packet).await;
+    }
+}
+
+/// Waits until a packet has arrived. `None` if it is lost, which ends its connection.
+async fn travel(world: &World, route: Route) -> Option<()> {
+    let longest = loop {
+        match world.link(route.from, route.to) {
+            Link::Healthy => break TIMEOUT / 50,
+            Link::Slow => break TIMEOUT * 3 / 2,
+            Link::Cut => sleep(world.pause(("retransmit", route), TIMEOUT / 2)).await,
+        }
+        if world.below(("lost", route), 6) == 0 {
+            return None;
+        }
+    };
+    sleep(world.pause(route, longest)).await;
+    Some(())
+}

@@ -1,0 +1,194 @@
+//! A simulated machine: its settings, its disk, and the processes that run on it one after the other.
+
+use super::disk::{Mount, SimulatedDisk, Syncs};
+use super::network::{BROKER_PORT, CONTROLLER_PORT, host};
+use super::process::{Process, Started};
+use super::world::{BLOCKING_DELAY_MAX, NODES, TIMEOUT, World};
+use crate::broker::Broker;
+use crate::config::{BrokerConfig, Flags};
+use crate::runtime::Disk;
+use crate::types::{BrokerId, ClusterId};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+pub(super) struct Node {
+    world: Arc<World>,
+    config: BrokerConfig,
+    pub(super) disk: Arc<SimulatedDisk>,
+    run: Option<Run>,
+}
+
+/// A process whose end has not been awaited.
+struct Run {
+    killed: CancellationToken,
+    /// Asks for a controlled shutdown.
+    stop: CancellationToken,
+    task: JoinHandle<Exit>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Exit {
+    Stopped,
+    Killed,
+}
+
+impl Node {
+    pub(super) fn new(world: Arc<World>, id: BrokerId, path: &Path, syncs: Syncs) -> Node {
+        Node { world, config: config(id, path), disk: SimulatedDisk::new(syncs), run: None }
+    }
+
+    /// Starts a process, unless there is one. It joins the cluster in the background.
+    pub(super) fn start(&mut self) {
+        if self.run.is_some() {
+            return;
+        }
+        let process = Arc::new(Process::new(self.config.node_id));
+        self.world.record(format_args!("node {} starts", process.id));
+        self.world.processes.lock().insert(process.id, process.clone());
+        let killed = process.killed.clone();
+        let disk = Disk::watched(Arc::new(Mount { disk: self.disk.clone(), killed: killed.clone() }));
+        let stop = CancellationToken::new();
+        let life = Life { world: self.world.clone(), process, stop: stop.clone() };
+        self.run = Some(Run { killed, stop, task: tokio::spawn(life.run(self.config.clone(), disk)) });
+    }
+
+    /// Begins a controlled shutdown.
+    pub(super) fn stop(&self) {
+        if let Some(run) = &self.run {
+            self.world.record(format_args!("node {} is asked to stop", self.config.node_id));
+            run.stop.cancel();
+        }
+    }
+
+    pub(super) fn kill(&self) {
+        if let Some(run) = &self.run {
+            self.world.record(format_args!("node {} is killed", self.config.node_id));
+            run.killed.cancel();
+        }
+    }
+
+    /// If the process is ending, waits until it has released the data directory.
+    pub(super) async fn wait_for_exit(&mut self) -> Option<Exit> {
+        let run = self.run.take_if(|run| run.killed.is_cancelled() || run.stop.is_cancelled())?;
+        Some(timeout(TIMEOUT * 60, run.task).await.expect("the process ends").unwrap())
+    }
+
+    /// Loses writes that were not synced. No process may run.
+    pub(super) fn cut_power(&self) {
+        let id = self.config.node_id;
+        self.world.record(format_args!("node {id} loses power"));
+        self.disk.cut_power(self.world.pick(("kept", id), &[0, 0, 30, 70]));
+        // Without this file, the next start counts as another boot of the machine.
+        let _ = std::fs::remove_file(self.config.data_dir.join("klamm.boot"));
+    }
+
+    /// Removes the data directory. No process may run.
+    pub(super) fn lose_disk(&self) {
+        self.world.record(format_args!("node {} loses its disk", self.config.node_id));
+        let _ = std::fs::remove_dir_all(&self.config.data_dir);
+    }
+}
+
+fn config(id: BrokerId, path: &Path) -> BrokerConfig {
+    let voters = NODES.map(|id| format!("{id}@{}:{CONTROLLER_PORT}", host(id))).join(",");
+    let timeout_ms = TIMEOUT.as_millis();
+    let overrides = vec![
+        "process.roles=broker,controller".into(),
+        format!("listeners=PLAINTEXT://{0}:{BROKER_PORT},CONTROLLER://{0}:{CONTROLLER_PORT}", host(id)),
+        "controller.listener.names=CONTROLLER".into(),
+        format!("controller.quorum.voters={voters}"),
+        format!("controller.quorum.fetch.timeout.ms={timeout_ms}"),
+        format!("broker.session.timeout.ms={timeout_ms}"),
+        format!("broker.heartbeat.interval.ms={}", timeout_ms / 2),
+        format!("replica.lag.time.max.ms={timeout_ms}"),
+        format!("replica.fetch.wait.max.ms={}", timeout_ms / 2),
+        format!("replica.fetch.backoff.ms={}", timeout_ms / 2),
+        "min.insync.replicas=2".into(),
+    ];
+    let flags = Flags {
+        node_id: Some(id.to_string()),
+        data_dir: Some(path.display().to_string()),
+        admin_listen: Some(String::new()),
+        overrides,
+        ..Flags::default()
+    };
+    let mut config = BrokerConfig::load(None, &flags).unwrap();
+    config.cluster_id = Some(ClusterId("simulated".into()));
+    config.storage.flush_delay = None;
+    config.storage.reserve_bytes = 0;
+    config
+}
+
+/// The task of a process.
+struct Life {
+    world: Arc<World>,
+    process: Arc<Process>,
+    stop: CancellationToken,
+}
+
+impl Life {
+    async fn run(self, config: BrokerConfig, disk: Disk) -> Exit {
+        let (id, killed) = (self.process.id, self.process.killed.clone());
+        let served = killed.run_until_cancelled(Box::pin(self.serve(config, disk))).await;
+        let exit = match served.filter(|_| !killed.is_cancelled()) {
+            None => Exit::Killed,
+            Some(Ok(())) => Exit::Stopped,
+            Some(Err(reason)) => {
+                self.world.ledger.lock().violations.push(format!("node {id} failed: {reason}"));
+                Exit::Killed
+            }
+        };
+        self.world.record(format_args!("node {id} has ended: {exit:?}"));
+        killed.cancel();
+        self.world.processes.lock().remove(&id);
+        if let Some(quorum) = self.process.quorum.get() {
+            quorum.shutdown().await;
+        }
+        drop(self);
+        // Work that waits for the disk still holds the data directory.
+        sleep(BLOCKING_DELAY_MAX + TIMEOUT / 100).await;
+        exit
+    }
+
+    /// Does what `klamm serve` does, and returns the reason for a failure.
+    async fn serve(&self, config: BrokerConfig, disk: Disk) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        let starting = Box::pin(Broker::start_with(config, self.process.clock.clone(), disk));
+        let Some(broker) = self.stop.run_until_cancelled(starting).await.transpose()? else { return Ok(()) };
+        self.world.record(format_args!("node {} serves", self.process.id));
+        let started = self.process.set_started(&broker);
+        let life = async {
+            tokio::select! {
+                biased;
+                reason = broker.failed() => return Err(reason.into()),
+                () = self.stop.cancelled() => {}
+            }
+            Ok(broker.shutdown().await?)
+        };
+        tokio::select! {
+            biased;
+            ended = life => ended,
+            () = self.check_partitions(started) => unreachable!("the partitions outlive the broker"),
+        }
+    }
+
+    /// Checks the partition whenever the broker has applied metadata.
+    async fn check_partitions(&self, started: &Started) {
+        let id = self.process.id;
+        let mut applied = started.partitions.subscribe_applied();
+        applied.mark_changed();
+        while applied.changed().await.is_ok() {
+            let Some(partition) = self.process.partition() else { continue };
+            let (offset, leadership) = (*applied.borrow(), partition.leadership());
+            self.world.record(format_args!(
+                "node {id} applied {offset}: leader {:?}, ISR {:?}, log end {}",
+                leadership.leader,
+                leadership.isr,
+                partition.positions().log_end.offset
+            ));
+            self.world.ledger.lock().check_partition(id, &partition);
+        }
+    }
+}
