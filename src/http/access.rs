@@ -7,7 +7,7 @@
 
 use super::AdminState;
 use super::connections::Peer;
-use super::problem::Problem;
+use super::error::HttpError;
 use super::viewer::{Login, Viewer};
 use crate::config::AdminConfig;
 use crate::metadata::ClusterImage;
@@ -65,7 +65,7 @@ impl Access {
         BASE64_URL_SAFE_NO_PAD.encode(&signature.as_ref()[..16])
     }
 
-    async fn check(&self, headers: &HeaderMap, state: &AdminState) -> Result<Login, Problem> {
+    async fn check(&self, headers: &HeaderMap, state: &AdminState) -> Result<Login, HttpError> {
         let has_users = self.config.applies_acls || !self.config.users.is_empty();
         if self.config.password.is_none() && !has_users {
             return self.check_local(headers).map(|()| Login::Operator);
@@ -75,12 +75,12 @@ impl Access {
             return Ok(Login::Operator);
         }
         if !has_users {
-            return Err(Problem::new(
+            return Err(HttpError::new(
                 StatusCode::UNAUTHORIZED,
                 "Log in with the console's password and any user name.",
             ));
         }
-        let image = state.running.get().ok_or_else(Problem::starting)?.parts.services.image();
+        let image = state.running.get().ok_or_else(HttpError::starting)?.parts.services.image();
         let (user, given) = (String::from_utf8_lossy(&user).into_owned(), String::from_utf8_lossy(&given).into_owned());
         if !user.is_empty() && self.is_password(image, user.clone(), given).await {
             if self.config.users.contains(&user) {
@@ -91,7 +91,7 @@ impl Access {
             }
         }
         let sentence = "Log in with the name and password of a user who may use the console.";
-        Err(Problem::new(StatusCode::UNAUTHORIZED, sentence))
+        Err(HttpError::new(StatusCode::UNAUTHORIZED, sentence))
     }
 
     fn log_failed_login(&self, headers: &HeaderMap, peer: SocketAddr) {
@@ -106,16 +106,16 @@ impl Access {
         }
     }
 
-    fn check_local(&self, headers: &HeaderMap) -> Result<(), Problem> {
+    fn check_local(&self, headers: &HeaderMap) -> Result<(), HttpError> {
         if !self.is_local {
-            return Err(Problem::forbidden(
+            return Err(HttpError::forbidden(
                 "The console only accepts connections from this machine until you protect it: set password, users or acls under \
                  [admin] in the configuration. Metrics and health checks need no login.",
             ));
         }
         match is_local_name(headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default()) {
             true => Ok(()),
-            false => Err(Problem::forbidden("Open the console by IP address, or as localhost.")),
+            false => Err(HttpError::forbidden("Open the console by IP address, or as localhost.")),
         }
     }
 
@@ -172,7 +172,7 @@ pub(super) async fn guard(
 /// Middleware for requests that no ACL describes. It rejects the users to whom ACLs apply.
 pub(super) async fn only_operators(Extension(viewer): Extension<Viewer>, request: Request, next: Next) -> Response {
     match viewer.is_limited() {
-        true => Problem::forbidden("Log in with the password or as one of the users under [admin].").into_response(),
+        true => HttpError::forbidden("Log in with the password or as one of the users under [admin].").into_response(),
         false => next.run(request).await,
     }
 }

@@ -11,13 +11,13 @@ mod access;
 mod connections;
 #[cfg(feature = "console")]
 mod console;
+mod error;
 mod faults;
 mod health;
 mod history;
 mod lag;
 mod listener;
 mod metrics;
-mod problem;
 mod process;
 mod reset;
 mod snapshot;

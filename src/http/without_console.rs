@@ -1,7 +1,7 @@
 //! What takes the place of the console in a build without the feature `console`.
 
 use super::AdminState;
-use super::problem::Problem;
+use super::error::HttpError;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::WWW_AUTHENTICATE;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 
 pub(super) fn routes() -> Router<Arc<AdminState>> {
     let sentence = "This program was built without Klamm's feature `console`. It serves /metrics and /healthz.";
-    Router::new().fallback(async move || Problem::new(StatusCode::NOT_FOUND, sentence))
+    Router::new().fallback(async move || HttpError::new(StatusCode::NOT_FOUND, sentence))
 }
 
-/// Middleware that renders a [`Problem`] as text.
+/// Middleware that renders a [`HttpError`] as text.
 pub(super) async fn finish(_: State<Arc<AdminState>>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
-    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
-        response = (problem.status, problem.sentence + "\n").into_response();
+    if let Some(error) = response.extensions_mut().remove::<HttpError>() {
+        response = (error.status, error.message + "\n").into_response();
     }
     if response.status() == StatusCode::UNAUTHORIZED {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"Klamm\""));

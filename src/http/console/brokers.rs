@@ -6,7 +6,7 @@
 //! * a page names each broker whose data it lacks;
 //! * the functions that send requests block the calling thread.
 
-use super::problem::Problem;
+use super::error::HttpError;
 use super::requests::{CLIENT_ID, client};
 use super::visit::Visit;
 use crate::client::admin::{Admin, LeaderIds, Partial, ask_each, partition_key};
@@ -57,7 +57,7 @@ pub(super) fn note_missing_coordinators(visit: &Visit, topic: &str, items: &str)
     let image = visit.services().image();
     if image.topic(topic).is_some_and(|found| found.partitions.iter().any(|of| of.leader.is_none())) {
         let sentence = format!("{items} may be missing, because partitions of {topic} have no leader.");
-        visit.failed_brokers.lock().insert(NO_BROKER, Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+        visit.failed_brokers.lock().insert(NO_BROKER, HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) fn note_missing_coordinators(visit: &Visit, topic: &str, items: &str)
 pub(super) fn collect<T>(visit: &Visit, requests: impl Future<Output = Partial<T>>) -> T {
     let Partial { found, errors } = visit.wait(requests);
     for (broker, error) in errors {
-        visit.failed_brokers.lock().entry(BrokerId(broker)).or_insert_with(|| problem(broker, &error));
+        visit.failed_brokers.lock().entry(BrokerId(broker)).or_insert_with(|| http_error(broker, &error));
     }
     found
 }
@@ -75,13 +75,14 @@ pub(super) fn ask<T>(
     visit: &Visit,
     broker: i32,
     request: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Problem> {
+) -> Result<T, HttpError> {
     visit.wait(request).map_err(|error| {
-        let problem = problem(broker, &error);
-        if error.code().is_none() {
-            visit.failed_brokers.lock().insert(BrokerId(broker), problem.clone());
+        let is_unreachable = error.code().is_none();
+        let error = http_error(broker, &error);
+        if is_unreachable {
+            visit.failed_brokers.lock().insert(BrokerId(broker), error.clone());
         }
-        problem
+        error
     })
 }
 
@@ -117,23 +118,25 @@ pub(super) fn change<T>(
     visit: &Visit,
     coordinator: Destination<'_>,
     change: impl AsyncFnOnce(&Admin) -> Result<T, Error>,
-) -> Result<T, Problem> {
+) -> Result<T, HttpError> {
     let broker = visit.wait(visit.services().router.find(coordinator));
-    let broker = broker.map_err(|_| Problem::refused("No coordinator is available."))?;
-    visit.wait(change(&admin_for_changes(visit))).map_err(|error| change_problem(broker, &error))
+    let broker = broker.map_err(|_| HttpError::conflict("No coordinator is available."))?;
+    visit.wait(change(&admin_for_changes(visit))).map_err(|error| change_error(broker, &error))
 }
 
 /// Turns the error of a change into one of the console.
-pub(super) fn change_problem(broker: i32, error: &Error) -> Problem {
+pub(super) fn change_error(broker: i32, error: &Error) -> HttpError {
     match error.error_code() {
-        Some(ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId) => Problem::refused("The group has members."),
-        Some(code) if !DENIALS.contains(&code) => Problem { status: StatusCode::CONFLICT, ..problem(broker, error) },
-        _ => problem(broker, error),
+        Some(ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId) => HttpError::conflict("The group has members."),
+        Some(code) if !DENIALS.contains(&code) => {
+            HttpError { status: StatusCode::CONFLICT, ..http_error(broker, error) }
+        }
+        _ => http_error(broker, error),
     }
 }
 
 /// Turns the error of a request to a broker into one of the console.
-pub(super) fn problem(broker: i32, error: &Error) -> Problem {
+pub(super) fn http_error(broker: i32, error: &Error) -> HttpError {
     let sentence = match error {
         Error::Unreachable { address, reason } => format!("Could not reach broker {broker} at {address}: {reason}."),
         Error::Refused(refused) if DENIALS.iter().any(|denial| denial.code() == refused.code) => {
@@ -144,5 +147,5 @@ pub(super) fn problem(broker: i32, error: &Error) -> Problem {
             format!("A request to broker {broker} failed: {error}.")
         }
     };
-    Problem::new(StatusCode::BAD_GATEWAY, sentence)
+    HttpError::new(StatusCode::BAD_GATEWAY, sentence)
 }

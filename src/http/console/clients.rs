@@ -1,10 +1,10 @@
 //! Connected clients, grouped by address, user, software and listener.
 
+use super::error::HttpError;
 use super::html::layout::{Head, Section, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, name};
 use super::page::Page;
-use super::problem::Problem;
 use super::visit::Visit;
 use crate::security::{Operation, Resource};
 use crate::server::api::Client;
@@ -37,7 +37,7 @@ pub(super) fn software(client: &Client) -> Option<String> {
     client.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version))
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Clients, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Clients, HttpError> {
     visit.authorize(Operation::Describe, Resource::Cluster)?;
     let (is_wanted, mut connections) = (visit.name_filter(), BTreeMap::<Origin, usize>::new());
     for client in visit.running.parts.server.clients() {

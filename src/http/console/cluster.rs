@@ -1,11 +1,11 @@
 //! The nodes of the cluster: their roles, lag and disk use, whether each may restart, and what a rebalance would move.
 
+use super::error::HttpError;
 use super::html::layout::{Head, Section, Tone, badge, live};
 use super::html::table::{Column, first, table};
 use super::html::text::{bytes, count, counted, list};
 use super::overview::cluster_findings::min_isr;
 use super::page::{self, Page};
-use super::problem::Problem;
 use super::visit::Visit;
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
@@ -59,11 +59,11 @@ struct Move {
     bytes: u64,
 }
 
-pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
+pub(super) async fn show(visit: Visit) -> Result<Response, HttpError> {
     visit.authorize(Operation::Describe, Resource::Cluster)?;
     let services = visit.services();
     if services.role == NodeRole::Controller {
-        return Err(Problem::new(
+        return Err(HttpError::new(
             StatusCode::BAD_REQUEST,
             "This node is only a controller. Open this page on a broker.",
         ));

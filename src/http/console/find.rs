@@ -1,11 +1,11 @@
 //! The search in the navigation bar: topics, groups, users and settings by a part of their name.
 
 use super::address::{encoded, of_group};
+use super::error::HttpError;
 use super::groups;
 use super::html::layout::{Head, Section};
 use super::html::text::name;
 use super::page::Page;
-use super::problem::Problem;
 use super::visit::Visit;
 use crate::config::broker_entries;
 use crate::security::{Operation, Resource};
@@ -27,7 +27,7 @@ struct Found {
     link: String,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Results, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Results, HttpError> {
     let (services, is_wanted, mut results) = (visit.services(), visit.name_filter(), Vec::new());
     let mut add = |kind, names: Vec<&str>, link: fn(&str) -> String| {
         let mut names: Vec<&str> = names.into_iter().filter(|name| is_wanted(name)).collect();

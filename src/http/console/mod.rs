@@ -27,7 +27,7 @@ mod transactions;
 mod visit;
 
 use super::AdminState;
-use super::problem::{self, Problem};
+use super::error::{self, HttpError};
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use page::finish;
@@ -50,5 +50,5 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/cluster", get(cluster::show))
         .route("/settings", page(settings::build))
         .merge(assets::routes())
-        .fallback(async || Problem::unknown("page at this address"))
+        .fallback(async || HttpError::not_found("page at this address"))
 }

@@ -1,8 +1,8 @@
 //! Turns pages and errors into responses, as HTML or JSON.
 
 use super::address::Address;
+use super::error::HttpError;
 use super::html::layout::{Frame, Head, Section, is_live, live};
-use super::problem::Problem;
 use super::visit::{Format, Visit};
 use crate::http::AdminState;
 use crate::http::viewer::Viewer;
@@ -52,19 +52,19 @@ struct Partial<P> {
 }
 
 /// The route of a page.
-pub(super) fn page<P: Page>(build: fn(&Visit) -> Result<P, Problem>) -> MethodRouter<Arc<AdminState>> {
+pub(super) fn page<P: Page>(build: fn(&Visit) -> Result<P, HttpError>) -> MethodRouter<Arc<AdminState>> {
     get(move |visit: Visit| show(visit, build))
 }
 
 /// The route of a page with a name in its path.
-pub(super) fn page_of<P: Page>(build: fn(&Visit, &str) -> Result<P, Problem>) -> MethodRouter<Arc<AdminState>> {
+pub(super) fn page_of<P: Page>(build: fn(&Visit, &str) -> Result<P, HttpError>) -> MethodRouter<Arc<AdminState>> {
     get(move |visit: Visit, Path(name): Path<String>| show(visit, move |visit| build(visit, &name)))
 }
 
 /// Builds and renders a page on a thread that may block.
 pub(super) async fn show<P: Page>(
     visit: Visit,
-    build: impl FnOnce(&Visit) -> Result<P, Problem> + Send + 'static,
+    build: impl FnOnce(&Visit) -> Result<P, HttpError> + Send + 'static,
 ) -> Response {
     let respond = |visit: &Visit| match (build(visit), visit.format) {
         (Ok(page), Format::Html) => {
@@ -73,14 +73,14 @@ pub(super) async fn show<P: Page>(
         }
         (Ok(page), Format::Json) => json(&Partial { page, errors: errors(visit) }),
         // If the page of a rejected form is not available, the form's error is the more useful one.
-        (Err(problem), _) => visit.rejection.as_ref().map_or(problem, |of| of.problem.clone()).into_response(),
+        (Err(error), _) => visit.rejection.as_ref().map_or(error, |of| of.error.clone()).into_response(),
     };
     visit.blocking(respond).await
 }
 
 /// The status of a page: that of its rejected form, if it has one.
 pub(super) fn status(visit: &Visit) -> StatusCode {
-    visit.rejection.as_ref().map_or(StatusCode::OK, |rejection| rejection.problem.status)
+    visit.rejection.as_ref().map_or(StatusCode::OK, |rejection| rejection.error.status)
 }
 
 /// A complete HTML page.
@@ -89,7 +89,7 @@ pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
     let rejection = visit.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));
     let notes = html! { @for error in errors(visit) { p.problem { (error) " This page may be incomplete." } } };
     let content = html! {
-        @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.problem.sentence) } }
+        @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.error.message) } }
         @if is_live(content) && visit.services().router.has_remote_nodes() { (live("errors", notes)) } @else { (notes) }
         (content)
     };
@@ -97,7 +97,7 @@ pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
 }
 
 fn errors(visit: &Visit) -> Vec<String> {
-    visit.failed_brokers.lock().values().map(|problem| problem.sentence.clone()).collect()
+    visit.failed_brokers.lock().values().map(|error| error.message.clone()).collect()
 }
 
 fn json(value: &impl Serialize) -> Response {
@@ -105,21 +105,21 @@ fn json(value: &impl Serialize) -> Response {
     ([(CONTENT_TYPE, "application/json")], text + "\n").into_response()
 }
 
-/// Middleware that renders a [`Problem`] and adds the headers of all responses.
+/// Middleware that renders a [`HttpError`] and adds the headers of all responses.
 pub(in crate::http) async fn finish(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
     let (address, format) = (Address::of(request.uri()), Format::accepted(request.headers()));
     let mut response = next.run(request).await;
-    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+    if let Some(error) = response.extensions_mut().remove::<HttpError>() {
         let access = state.running.get().map(|running| &**running).zip(response.extensions().get::<Viewer>());
         response = match format {
-            Format::Json => json(&problem),
+            Format::Json => json(&error),
             Format::Html => {
-                let head = Head::new(Section::None, problem.status.canonical_reason().unwrap_or("Error"));
+                let head = Head::new(Section::None, error.status.canonical_reason().unwrap_or("Error"));
                 let frame = Frame { address: &address, root: &address.root(), access };
-                frame.render(&head, &html! { p.problem { (problem.sentence) } }).into_response()
+                frame.render(&head, &html! { p.problem { (error.message) } }).into_response()
             }
         };
-        *response.status_mut() = problem.status;
+        *response.status_mut() = error.status;
     }
     let login = (response.status() == StatusCode::UNAUTHORIZED)
         .then_some((WWW_AUTHENTICATE, "Basic realm=\"Klamm\", charset=\"UTF-8\""));

@@ -3,7 +3,7 @@
 //! All functions block the calling thread.
 
 use super::brokers;
-use super::problem::Problem;
+use super::error::HttpError;
 use super::visit::Visit;
 use crate::client::admin::{BatchRead, partition_key};
 use crate::client::{Isolation, OffsetSpec};
@@ -66,15 +66,15 @@ impl AnyPartition {
     ///
     /// # Errors
     /// It does not exist, or cannot be read.
-    pub(super) fn find(visit: &Visit, topic: &str, partition: PartitionIndex) -> Result<AnyPartition, Problem> {
+    pub(super) fn find(visit: &Visit, topic: &str, partition: PartitionIndex) -> Result<AnyPartition, HttpError> {
         let (image, what) = (visit.services().image(), format!("partition {partition} of topic {topic}"));
         let found = image.topic(topic).filter(|found| found.partition(partition).is_some());
-        let name = TopicPartition { topic: found.ok_or_else(|| Problem::unknown(&what))?.name.clone(), partition };
+        let name = TopicPartition { topic: found.ok_or_else(|| HttpError::not_found(&what))?.name.clone(), partition };
         AnyPartition::available(visit, vec![name]).pop().ok_or_else(|| {
             let leader = brokers::remote_leader(visit, topic, partition);
             let failure = leader.and_then(|id| visit.failed_brokers.lock().get(&BrokerId(id)).cloned());
             let sentence = format!("Cannot read {what}: it is offline. See Overview for what to do.");
-            failure.unwrap_or_else(|| Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
+            failure.unwrap_or_else(|| HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
         })
     }
 
@@ -93,7 +93,7 @@ impl AnyPartition {
 
     /// Like [`Self::reaching`], but fails if the record may exist although it cannot be read. That is so without a leader, and while a
     /// new leader waits for its replicas.
-    pub(super) fn try_reaching(self, visit: &Visit, offset: Offset) -> Result<AnyPartition, Problem> {
+    pub(super) fn try_reaching(self, visit: &Visit, offset: Offset) -> Result<AnyPartition, HttpError> {
         let reached = self.reaching(visit, offset);
         if let Location::Local(partition) = &reached.location
             && partition.latest(Bound::HighWatermark, None).is_err()
@@ -105,7 +105,7 @@ impl AnyPartition {
     }
 
     /// Fails if the replica on this broker may have committed records after [`Self::offsets`].
-    pub(super) fn check_end(&self) -> Result<(), Problem> {
+    pub(super) fn check_end(&self) -> Result<(), HttpError> {
         match &self.location {
             Location::Local(partition) if lag::hides_records(partition) => Err(unknown_end(&self.name)),
             Location::Local(_) | Location::Remote(..) => Ok(()),
@@ -158,7 +158,7 @@ impl AnyPartition {
             Location::Local(partition) => partition,
             Location::Remote(visit, _) => {
                 let fetched = fetch(visit, &self.name, from, bytes_max, bound);
-                return fetched.map_err(|problem| ReadFailure::Unavailable(problem.cause()));
+                return fetched.map_err(|error| ReadFailure::Unavailable(error.cause()));
             }
         };
         let found = match partition.read(&Read { replica: Replica::Any, bound, ..Read::own(from, bytes_max) }) {
@@ -199,11 +199,11 @@ impl AnyPartition {
     }
 
     /// The offset of the first record with this timestamp or a later one; the end if there is none.
-    pub(super) fn offset_at(&self, at: TimestampMs) -> Result<Offset, Problem> {
+    pub(super) fn offset_at(&self, at: TimestampMs) -> Result<Offset, HttpError> {
         let end = self.offsets().end;
         let found = match &self.location {
             Location::Local(partition) => {
-                partition.local_offset_for_timestamp(at).map_err(Problem::refused)?.map(|found| found.offset)
+                partition.local_offset_for_timestamp(at).map_err(HttpError::conflict)?.map(|found| found.offset)
             }
             Location::Remote(visit, _) => {
                 let key = partition_key(&self.name);
@@ -226,9 +226,9 @@ fn local_replica(visit: &Visit, name: &TopicPartition) -> Option<Arc<Partition>>
         .filter(|partition| !lag::trails_leader(partition, services.config.node_id))
 }
 
-fn unknown_end(name: &TopicPartition) -> Problem {
+fn unknown_end(name: &TopicPartition) -> HttpError {
     let sentence = format!("The end of {name} is not known yet. See Overview for what to do.");
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+    HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
 }
 
 /// Reads from a partition that another broker leads.
@@ -238,7 +238,7 @@ fn fetch(
     from: Offset,
     bytes_max: usize,
     bound: Bound,
-) -> Result<Batches, Problem> {
+) -> Result<Batches, HttpError> {
     let leader = find_leader(visit, name)?;
     let read = BatchRead {
         partition: &partition_key(name),
@@ -255,8 +255,8 @@ fn fetch(
     Ok(Batches { bytes: found.bytes.to_vec(), aborted: aborted.collect() })
 }
 
-fn find_leader(visit: &Visit, name: &TopicPartition) -> Result<i32, Problem> {
+fn find_leader(visit: &Visit, name: &TopicPartition) -> Result<i32, HttpError> {
     brokers::remote_leader(visit, name.topic.as_str(), name.partition).ok_or_else(|| {
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("The leader of {name} has changed. Try again."))
+        HttpError::new(StatusCode::SERVICE_UNAVAILABLE, format!("The leader of {name} has changed. Try again."))
     })
 }

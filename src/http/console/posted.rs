@@ -3,8 +3,8 @@
 //! Invariant: only forms that this process rendered for this user are accepted. A page of another site cannot know their token.
 
 use super::address::{Address, Fields};
+use super::error::HttpError;
 use super::page::{Page, show};
-use super::problem::Problem;
 use super::visit::{Format, Visit};
 use crate::http::AdminState;
 use axum::body::Bytes;
@@ -22,22 +22,22 @@ pub(super) struct Posted {
 }
 
 impl FromRequest<Arc<AdminState>> for Posted {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request(request: Request, state: &Arc<AdminState>) -> Result<Posted, Problem> {
+    async fn from_request(request: Request, state: &Arc<AdminState>) -> Result<Posted, HttpError> {
         let (mut parts, body) = request.into_parts();
         let visit = Visit::from_request_parts(&mut parts, state).await?;
         let body = Bytes::from_request(Request::from_parts(parts, body), state)
             .await
-            .map_err(|error| Problem::new(error.status(), "Could not read the form. It may be larger than 2 MiB."))?;
+            .map_err(|error| HttpError::new(error.status(), "Could not read the form. It may be larger than 2 MiB."))?;
         let fields = Fields::parse(&body);
         if !visit.services().config.admin.may_write {
-            return Err(Problem::forbidden(
+            return Err(HttpError::forbidden(
                 "The console is read-only. To allow changes, set write = true under [admin] in the configuration.",
             ));
         }
         if !bool::from(state.access.token(&visit.viewer).as_bytes().ct_eq(fields.get("token").as_bytes())) {
-            return Err(Problem::forbidden(
+            return Err(HttpError::forbidden(
                 "This form was loaded before the broker restarted. Go back, reload the page and submit the form again.",
             ));
         }
@@ -52,17 +52,17 @@ impl Posted {
     }
 
     /// A field with a whole number; `None` if it is empty. `what` names the field in the error.
-    pub(super) fn number<T: std::str::FromStr>(&self, name: &'static str, what: &str) -> Result<Option<T>, Problem> {
+    pub(super) fn number<T: std::str::FromStr>(&self, name: &'static str, what: &str) -> Result<Option<T>, HttpError> {
         let parse =
-            |text: &str| text.parse().map_err(|_| Problem::bad(name, format!("Enter {what} as a whole number.")));
+            |text: &str| text.parse().map_err(|_| HttpError::invalid(name, format!("Enter {what} as a whole number.")));
         Some(self.text(name)).filter(|text| !text.is_empty()).map(parse).transpose()
     }
 
     /// Checks that the user typed the name of what is about to be deleted.
-    pub(super) fn confirm(&self, name: &str) -> Result<(), Problem> {
+    pub(super) fn confirm(&self, name: &str) -> Result<(), HttpError> {
         match self.text("name") == name.trim() {
             true => Ok(()),
-            false => Err(Problem::bad("name", format!("The name does not match. Type {name} to confirm."))),
+            false => Err(HttpError::invalid("name", format!("The name does not match. Type {name} to confirm."))),
         }
     }
 
@@ -75,16 +75,16 @@ impl Posted {
     /// After a change, redirects to the address in `changed`. After an error, shows the page with the form again: it has the address `page`.
     pub(super) async fn answer<P: Page>(
         self,
-        changed: Result<String, Problem>,
+        changed: Result<String, HttpError>,
         page: Address,
-        build: impl FnOnce(&Visit) -> Result<P, Problem> + Send + 'static,
+        build: impl FnOnce(&Visit) -> Result<P, HttpError> + Send + 'static,
     ) -> Response {
         match changed {
             Ok(address) => (StatusCode::SEE_OTHER, [(LOCATION, self.visit.root + &address)]).into_response(),
-            Err(problem) if self.visit.format == Format::Json => problem.into_response(),
-            Err(problem) => {
+            Err(error) if self.visit.format == Format::Json => error.into_response(),
+            Err(error) => {
                 let form = self.fields.get("form").to_owned();
-                show(Visit { address: page, ..self.visit }.rejected(&form, self.fields, problem), build).await
+                show(Visit { address: page, ..self.visit }.rejected(&form, self.fields, error), build).await
             }
         }
     }

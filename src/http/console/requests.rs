@@ -3,7 +3,7 @@
 //! The changes are thereby checked and logged like those of any client, and a broker of a cluster forwards them to the controllers, with
 //! the viewer's principal.
 
-use super::problem::Problem;
+use super::error::HttpError;
 use super::visit::Visit;
 use crate::client::Destination;
 use crate::security::Authorizer;
@@ -31,11 +31,11 @@ pub(super) fn client(visit: &Visit) -> Client {
 }
 
 /// Handles a request that may change metadata, and returns the response as soon as pages show the change.
-pub(super) async fn send<R: Request + Send>(visit: &Visit, version: i16, request: R) -> Result<R::Response, Problem> {
+pub(super) async fn send<R: Request + Send>(visit: &Visit, version: i16, request: R) -> Result<R::Response, HttpError> {
     // The handlers have their own deadlines.
     let router = visit.services().router_for(client(visit), CLIENT_ID).with_timeout(Duration::MAX);
     let response = router.ask_in_version(Destination::Controller, version, request).await;
-    let response = response.map_err(|error| Problem::refused(format!("Could not make the change: {error}.")))?;
+    let response = response.map_err(|error| HttpError::conflict(format!("Could not make the change: {error}.")))?;
     wait_until_applied(visit).await;
     Ok(response)
 }
@@ -49,16 +49,16 @@ async fn wait_until_applied(visit: &Visit) {
 }
 
 /// Turns an error in a response into one of the console.
-pub(super) fn check(visit: &Visit, code: i16, message: Option<&str>) -> Result<(), Problem> {
+pub(super) fn check(visit: &Visit, code: i16, message: Option<&str>) -> Result<(), HttpError> {
     let denials = [ErrorCode::TopicAuthorizationFailed, ErrorCode::ClusterAuthorizationFailed];
     if denials.iter().any(|denial| denial.code() == code) {
         let principal = visit.viewer.principal();
         let sentence = format!("The ACLs do not allow {principal} to make this change. Log in as a user who may.");
-        return Err(Problem::new(StatusCode::FORBIDDEN, sentence));
+        return Err(HttpError::new(StatusCode::FORBIDDEN, sentence));
     }
     match (code, message.filter(|message| !message.is_empty())) {
         (NONE, _) => Ok(()),
-        (_, Some(message)) => Err(Problem::refused(message)),
-        (_, None) => Err(Problem::refused(format!("Could not make the change: {}.", name_of(code)))),
+        (_, Some(message)) => Err(HttpError::conflict(message)),
+        (_, None) => Err(HttpError::conflict(format!("Could not make the change: {}.", name_of(code)))),
     }
 }

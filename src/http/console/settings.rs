@@ -1,10 +1,10 @@
 //! The broker's settings with their sources, and the row that shows a setting of the broker or of a topic.
 
+use super::error::HttpError;
 use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, table};
 use super::html::text::bytes;
 use super::page::Page;
-use super::problem::Problem;
 use super::visit::Visit;
 use crate::config::{ConfigEntry, ConfigSource, broker_entries};
 use crate::security::{Operation, Resource};
@@ -112,7 +112,7 @@ pub(super) struct BrokerSettings {
     settings: Vec<Setting>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<BrokerSettings, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<BrokerSettings, HttpError> {
     visit.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
     let (is_wanted, has_defaults) =
         (visit.name_filter(), visit.address.query.has("all") || !visit.param("q").is_empty());

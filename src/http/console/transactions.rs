@@ -2,13 +2,13 @@
 
 use super::address::Address;
 use super::brokers;
+use super::error::HttpError;
 use super::html::form::{Form, hidden};
 use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{counted, duration, list, name};
 use super::page::Page;
 use super::posted::Posted;
-use super::problem::Problem;
 use super::visit::Visit;
 use crate::client::Destination;
 use crate::client::admin::{OPEN_STATES, Transaction};
@@ -62,7 +62,7 @@ pub(super) fn count_hanging(visit: &Visit) -> usize {
     visible(visit, &OPEN_STATES).filter(|open| open.open_for(now).is_some_and(|time| time > open_max)).count()
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Transactions, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Transactions, HttpError> {
     brokers::note_missing_coordinators(visit, TRANSACTIONS_TOPIC, "Transactions");
     let now = visit.now();
     let is_wanted = visit.name_filter();
@@ -153,7 +153,7 @@ pub(super) async fn abort(posted: Posted) -> Response {
     posted.answer(aborted, Address::new("transactions"), build).await
 }
 
-fn try_abort(posted: &Posted) -> Result<String, Problem> {
+fn try_abort(posted: &Posted) -> Result<String, HttpError> {
     let visit = &posted.visit;
     let id = posted.fields.get("id");
     visit.authorize(Operation::Write, Resource::TransactionalId(id))?;
@@ -162,7 +162,7 @@ fn try_abort(posted: &Posted) -> Result<String, Problem> {
         admin.abort_transaction(id, started_at).await
     })?;
     if !was_open {
-        return Err(Problem::refused("This transaction has ended in the meantime. Nothing was aborted."));
+        return Err(HttpError::conflict("This transaction has ended in the meantime. Nothing was aborted."));
     }
     info!(transactional_id = %id, user = visit.viewer.user(), "transaction aborted from the console");
     Ok("transactions".into())

@@ -1,7 +1,7 @@
 //! A request to the console: who sends it, for which page, and what they may do.
 
 use super::address::{Address, Fields};
-use super::problem::Problem;
+use super::error::HttpError;
 use crate::client::admin::Admin;
 use crate::http::viewer::Viewer;
 use crate::http::{AdminState, RunningBroker};
@@ -42,7 +42,7 @@ pub(super) struct Rejection {
     /// The id of the form.
     pub(super) form: String,
     pub(super) fields: Fields,
-    pub(super) problem: Problem,
+    pub(super) error: HttpError,
     /// Whether the error has been rendered. If no field or form shows it, the page does.
     pub(super) is_shown: AtomicBool,
 }
@@ -61,15 +61,15 @@ pub(super) struct Visit {
     pub(super) rejection: Option<Arc<Rejection>>,
     pub(super) admin: Admin,
     /// The brokers whose data is missing from the page, with the reasons.
-    pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, Problem>>>,
+    pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, HttpError>>>,
 }
 
 impl FromRequestParts<Arc<AdminState>> for Visit {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<AdminState>) -> Result<Visit, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AdminState>) -> Result<Visit, HttpError> {
         let address = Address::of(&parts.uri);
-        let running = state.running.get().cloned().ok_or_else(Problem::starting)?;
+        let running = state.running.get().cloned().ok_or_else(HttpError::starting)?;
         Ok(Visit {
             state: state.clone(),
             admin: running.admin_client(),
@@ -120,7 +120,7 @@ impl Visit {
     }
 
     /// Checks a permission that the request needs.
-    pub(super) fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Problem> {
+    pub(super) fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), HttpError> {
         if self.allows(operation, resource) {
             return Ok(());
         }
@@ -130,15 +130,15 @@ impl Visit {
             Resource::TransactionalId(id) => format!("transactional ID {id}"),
             Resource::Cluster => "the cluster".to_owned(),
         };
-        Err(Problem::forbidden(format!(
+        Err(HttpError::forbidden(format!(
             "{} lacks the permission {operation:?} on {resource}. Ask an administrator for an ACL.",
             self.viewer.principal()
         )))
     }
 
     /// The same visit, in which the form with this id shows an error.
-    pub(super) fn rejected(self, form: &str, fields: Fields, problem: Problem) -> Visit {
-        let rejection = Rejection { form: form.to_owned(), fields, problem, is_shown: AtomicBool::new(false) };
+    pub(super) fn rejected(self, form: &str, fields: Fields, error: HttpError) -> Visit {
+        let rejection = Rejection { form: form.to_owned(), fields, error, is_shown: AtomicBool::new(false) };
         Visit { rejection: Some(Arc::new(rejection)), ..self }
     }
 

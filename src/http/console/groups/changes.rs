@@ -17,7 +17,7 @@ use crate::http::console::partition::AnyPartition;
 use crate::http::console::posted::Posted;
 use crate::http::console::records::parse_time;
 use crate::http::console::visit::{Format, Visit};
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
 use axum::http::StatusCode;
@@ -29,10 +29,10 @@ use std::ops::Range;
 use tracing::info;
 
 /// Where a reset moves the offsets.
-fn parse_target(visit: &Visit) -> Result<Position, Problem> {
+fn parse_target(visit: &Visit) -> Result<Position, HttpError> {
     let number = || {
         let number = visit.param("at").trim().replace('−', "-").parse::<i64>();
-        number.map_err(|_| Problem::bad("at", "Enter the offset or difference as a whole number."))
+        number.map_err(|_| HttpError::invalid("at", "Enter the offset or difference as a whole number."))
     };
     Ok(match visit.param("to") {
         "earliest" => Position::Spec(OffsetSpec::Start),
@@ -41,7 +41,7 @@ fn parse_target(visit: &Visit) -> Result<Position, Problem> {
         "shift" => Position::Committed(number()?),
         "time" => Position::Spec(OffsetSpec::At(parse_time(visit.param("at"), visit.now())?.0.max(0))),
         "current" => Position::Committed(0),
-        _ => return Err(Problem::bad("to", "Choose where to reset the offsets to.")),
+        _ => return Err(HttpError::invalid("to", "Choose where to reset the offsets to.")),
     })
 }
 
@@ -65,15 +65,15 @@ struct Change {
 pub(super) async fn preview(visit: Visit) -> Response {
     match parse_target(&visit) {
         Ok(target) => show(visit, move |visit| build_preview(visit, target)).await,
-        Err(problem) if visit.format == Format::Json => problem.into_response(),
-        Err(problem) => {
+        Err(error) if visit.format == Format::Json => error.into_response(),
+        Err(error) => {
             let (fields, address) = (visit.address.query.clone(), visit.address.at("group"));
-            show(Visit { address, ..visit }.rejected("reset", fields, problem), group::build).await
+            show(Visit { address, ..visit }.rejected("reset", fields, error), group::build).await
         }
     }
 }
 
-fn build_preview(visit: &Visit, target: Position) -> Result<Preview, Problem> {
+fn build_preview(visit: &Visit, target: Position) -> Result<Preview, HttpError> {
     let group = find(visit)?.lag;
     let topic = visit.param("topic");
     let mut current = BTreeMap::new();
@@ -91,8 +91,9 @@ fn build_preview(visit: &Visit, target: Position) -> Result<Preview, Problem> {
     }
     let partitions: Vec<Partition> = current.keys().cloned().collect();
     let targets = visit.wait(visit.admin.offsets_at(&partitions, target, &current, Isolation::ReadUncommitted));
-    let targets = targets
-        .map_err(|error| Problem::new(StatusCode::BAD_GATEWAY, format!("Could not find the new offsets: {error}.")))?;
+    let targets = targets.map_err(|error| {
+        HttpError::new(StatusCode::BAD_GATEWAY, format!("Could not find the new offsets: {error}."))
+    })?;
     let offsets = targets.into_iter().filter_map(|(name, to)| {
         let from = *current.get(&name)?;
         Some(Change { topic: name.0, partition: name.1, from, to })
@@ -159,18 +160,18 @@ pub(super) async fn reset(posted: Posted) -> Response {
     posted.answer(changed, page, |visit| build_preview(visit, Position::Committed(0))).await
 }
 
-fn try_reset(posted: &Posted) -> Result<String, Problem> {
+fn try_reset(posted: &Posted) -> Result<String, HttpError> {
     let visit = &posted.visit;
     let id = posted.fields.get("id");
     visit.authorize(Operation::Read, Resource::Group(id))?;
     let mut commits = Commits::new();
     for line in posted.text("plan").lines().map(str::trim).filter(|line| !line.is_empty()) {
-        let (partition, offset) = parse_position(visit, line).map_err(|problem| problem.in_field("plan"))?;
+        let (partition, offset) = parse_position(visit, line).map_err(|error| error.in_field("plan"))?;
         commits.insert(partition_key(&partition), (offset.0, String::new()));
     }
-    commit(visit, id, &commits).map_err(|problem| {
-        let error = problem.cause();
-        Problem::refused(format!(
+    commit(visit, id, &commits).map_err(|error| {
+        let error = error.cause();
+        HttpError::conflict(format!(
             "Could not reset offsets: {error}. Stop the group's consumers, and wait until the group has no members."
         ))
     })?;
@@ -179,10 +180,10 @@ fn try_reset(posted: &Posted) -> Result<String, Problem> {
 }
 
 /// Parses and checks a line of the plan.
-fn parse_position(visit: &Visit, line: &str) -> Result<(TopicPartition, Offset), Problem> {
+fn parse_position(visit: &Visit, line: &str) -> Result<(TopicPartition, Offset), HttpError> {
     let parsed = parse_offset(line);
-    let (TopicPartition { topic, partition }, offset) =
-        parsed.ok_or_else(|| Problem::bad("plan", format!("Enter this line as TOPIC,PARTITION,OFFSET: {line}")))?;
+    let (TopicPartition { topic, partition }, offset) = parsed
+        .ok_or_else(|| HttpError::invalid("plan", format!("Enter this line as TOPIC,PARTITION,OFFSET: {line}")))?;
     visit.authorize(Operation::Read, Resource::Topic(topic.as_str()))?;
     // The preview has the leader's offsets, which a replica on this broker may trail.
     let found =
@@ -192,7 +193,7 @@ fn parse_position(visit: &Visit, line: &str) -> Result<(TopicPartition, Offset),
         let sentence = format!(
             "Offset {offset} is out of range for partition {partition} of topic {topic}: enter {start} to {end}."
         );
-        return Err(Problem::bad("plan", sentence));
+        return Err(HttpError::invalid("plan", sentence));
     }
     Ok((TopicPartition { topic, partition }, offset))
 }
@@ -210,7 +211,7 @@ pub(super) async fn delete(posted: Posted) -> Response {
     posted.answer(deleted, page, group::build).await
 }
 
-fn try_delete(posted: &Posted) -> Result<String, Problem> {
+fn try_delete(posted: &Posted) -> Result<String, HttpError> {
     let (visit, id) = (&posted.visit, posted.fields.get("id"));
     visit.authorize(Operation::Delete, Resource::Group(id))?;
     posted.confirm(id)?;

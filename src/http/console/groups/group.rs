@@ -15,7 +15,7 @@ use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::Page;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, TopicPartition};
 use maud::{Markup, html};
@@ -77,7 +77,7 @@ pub(super) enum AnyGroup {
     Share(SharePage),
 }
 
-pub(super) fn build(visit: &Visit) -> Result<AnyGroup, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<AnyGroup, HttpError> {
     let found = find(visit)?;
     Ok(match found.group.kind {
         GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(visit, found)),

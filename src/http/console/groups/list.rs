@@ -6,7 +6,7 @@ use crate::http::console::html::layout::{Head, Section, empty, live, name_filter
 use crate::http::console::html::table::{Sort, paged};
 use crate::http::console::page::Page;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::http::snapshot;
 use maud::{Markup, html};
 use serde::Serialize;
@@ -19,7 +19,7 @@ pub(super) struct Groups {
     groups: Vec<GroupRow>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Groups, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Groups, HttpError> {
     let found = all(visit, snapshot::groups(&visit.running), visit.name_filter());
     let (mut groups, sort) = (rows(visit, &found.consumers), Sort::new(&visit.address, ORDER));
     groups.extend(share_group::rows(visit, &found.shared));

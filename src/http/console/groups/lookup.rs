@@ -9,8 +9,8 @@ use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::visit::Visit;
+use crate::http::error::HttpError;
 use crate::http::lag::{add_offsets, first_unread_time, time_of};
-use crate::http::problem::Problem;
 use crate::http::snapshot;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, GroupKind, TopicName, TopicPartition};
@@ -62,13 +62,13 @@ pub(in crate::http::console) fn of_topic(visit: &Visit, topic: &TopicName) -> Gr
 }
 
 /// The group in the field `id` of the query.
-pub(super) fn find(visit: &Visit) -> Result<FoundGroup, Problem> {
+pub(super) fn find(visit: &Visit) -> Result<FoundGroup, HttpError> {
     if !visit.address.query.has("id") {
-        return Err(Problem::bad("id", "The address names no group. Choose one from the list of groups."));
+        return Err(HttpError::invalid("id", "The address names no group. Choose one from the list of groups."));
     }
     let id = visit.param("id");
     visit.authorize(Operation::Describe, Resource::Group(id))?;
-    let unknown = || Problem::unknown(&format!("group {id}"));
+    let unknown = || HttpError::not_found(&format!("group {id}"));
     let coordinator = coordinator(visit, id)?.ok_or_else(unknown)?;
     let group = match visit.wait(visit.admin.describe_group(id)) {
         Ok(group) if group.is_dead() => return Err(unknown()),
@@ -79,9 +79,9 @@ pub(super) fn find(visit: &Visit) -> Result<FoundGroup, Problem> {
                 Some(code) if code.is_retriable() => {
                     let sentence =
                         format!("Could not describe group {id}: {}. Try again in a moment.", name_of(code.code()));
-                    Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+                    HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
                 }
-                _ => brokers::problem(coordinator, &error),
+                _ => brokers::http_error(coordinator, &error),
             });
         }
     };

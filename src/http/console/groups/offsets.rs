@@ -5,14 +5,14 @@ use crate::client::admin::{Commits, Committer};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use axum::http::StatusCode;
 
 /// The coordinator of a group; `None` if there cannot be any group yet.
 ///
 /// # Errors
 /// The partition that stores the group has no leader, so it is unknown whether the group exists.
-pub(super) fn coordinator(visit: &Visit, id: &str) -> Result<Option<i32>, Problem> {
+pub(super) fn coordinator(visit: &Visit, id: &str) -> Result<Option<i32>, HttpError> {
     let image = visit.services().image();
     let Some(index) = visit.services().groups.partition_of(&id.into()) else { return Ok(None) };
     let partition = image.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index));
@@ -20,17 +20,17 @@ pub(super) fn coordinator(visit: &Visit, id: &str) -> Result<Option<i32>, Proble
         return Ok(brokers::leader(visit, OFFSETS_TOPIC, index));
     }
     let sentence = format!("Group {id} is stored in {OFFSETS_TOPIC}-{}, which has no leader. See Overview.", index.0);
-    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
+    Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
 }
 
 /// The committed offsets of a group.
-pub(in crate::http::console) fn committed(visit: &Visit, id: &str) -> Result<Commits, Problem> {
+pub(in crate::http::console) fn committed(visit: &Visit, id: &str) -> Result<Commits, HttpError> {
     let Some(broker) = coordinator(visit, id)? else { return Ok(Commits::new()) };
     brokers::ask(visit, broker, visit.admin.committed_with_metadata(id))
 }
 
 /// Commits offsets for a group without members.
-pub(in crate::http::console) fn commit(visit: &Visit, id: &str, commits: &Commits) -> Result<(), Problem> {
+pub(in crate::http::console) fn commit(visit: &Visit, id: &str, commits: &Commits) -> Result<(), HttpError> {
     brokers::change(visit, Destination::Group(id), async |admin| {
         admin.commit_with_metadata(id, Committer::ADMINISTRATOR, commits).await
     })

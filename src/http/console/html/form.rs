@@ -58,7 +58,7 @@ impl<'a> Form<'a> {
     /// The error, unless it has been rendered.
     fn error(&self) -> Markup {
         let unshown = self.rejection().filter(|rejection| !rejection.is_shown.swap(true, Ordering::Relaxed));
-        html! { @if let Some(rejection) = unshown { p.error #error role="alert" { (rejection.problem.sentence) } } }
+        html! { @if let Some(rejection) = unshown { p.error #error role="alert" { (rejection.error.message) } } }
     }
 }
 
@@ -173,6 +173,6 @@ impl<'a> Field<'a> {
 
     fn is_wrong(&self) -> bool {
         let is_unused = self.is_repeated && self.value.is_empty();
-        !is_unused && self.form.rejection().is_some_and(|rejection| rejection.problem.field == Some(self.name))
+        !is_unused && self.form.rejection().is_some_and(|rejection| rejection.error.field == Some(self.name))
     }
 }

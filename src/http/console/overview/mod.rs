@@ -4,13 +4,13 @@ pub(super) mod cluster_findings;
 mod finding;
 mod findings;
 
+use super::error::HttpError;
 use super::groups::{self, GroupRow, Groups};
 use super::html::chart::{Chart, Unit, charts};
 use super::html::layout::{Head, Section, Tone, badge, live, tile};
 use super::html::table::{Column, table};
 use super::html::text::{bytes, count};
 use super::page::Page;
-use super::problem::Problem;
 use super::topics::{self, TopicRow};
 use super::visit::Visit;
 use crate::http::history::Sample;
@@ -51,7 +51,7 @@ struct Load {
     charts: Vec<Chart>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Overview, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Overview, HttpError> {
     let mut snapshot = Snapshot::of(&visit.running);
     let Groups { consumers, shared } = groups::all(visit, std::mem::take(&mut snapshot.groups), |_| true);
     let group_count = consumers.len() + shared.len();

@@ -1,6 +1,6 @@
 //! The fields of JSON values that get columns of their own, in the list of records and in CSV.
 
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::tools::filter::{Document, JsonPath, TooExpensive};
 use serde_json::Value;
 
@@ -23,10 +23,10 @@ pub(super) fn names(list: &str) -> Vec<&str> {
 }
 
 /// Parses a list of JSONPaths. A name without `$`, such as `customer.first-name`, is a path of fields.
-pub(super) fn parse(list: &str) -> Result<Vec<JsonPath>, Problem> {
+pub(super) fn parse(list: &str) -> Result<Vec<JsonPath>, HttpError> {
     let names = names(list);
     if names.len() > COLUMNS_MAX {
-        return Err(Problem::bad("columns", format!("Enter at most {COLUMNS_MAX} columns.")));
+        return Err(HttpError::invalid("columns", format!("Enter at most {COLUMNS_MAX} columns.")));
     }
     let parse = |name: &str| {
         let path = match name {
@@ -35,7 +35,7 @@ pub(super) fn parse(list: &str) -> Result<Vec<JsonPath>, Problem> {
             _ => name.split('.').fold("$".to_owned(), |path, field| format!("{path}[{}]", Value::from(field))),
         };
         JsonPath::parse(&path)
-            .map_err(|error| Problem::bad("columns", format!("{name} is not a valid JSONPath: {error}.")))
+            .map_err(|error| HttpError::invalid("columns", format!("{name} is not a valid JSONPath: {error}.")))
     };
     names.into_iter().map(parse).collect()
 }

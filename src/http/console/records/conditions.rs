@@ -1,7 +1,7 @@
 //! The conditions of a search.
 
 use crate::http::console::address::Fields;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::record::RecordView;
 use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive};
 use memchr::memmem::Finder;
@@ -55,21 +55,22 @@ impl Conditions {
             || ["text", "key", "value", "header"].into_iter().any(|name| !query.get(name).is_empty())
     }
 
-    pub(super) fn parse(query: &Fields) -> Result<Conditions, Problem> {
+    pub(super) fn parse(query: &Fields) -> Result<Conditions, HttpError> {
         let filters: Vec<&str> = query.all("where").map(str::trim).filter(|text| !text.is_empty()).collect();
         if filters.len() > FILTERS_MAX {
-            return Err(Problem::bad("where", format!("Enter at most {FILTERS_MAX} conditions.")));
+            return Err(HttpError::invalid("where", format!("Enter at most {FILTERS_MAX} conditions.")));
         }
         let filters = filters.into_iter().map(Filter::parse).collect::<Result<_, _>>();
         let path = Some(query.get("path").trim()).filter(|path| !path.is_empty()).map(JsonPath::parse).transpose();
         let text = |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(Spellings::of);
         Ok(Conditions {
-            filters: filters.map_err(|error| Problem::bad("where", error))?,
+            filters: filters.map_err(|error| HttpError::invalid("where", error))?,
             text: text("text"),
             key: text("key"),
             value: text("value"),
-            path: path
-                .map_err(|error| Problem::bad("path", format!("Enter a JSONPath such as $.customer.id: {error}.")))?,
+            path: path.map_err(|error| {
+                HttpError::invalid("path", format!("Enter a JSONPath such as $.customer.id: {error}."))
+            })?,
             header: text("header"),
         })
     }

@@ -13,7 +13,7 @@ use crate::http::console::html::text::counted;
 use crate::http::console::posted::Posted;
 use crate::http::console::topics;
 use crate::http::console::visit::{Format, Visit};
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::record::partition_of;
 use crate::security::Operation;
 use crate::types::PartitionIndex;
@@ -33,29 +33,28 @@ struct Copying {
     failure: Option<String>,
 }
 
-pub(super) async fn copy(Path(topic): Path<String>, posted: Posted) -> Result<Response, Problem> {
+pub(super) async fn copy(Path(topic): Path<String>, posted: Posted) -> Result<Response, HttpError> {
     let query = Fields::parse(posted.fields.get("question").as_bytes());
     let (from, question) = (topic.clone(), query.clone());
     match posted.blocking(move |posted| start(posted, &from, &question)).await {
-        Err(problem) if posted.visit.format == Format::Html && matches!(problem.field, Some("to" | "most")) => {
+        Err(error) if posted.visit.format == Format::Html && matches!(error.field, Some("to" | "most")) => {
             let mut address = Address::new(format!("topics/{}/messages", encoded(&topic)));
             address.query = query;
-            let visit = Visit { address, ..posted.visit }.rejected("copy", posted.fields, problem);
+            let visit = Visit { address, ..posted.visit }.rejected("copy", posted.fields, error);
             visit.blocking(move |visit| list::respond(visit, &topic)).await
         }
         started => started,
     }
 }
 
-fn start(posted: &Posted, topic: &str, query: &Fields) -> Result<Response, Problem> {
+fn start(posted: &Posted, topic: &str, query: &Fields) -> Result<Response, HttpError> {
     let (visit, to) = (&posted.visit, posted.text("to"));
     let slot = SearchSlot::take(visit)?;
     let search = whole_search(visit, topic, query, Detail::Stored)?;
     search.presenter.check_unmasked("copy them")?;
-    let partitions =
-        topics::find(visit, to, Operation::Write).map_err(|problem| problem.in_field("to"))?.partitions.len();
+    let partitions = topics::find(visit, to, Operation::Write).map_err(|error| error.in_field("to"))?.partitions.len();
     let limit = posted.number("most", "the maximum number of copies")?;
-    let limit = limit.ok_or_else(|| Problem::bad("most", "Enter the maximum number of copies."))?;
+    let limit = limit.ok_or_else(|| HttpError::invalid("most", "Enter the maximum number of copies."))?;
     let head = Head::new(Section::Topics, format!("Copy records from {topic} to {to}"));
     let (start, end) = split_page(visit, &head, &html! { div.results { (RESULTS) } });
     let mut copying =

@@ -15,7 +15,7 @@ use crate::http::console::groups;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::topics::find;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::record::{RecordView, partition_of};
 use crate::security::{Operation, Resource};
 use crate::tools::filter::Filter;
@@ -70,11 +70,11 @@ pub(super) struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn new(visit: &'a Visit, topic: &'a str, fields: &'a Fields) -> Result<Selection<'a>, Problem> {
+    pub(super) fn new(visit: &'a Visit, topic: &'a str, fields: &'a Fields) -> Result<Selection<'a>, HttpError> {
         let conditions: Vec<String> =
             fields.all("where").map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned).collect();
         if conditions.len() > FILTERS_MAX {
-            return Err(Problem::bad("where", format!("Enter at most {FILTERS_MAX} conditions.")));
+            return Err(HttpError::invalid("where", format!("Enter at most {FILTERS_MAX} conditions.")));
         }
         if !conditions.is_empty() {
             Presenter::new(visit, topic).check_unchanged("select them by conditions")?;
@@ -82,10 +82,10 @@ impl<'a> Selection<'a> {
         let filters = conditions.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
         let to = Some(fields.get("to").trim()).filter(|to| !to.is_empty());
         if to == Some(topic) {
-            return Err(Problem::bad("to", "Dead letters cannot be sent to their own topic."));
+            return Err(HttpError::invalid("to", "Dead letters cannot be sent to their own topic."));
         }
-        to.map(|to| find(visit, to, Operation::Write)).transpose().map_err(|problem| problem.in_field("to"))?;
-        let filters = filters.map_err(|error| Problem::bad("where", error))?;
+        to.map(|to| find(visit, to, Operation::Write)).transpose().map_err(|error| error.in_field("to"))?;
+        let filters = filters.map_err(|error| HttpError::invalid("where", error))?;
         let selection = Selection {
             visit,
             topic,
@@ -99,7 +99,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Rejects a redrive that could reveal hidden or masked content of a topic. Returns whether the viewer may see its records as they are.
-    fn check_masks(&self, topic: &str) -> Result<bool, Problem> {
+    fn check_masks(&self, topic: &str) -> Result<bool, HttpError> {
         let presenter = Presenter::new(self.visit, topic);
         if !self.filters.is_empty() {
             presenter.check_unchanged("select them by conditions")?;
@@ -111,7 +111,7 @@ impl<'a> Selection<'a> {
     }
 
     /// The partitions of the topic, in their order.
-    pub(super) fn sources(&self) -> Result<Vec<Source>, Problem> {
+    pub(super) fn sources(&self) -> Result<Vec<Source>, HttpError> {
         let topic = find(self.visit, self.topic, Operation::Read)?;
         let committed = groups::committed(self.visit, GROUP)?;
         let mut available = AnyPartition::of_topic(self.visit, &topic).into_iter().peekable();
@@ -136,7 +136,7 @@ impl<'a> Selection<'a> {
             weight += after.weight();
             match after.fits() && weight <= WEIGHT_MAX {
                 true => Ok(Source { partition, progress, missing: BTreeSet::new() }),
-                false => Err(Problem::bad(
+                false => Err(HttpError::invalid(
                     "where",
                     "Too many different conditions are stored. Send the rest without a condition.",
                 )),
@@ -150,8 +150,8 @@ impl<'a> Selection<'a> {
         &self,
         Source { partition, progress, missing }: &mut Source,
         (next, end): (&mut i64, i64),
-        mut handle: impl FnMut(i64, Option<Selected>) -> Result<ControlFlow<()>, Problem>,
-    ) -> Result<(), Problem> {
+        mut handle: impl FnMut(i64, Option<Selected>) -> Result<ControlFlow<()>, HttpError>,
+    ) -> Result<(), HttpError> {
         *next = if self.includes_sent { 0 } else { progress.next_offset() };
         let (from, mut is_complete) = (Offset(*next), true);
         let mut outcomes = Outcomes::default();
@@ -167,7 +167,10 @@ impl<'a> Selection<'a> {
                 && !progress.has_room_for(&redrive::except_topics(&self.conditions, missing), end)
             {
                 missing.remove(topic);
-                return Err(Problem::bad("to", format!("Stopped at offset {}, because {TOO_MANY_MISSING}.", offset.0)));
+                return Err(HttpError::invalid(
+                    "to",
+                    format!("Stopped at offset {}, because {TOO_MANY_MISSING}.", offset.0),
+                ));
             }
             let is_pending = matches!(selected, Some(Selected::Pending));
             let flow = handle(offset.0, selected)?;
@@ -188,12 +191,12 @@ impl<'a> Selection<'a> {
         offset: i64,
         letter: &RecordView<'_>,
         time: TimestampMs,
-    ) -> Result<Option<Selected>, Problem> {
+    ) -> Result<Option<Selected>, HttpError> {
         let letter = &redrive::without_placeholders(letter);
         let origin = Origin::of(letter);
         let is_origin_visible = origin.as_ref().map_or(Ok(true), |origin| self.check_masks(&origin.topic))?;
         let is_visible = self.check_masks(self.topic)? && is_origin_visible;
-        let with_content = |content: &RecordView<'_>, time| -> Result<Option<Selected>, Problem> {
+        let with_content = |content: &RecordView<'_>, time| -> Result<Option<Selected>, HttpError> {
             let whole = RecordView { headers: letter.headers, ..*content };
             let is_new = self.includes_sent || !progress.is_sent(offset, &whole);
             let selected = if is_new { Filter::all_match(&self.filters, &whole) } else { Ok(false) };
@@ -225,7 +228,7 @@ impl<'a> Selection<'a> {
         });
         match found {
             Ok(Some(selected)) => selected,
-            Err(problem) if problem.status.is_server_error() => Err(problem),
+            Err(error) if error.status.is_server_error() => Err(error),
             Ok(None) | Err(_) => Ok(Some(Selected::Skipped("it has no content, and its record no longer exists"))),
         }
     }
@@ -236,13 +239,13 @@ impl<'a> Selection<'a> {
         record: &RecordView<'_>,
         (time, is_visible): (TimestampMs, bool),
         origin: Option<&Origin>,
-    ) -> Result<Selected, Problem> {
+    ) -> Result<Selected, HttpError> {
         let Some(topic) = self.to.or(origin.map(|origin| origin.topic.as_str())) else {
             return Ok(Selected::Skipped("it has no headers that name its origin"));
         };
         let partitions = match find(self.visit, topic, Operation::Write) {
-            Err(problem)
-                if problem.status == StatusCode::NOT_FOUND && self.to.is_none() && TopicName::new(topic).is_ok() =>
+            Err(error)
+                if error.status == StatusCode::NOT_FOUND && self.to.is_none() && TopicName::new(topic).is_ok() =>
             {
                 return Ok(Selected::MissingTopic(topic.to_owned()));
             }
@@ -264,24 +267,24 @@ impl<'a> Selection<'a> {
     }
 
     /// Checks that progress can be stored. Otherwise each attempt would send the same dead letters again. Blocks the calling thread.
-    pub(super) fn check_commit(&self, source: &Source) -> Result<(), Problem> {
-        self.store(source).map_err(|problem| {
-            let error = problem.cause();
-            Problem::refused(format!("Sent nothing, because group {GROUP} could not store the progress: {error}."))
+    pub(super) fn check_commit(&self, source: &Source) -> Result<(), HttpError> {
+        self.store(source).map_err(|error| {
+            let error = error.cause();
+            HttpError::conflict(format!("Sent nothing, because group {GROUP} could not store the progress: {error}."))
         })
     }
 
-    fn store(&self, Source { partition, progress, .. }: &Source) -> Result<(), Problem> {
+    fn store(&self, Source { partition, progress, .. }: &Source) -> Result<(), HttpError> {
         let commit = (partition_key(&partition.name), (progress.next_offset(), progress.metadata()));
         groups::commit(self.visit, GROUP, &Commits::from([commit]))
     }
 
     /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.
-    pub(super) fn commit(&self, mut source: Source, until: i64) -> Result<(), Problem> {
+    pub(super) fn commit(&self, mut source: Source, until: i64) -> Result<(), HttpError> {
         source.progress.add(&redrive::except_topics(&self.conditions, &source.missing), until);
-        self.store(&source).map_err(|problem| {
-            let error = problem.cause();
-            Problem::refused(format!(
+        self.store(&source).map_err(|error| {
+            let error = error.cause();
+            HttpError::conflict(format!(
                 "Could not store which dead letters were sent, so another redrive would repeat them: {error}."
             ))
         })

@@ -10,7 +10,7 @@ use super::searches::SearchSlot;
 use super::stream::Stream;
 use crate::http::console::html::text::iso_time;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use axum::extract::Path;
 use axum::http::header::CONTENT_DISPOSITION;
 use axum::response::{IntoResponse, Response};
@@ -26,11 +26,11 @@ const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 type Line = fn(&Record, &str) -> String;
 
-pub(super) async fn download(visit: Visit, Path(topic): Path<String>) -> Result<Response, Problem> {
+pub(super) async fn download(visit: Visit, Path(topic): Path<String>) -> Result<Response, HttpError> {
     visit.blocking(move |visit| respond(visit, topic)).await
 }
 
-fn respond(visit: &Visit, topic: String) -> Result<Response, Problem> {
+fn respond(visit: &Visit, topic: String) -> Result<Response, HttpError> {
     let slot = SearchSlot::take(visit)?;
     let search = whole_search(visit, &topic, &visit.address.query, Detail::Whole)?;
     search.presenter.check_visible("download them")?;
@@ -45,7 +45,7 @@ fn respond(visit: &Visit, topic: String) -> Result<Response, Problem> {
                 .chain(columns::names(visit.param("columns")));
             ("text/csv; charset=utf-8", BYTE_ORDER_MARK.to_owned() + &csv_line(heads), |record, _| csv_record(record))
         }
-        _ => return Err(Problem::bad("format", "Choose a format: jsonl or csv.")),
+        _ => return Err(HttpError::invalid("format", "Choose a format: jsonl or csv.")),
     };
     let file = [(CONTENT_DISPOSITION, format!("attachment; filename=\"{topic}.{format}\""))];
     let mut chunk = String::new();

@@ -16,7 +16,7 @@ use crate::http::console::html::text::{bytes, count, counted, line};
 use crate::http::console::page::{status, whole};
 use crate::http::console::topics;
 use crate::http::console::visit::{Format, Visit};
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::security::Operation;
 use crate::types::Offset;
 use axum::extract::Path;
@@ -36,18 +36,18 @@ const BEGINNINGS: [(&str, &str); 5] = [
 const PARTS: [(&str, &str); 4] =
     [("key", "Key contains"), ("value", "Value contains"), ("path", "At JSONPath"), ("header", "Header contains")];
 
-pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, Problem> {
+pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, HttpError> {
     visit.blocking(move |visit| respond(visit, &topic)).await
 }
 
-pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, Problem> {
+pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, HttpError> {
     let partitions = topics::find(visit, topic, Operation::Read)?.partitions.len();
     let slot = SearchSlot::take(visit)?;
     let search = match page_search(visit, topic, &visit.address.query) {
         Ok(search) => search,
-        Err(problem) if visit.format == Format::Json => return Err(problem),
-        Err(problem) => {
-            let visit = visit.clone().rejected("search", visit.address.query.clone(), problem);
+        Err(error) if visit.format == Format::Json => return Err(error),
+        Err(error) => {
+            let visit = visit.clone().rejected("search", visit.address.query.clone(), error);
             let form = search_form(&visit, topic, partitions);
             return Ok((status(&visit), whole(&visit, &topics::head(&visit, topic, "Records"), &form)).into_response());
         }

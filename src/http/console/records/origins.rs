@@ -7,7 +7,7 @@ use super::read::{find_partition, read_header, with_record};
 use crate::http::console::brokers;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::record::{BatchInfo, HEADER_BYTES, RecordView};
 use crate::tools::redrive::Origin;
 use crate::types::{Offset, PartitionIndex};
@@ -31,7 +31,7 @@ impl Origins {
         visit: &Visit,
         origin: &Origin,
         content: &RecordView<'_>,
-    ) -> Result<Option<Outcome>, Problem> {
+    ) -> Result<Option<Outcome>, HttpError> {
         let found = match self.0.entry((origin.topic.clone(), origin.partition)) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(Readable::find(visit, origin)?),
@@ -42,18 +42,18 @@ impl Origins {
 
 impl Readable {
     /// Fails if the partition has a leader that does not name its end, because the record may be hidden.
-    fn find(visit: &Visit, origin: &Origin) -> Result<Option<Readable>, Problem> {
+    fn find(visit: &Visit, origin: &Origin) -> Result<Option<Readable>, HttpError> {
         let found = find_partition(visit, &origin.topic, origin.partition)
             .and_then(|partition| partition.try_reaching(visit, Offset(origin.offset)));
         let has_leader = || brokers::leader(visit, &origin.topic, PartitionIndex(origin.partition)).is_some();
         match found {
             Ok(partition) => Ok(Some(Readable { partition, last: None })),
-            Err(problem) if problem.status.is_server_error() && has_leader() => Err(problem),
+            Err(error) if error.status.is_server_error() && has_leader() => Err(error),
             Err(_) => Ok(None),
         }
     }
 
-    fn outcome(&mut self, offset: Offset, content: &RecordView<'_>) -> Result<Option<Outcome>, Problem> {
+    fn outcome(&mut self, offset: Offset, content: &RecordView<'_>) -> Result<Option<Outcome>, HttpError> {
         let offsets = self.partition.offsets();
         if offset >= offsets.end {
             self.partition.check_end()?;
@@ -75,7 +75,7 @@ impl Readable {
         });
         match is_origin {
             Ok(is_origin) => Ok(outcome.filter(|_| is_origin)),
-            Err(problem) if problem.status.is_server_error() => Err(problem),
+            Err(error) if error.status.is_server_error() => Err(error),
             Err(_) => Ok(None),
         }
     }

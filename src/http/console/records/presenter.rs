@@ -4,7 +4,7 @@
 
 use crate::config::MaskedField;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::tools::filter::Document;
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
@@ -96,9 +96,9 @@ impl Presenter {
     }
 
     /// Rejects an action that needs the content of records, if that is hidden. `action` completes “you cannot …”.
-    pub(super) fn check_visible(&self, action: &str) -> Result<(), Problem> {
+    pub(super) fn check_visible(&self, action: &str) -> Result<(), HttpError> {
         match self.hides_records {
-            true => Err(Problem::forbidden(format!(
+            true => Err(HttpError::forbidden(format!(
                 "Records are hidden (records = false under [admin]), so you cannot {action}."
             ))),
             false => Ok(()),
@@ -106,9 +106,9 @@ impl Presenter {
     }
 
     /// Rejects an action that needs the stored bytes, if parts of them are masked.
-    pub(super) fn check_unmasked(&self, action: &str) -> Result<(), Problem> {
+    pub(super) fn check_unmasked(&self, action: &str) -> Result<(), HttpError> {
         match self.has_masks() {
-            true => Err(Problem::forbidden(format!(
+            true => Err(HttpError::forbidden(format!(
                 "These records have masked fields (mask under [admin]), so you cannot {action}."
             ))),
             false => Ok(()),
@@ -116,7 +116,7 @@ impl Presenter {
     }
 
     /// Rejects an action that would show the stored bytes, unless viewers may see all of them.
-    pub(super) fn check_unchanged(&self, action: &str) -> Result<(), Problem> {
+    pub(super) fn check_unchanged(&self, action: &str) -> Result<(), HttpError> {
         self.check_visible(action).and_then(|()| self.check_unmasked(action))
     }
 

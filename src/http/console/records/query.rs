@@ -11,7 +11,7 @@ use crate::http::console::html::text::count;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::topics::find;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::security::Operation;
 use crate::types::{TimestampMs, moment};
 use axum::http::StatusCode;
@@ -23,7 +23,7 @@ pub(super) const RECORDS_DEFAULT: usize = 50;
 const RECORDS_MAX: usize = 1000;
 
 /// The search for one page of records.
-pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<Search, Problem> {
+pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<Search, HttpError> {
     let found = find(visit, topic, Operation::Read)?;
     let presenter = Presenter::new(visit, topic);
     // The hits of a search would reveal the content.
@@ -34,8 +34,9 @@ pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<
     let partitions = match query.get("partition").trim() {
         "" => AnyPartition::of_topic(visit, &found),
         index => {
-            let index = index.parse().map_err(|_| Problem::bad("partition", "Enter the number of a partition."))?;
-            vec![find_partition(visit, topic, index).map_err(|problem| problem.in_field("partition"))?]
+            let index =
+                index.parse().map_err(|_| HttpError::invalid("partition", "Enter the number of a partition."))?;
+            vec![find_partition(visit, topic, index).map_err(|error| error.in_field("partition"))?]
         }
     };
     let start_at = start_at(query, visit.now())?;
@@ -43,17 +44,17 @@ pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<
         "" if start_at == StartAt::Now => RECORDS_MAX,
         "" => RECORDS_DEFAULT,
         limit => (limit.parse().ok().filter(|limit| (1..=RECORDS_MAX).contains(limit)))
-            .ok_or_else(|| Problem::bad("limit", format!("Enter a number from 1 to {}.", count(RECORDS_MAX))))?,
+            .ok_or_else(|| HttpError::invalid("limit", format!("Enter a number from 1 to {}.", count(RECORDS_MAX))))?,
     };
     let columns = columns::parse(query.get("columns"))?;
     Ok(Search { partitions, start_at, conditions, presenter, columns, limit, detail: Detail::Preview })
 }
 
 /// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.
-pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: Detail) -> Result<Search, Problem> {
+pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: Detail) -> Result<Search, HttpError> {
     let search = page_search(visit, topic, query)?;
     if let Some(sentence) = missing_partitions(visit, topic, query, &search) {
-        return Err(Problem::new(
+        return Err(HttpError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             sentence + " Choose a single partition, or try again later.",
         ));
@@ -75,11 +76,13 @@ pub(super) fn missing_partitions(visit: &Visit, topic: &str, query: &Fields, sea
     is_incomplete.then(|| format!("Only {read} of {all} partitions are available."))
 }
 
-fn start_at(query: &Fields, now: TimestampMs) -> Result<StartAt, Problem> {
+fn start_at(query: &Fields, now: TimestampMs) -> Result<StartAt, HttpError> {
     let at = query.get("at").trim();
     Ok(match query.get("from") {
         "now" => StartAt::Now,
-        "offset" => StartAt::Offset(at.parse().map_err(|_| Problem::bad("at", "Enter the offset as a whole number."))?),
+        "offset" => {
+            StartAt::Offset(at.parse().map_err(|_| HttpError::invalid("at", "Enter the offset as a whole number."))?)
+        }
         "time" => StartAt::Time(parse_time(at, now)?),
         "oldest" => StartAt::Oldest(positions(at)?),
         _ => StartAt::Newest(positions(at)?),
@@ -98,19 +101,19 @@ pub(super) fn continue_at(address: &Address, start_at: &StartAt) -> Option<Addre
 }
 
 /// Parses `PARTITION:OFFSET,…`.
-fn positions(text: &str) -> Result<BTreeMap<i32, i64>, Problem> {
+fn positions(text: &str) -> Result<BTreeMap<i32, i64>, HttpError> {
     let position = |text: &str| {
         let (partition, offset) = text.split_once(':')?;
         Some((partition.trim().parse().ok()?, offset.trim().parse::<i64>().ok()?.max(0)))
     };
     let read = text.split(',').filter(|text| !text.trim().is_empty()).map(position).collect::<Option<_>>();
-    read.ok_or_else(|| Problem::bad("at", "Choose “from an offset” or “from a time”, or leave this field empty."))
+    read.ok_or_else(|| HttpError::invalid("at", "Choose “from an offset” or “from a time”, or leave this field empty."))
 }
 
 /// Parses a time that was typed into the field `at`. The script has converted a local time to UTC.
-pub(in crate::http::console) fn parse_time(text: &str, now: TimestampMs) -> Result<TimestampMs, Problem> {
+pub(in crate::http::console) fn parse_time(text: &str, now: TimestampMs) -> Result<TimestampMs, HttpError> {
     moment(text.trim(), now)
-        .ok_or_else(|| Problem::bad("at", "Enter a time such as 2026-12-24 18:30, or an age such as 15min."))
+        .ok_or_else(|| HttpError::invalid("at", "Enter a time such as 2026-12-24 18:30, or an age such as 15min."))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use crate::http::console::partition::{AnyPartition, ReadFailure};
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex};
@@ -54,9 +54,9 @@ impl fmt::Display for Unreadable {
     }
 }
 
-impl From<Unreadable> for Problem {
+impl From<Unreadable> for HttpError {
     fn from(unreadable: Unreadable) -> Self {
-        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, unreadable.to_string())
+        HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, unreadable.to_string())
     }
 }
 
@@ -83,8 +83,8 @@ pub(super) fn verified(bytes: &[u8]) -> Result<BatchView<'_>, Malformed> {
 pub(super) fn each_record(
     partition: &AnyPartition,
     offsets: Range<Offset>,
-    mut work: impl FnMut(Offset, &BatchInfo, &RecordView<'_>) -> Result<ControlFlow<()>, Problem>,
-) -> Result<(), Problem> {
+    mut work: impl FnMut(Offset, &BatchInfo, &RecordView<'_>) -> Result<ControlFlow<()>, HttpError>,
+) -> Result<(), HttpError> {
     let (mut next, mut bytes_max) = (offsets.start.max(partition.offsets().start), FIRST_READ_BYTES);
     while next < offsets.end {
         let (bytes, from) = (read(partition, next, std::mem::replace(&mut bytes_max, READ_BYTES))?, next);
@@ -119,17 +119,17 @@ pub(super) fn with_record<T>(
     partition: &AnyPartition,
     offset: Offset,
     work: impl FnOnce(&BatchInfo, &RecordView<'_>) -> T,
-) -> Result<T, Problem> {
+) -> Result<T, HttpError> {
     let (mut work, mut result) = (Some(work), None);
     each_record(partition, offset..partition.offsets().end, |_, batch, record| {
         result = work.take().map(|work| work(batch, record));
         Ok(ControlFlow::Break(()))
     })?;
-    result.ok_or_else(|| Problem::unknown("record at or after this offset"))
+    result.ok_or_else(|| HttpError::not_found("record at or after this offset"))
 }
 
 /// A partition that the viewer may read.
-pub(super) fn find_partition(visit: &Visit, topic: &str, partition: i32) -> Result<AnyPartition, Problem> {
+pub(super) fn find_partition(visit: &Visit, topic: &str, partition: i32) -> Result<AnyPartition, HttpError> {
     visit.authorize(Operation::Read, Resource::Topic(topic))?;
     AnyPartition::find(visit, topic, PartitionIndex(partition))
 }

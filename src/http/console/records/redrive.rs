@@ -19,7 +19,7 @@ use crate::http::console::posted::Posted;
 use crate::http::console::requests::send;
 use crate::http::console::topics;
 use crate::http::console::visit::{Format, Visit};
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::tools::redrive::GROUP;
 use axum::extract::Path;
@@ -63,25 +63,25 @@ struct Listed {
     value: Option<String>,
 }
 
-fn check(visit: &Visit, topic: &str) -> Result<(), Problem> {
+fn check(visit: &Visit, topic: &str) -> Result<(), HttpError> {
     topics::find(visit, topic, Operation::Read)?;
     visit.authorize(Operation::Read, Resource::Group(GROUP))
 }
 
-pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, Problem> {
+pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, HttpError> {
     check(&visit, &topic)?;
     let name = topic.clone();
     Ok(match visit.blocking(move |visit| preview(visit, &name)).await {
         Ok(preview) => page::show(visit, |_| Ok(preview)).await,
-        Err(problem) if visit.format == Format::Json => return Err(problem),
-        Err(problem) => {
+        Err(error) if visit.format == Format::Json => return Err(error),
+        Err(error) => {
             let fields = visit.address.query.clone();
-            page::show(visit.rejected("select", fields, problem), |_| Ok(Preview { topic, ..Preview::default() })).await
+            page::show(visit.rejected("select", fields, error), |_| Ok(Preview { topic, ..Preview::default() })).await
         }
     })
 }
 
-fn preview(visit: &Visit, topic: &str) -> Result<Preview, Problem> {
+fn preview(visit: &Visit, topic: &str) -> Result<Preview, HttpError> {
     let _slot = SearchSlot::take(visit)?;
     let (selection, began, mut selected) = (Selection::new(visit, topic, &visit.address.query)?, Instant::now(), 0);
     let mut preview = Preview { topic: topic.into(), is_complete: true, ..Preview::default() };
@@ -181,22 +181,25 @@ pub(super) async fn redrive(Path(topic): Path<String>, posted: Posted) -> Respon
         .await
 }
 
-async fn try_redrive(posted: &Posted, topic: &str, query: &Fields) -> Result<usize, Problem> {
+async fn try_redrive(posted: &Posted, topic: &str, query: &Fields) -> Result<usize, HttpError> {
     check(&posted.visit, topic)?;
     let until = posted.fields.all("until").map(str::parse).collect::<Result<Vec<i64>, _>>();
-    let until = until.map_err(|_| Problem::bad("until", "Open the preview again."))?;
+    let until = until.map_err(|_| HttpError::invalid("until", "Open the preview again."))?;
     // This creates the topic for committed offsets, if no group has done so.
     send(&posted.visit, 4, FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await?;
     let (topic, query) = (topic.to_owned(), query.clone());
     posted.visit.blocking(move |visit| run(visit, &topic, &query, &until)).await
 }
 
-fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, Problem> {
+fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, HttpError> {
     let _slot = SearchSlot::take(visit)?;
     let began = Instant::now();
-    while let Err(problem) = groups::committed(visit, GROUP) {
+    while let Err(error) = groups::committed(visit, GROUP) {
         if began.elapsed() > TIME_MAX {
-            return Err(Problem::refused(format!("Could not read which dead letters were sent: {}.", problem.cause())));
+            return Err(HttpError::conflict(format!(
+                "Could not read which dead letters were sent: {}.",
+                error.cause()
+            )));
         }
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -211,7 +214,7 @@ fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usiz
             if let Some(Selected::Letter(letter)) = selected {
                 append(visit, &letter.topic, &letter.content, letter.partition, visit.services().clock.now()).map_err(
                     |error| {
-                        Problem::refused(format!(
+                        HttpError::conflict(format!(
                             "Sent {}, but not the one at offset {offset}: {error}",
                             counted(sent, "dead letter")
                         ))

@@ -5,7 +5,7 @@
 
 use crate::http::console::address::Fields;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use parking_lot::Mutex;
@@ -40,14 +40,14 @@ pub(super) struct SearchSlot {
 
 impl SearchSlot {
     /// Registers a new search, unless too many are running.
-    pub(super) fn take(visit: &Visit) -> Result<SearchSlot, Problem> {
+    pub(super) fn take(visit: &Visit) -> Result<SearchSlot, HttpError> {
         let searches = visit.running.searches.clone();
         let mut running = visit.running.searches.0.lock();
         let viewer = visit.viewer.user().map_or_else(|| visit.viewer.peer.ip().to_string(), str::to_owned);
         let own = running.values().filter(|search| search.viewer == viewer).count();
         if running.len() >= SEARCHES_MAX || own >= OWN_SEARCHES_MAX {
             let sentence = "Too many searches are running. Stop one of them, or try again in a moment.";
-            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+            return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
         }
         let (id, stop) = (Uuid::new_v4(), visit.state.stop.child_token());
         running.insert(id, RunningSearch { viewer, stop: stop.clone() });

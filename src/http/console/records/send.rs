@@ -13,7 +13,7 @@ use crate::http::console::posted::Posted;
 use crate::http::console::requests::{CLIENT_ID, client};
 use crate::http::console::topics;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::record::{BatchBuilder, partition_of};
 use crate::security::Operation;
 use crate::server::api::produce_one;
@@ -102,13 +102,13 @@ impl Coding {
         }
     }
 
-    fn decode(self, field: &'static str, text: &str) -> Result<Vec<u8>, Problem> {
+    fn decode(self, field: &'static str, text: &str) -> Result<Vec<u8>, HttpError> {
         match self {
             // Browsers submit line breaks as CRLF.
             Coding::Text => Ok(text.replace("\r\n", "\n").into_bytes()),
             Coding::Base64 => BASE64_STANDARD
                 .decode(text.split_whitespace().collect::<String>())
-                .map_err(|error| Problem::bad(field, format!("Enter valid base64: {error}."))),
+                .map_err(|error| HttpError::invalid(field, format!("Enter valid base64: {error}."))),
         }
     }
 }
@@ -125,7 +125,7 @@ pub(super) struct Draft {
     schema: Option<u32>,
 }
 
-pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
+pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, HttpError> {
     topics::find(visit, topic, Operation::Write)?;
     let mut record = RecordContent { value: Some(Vec::new()), ..RecordContent::default() };
     if let (Ok(partition), Ok(offset)) = (visit.param("partition").parse(), visit.param("offset").parse()) {
@@ -136,11 +136,11 @@ pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, Problem> {
     if record.bytes() > EDITED_BYTES_MAX {
         let sentence =
             "This record is too large to edit here. To copy it unchanged, search for it and use “Copy to a topic”.";
-        return Err(Problem::bad("offset", sentence));
+        return Err(HttpError::invalid("offset", sentence));
     }
     if !record.headers.iter().all(|(name, value)| value.is_some() && is_editable_name(name)) {
         let sentence = "The form would change a header of this record, so it cannot be edited. Use “Copy to a topic”.";
-        return Err(Problem::bad("offset", sentence));
+        return Err(HttpError::invalid("offset", sentence));
     }
     let decoded = decode(visit, topic, &record);
     if decoded.is_some() {
@@ -211,37 +211,40 @@ impl Page for Draft {
     }
 }
 
-fn parse(fields: &Fields) -> Result<RecordContent, Problem> {
+fn parse(fields: &Fields) -> Result<RecordContent, HttpError> {
     let coding = if fields.get("coding") == "base64" { Coding::Base64 } else { Coding::Text };
     let of_value = if fields.get("schema").trim().is_empty() { coding } else { Coding::Text };
     let (key, value, is_tombstone) = (fields.get("key"), fields.get("value"), fields.has("no_value"));
     if is_tombstone && !value.is_empty() {
-        return Err(Problem::bad("value", "A tombstone has no value. Clear the value, or untick “Send no value”."));
+        return Err(HttpError::invalid(
+            "value",
+            "A tombstone has no value. Clear the value, or untick “Send no value”.",
+        ));
     }
     let header = |line: &str| {
         let (name, value) = line
             .split_once(':')
-            .ok_or_else(|| Problem::bad("headers", "Enter one header per line, as NAME: VALUE."))?;
+            .ok_or_else(|| HttpError::invalid("headers", "Enter one header per line, as NAME: VALUE."))?;
         Ok((name.trim().as_bytes().to_vec(), Some(coding.decode("headers", value.trim())?)))
     };
     let headers = fields.get("headers").lines().filter(|line| !line.trim().is_empty()).map(header);
     Ok(RecordContent {
         key: (!key.is_empty() || fields.has("empty_key")).then(|| coding.decode("key", key)).transpose()?,
         value: (!is_tombstone).then(|| of_value.decode("value", value)).transpose()?,
-        headers: headers.collect::<Result<_, Problem>>()?,
+        headers: headers.collect::<Result<_, HttpError>>()?,
     })
 }
 
 /// Encodes JSON with the schema that has this id, or the latest one of this subject.
-fn encode(visit: &Visit, schema: &str, json: &[u8]) -> Result<Vec<u8>, Problem> {
+fn encode(visit: &Visit, schema: &str, json: &[u8]) -> Result<Vec<u8>, HttpError> {
     let registry = visit
         .running
         .registry
         .as_deref()
-        .ok_or_else(|| Problem::bad("schema", "Set schema_registry under [admin] first."))?;
+        .ok_or_else(|| HttpError::invalid("schema", "Set schema_registry under [admin] first."))?;
     let selector = schema.parse().map_or_else(|_| Selector::Subject(schema.into()), |id| Selector::Id(SchemaId(id)));
     let encoder = registry.as_ref().map_err(Clone::clone).and_then(|registry| registry.encoder(&selector, None));
-    let failed = |field| move |error| Problem::bad(field, format!("Could not encode the value: {error}."));
+    let failed = |field| move |error| HttpError::invalid(field, format!("Could not encode the value: {error}."));
     encoder.map_err(failed("schema"))?.encode(json).map_err(failed("value"))
 }
 
@@ -252,7 +255,7 @@ pub(super) async fn send(Path(topic): Path<String>, posted: Posted) -> Response 
     posted.answer(sent, page, move |visit| build(visit, &topic)).await
 }
 
-fn try_send(posted: &Posted, topic: &str) -> Result<String, Problem> {
+fn try_send(posted: &Posted, topic: &str) -> Result<String, HttpError> {
     let visit = &posted.visit;
     let partitions = topics::find(visit, topic, Operation::Write)?.partitions.len();
     let mut record = parse(&posted.fields)?;
@@ -265,13 +268,13 @@ fn try_send(posted: &Posted, topic: &str) -> Result<String, Problem> {
     let partition = match (posted.number::<i32>("partition", "the partition")?, &record.key) {
         (Some(index), _) if usize::try_from(index).is_ok_and(|index| index < partitions) => PartitionIndex(index),
         (Some(_), _) => {
-            return Err(Problem::bad("partition", format!("Enter a partition from 0 to {}.", partitions - 1)));
+            return Err(HttpError::invalid("partition", format!("Enter a partition from 0 to {}.", partitions - 1)));
         }
         (None, Some(key)) => partition_of(key, partitions),
         (None, None) => (0..).take(partitions).map(PartitionIndex).find(is_led).unwrap_or(PartitionIndex(0)),
     };
     let offset = append(visit, topic, &record, partition, visit.now())
-        .map_err(|error| Problem::refused(format!("Could not send the record: {}.", error.trim_end_matches('.'))))?;
+        .map_err(|error| HttpError::conflict(format!("Could not send the record: {}.", error.trim_end_matches('.'))))?;
     info!(topic, %partition, %offset, user = visit.viewer.user(), "record sent from the console");
     Ok(match find_partition(visit, topic, partition.0) {
         Ok(_) => format!("topics/{topic}/{partition}/{offset}"),
@@ -300,7 +303,7 @@ mod tests {
         let record = |fields: &str| {
             parse(&Fields::parse(fields.as_bytes()))
                 .map(|record| (record.key, record.value))
-                .map_err(|problem| problem.status)
+                .map_err(|error| error.status)
         };
         let some = |text: &str| Some(text.as_bytes().to_vec());
         assert_eq!(record("key=k&value=v"), Ok((some("k"), some("v"))));

@@ -9,7 +9,7 @@ use crate::http::console::html::text::bytes;
 use crate::http::console::page::{self, Page};
 use crate::http::console::topics;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::Offset;
 use axum::extract::Path;
@@ -83,12 +83,12 @@ impl Page for RecordPage {
 }
 
 /// The stored value of a record.
-pub(super) async fn value(visit: Visit, Path((topic, index, offset)): Path<Location>) -> Result<Response, Problem> {
+pub(super) async fn value(visit: Visit, Path((topic, index, offset)): Path<Location>) -> Result<Response, HttpError> {
     let read = move |visit: &Visit| {
         let partition = find_partition(visit, &topic, index)?;
         Presenter::new(visit, &topic).check_unchanged("download the stored value")?;
         let value = with_record(&partition, Offset(offset), |_, record| record.value.map(<[u8]>::to_vec))?;
-        value.ok_or_else(|| Problem::unknown("value at this offset"))
+        value.ok_or_else(|| HttpError::not_found("value at this offset"))
     };
     // Sent as a download, because a browser might execute a value that contains HTML.
     let headers = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment; filename=\"value\"")];

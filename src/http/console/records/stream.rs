@@ -7,7 +7,7 @@ use super::searches::SearchSlot;
 use crate::http::console::html::layout::Head;
 use crate::http::console::page::whole;
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use axum::body::{Body, Bytes};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, StatusCode};
@@ -46,7 +46,7 @@ impl Stream {
     pub(super) fn respond(
         self,
         mut render: impl FnMut(&SearchEvent) -> io::Result<String> + Send + 'static,
-    ) -> Result<Response, Problem> {
+    ) -> Result<Response, HttpError> {
         let Stream { slot, search, content_type, start } = self;
         let (sender, mut chunks) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
         sender.try_send(Ok(start.into())).expect("the channel is still empty");
@@ -64,7 +64,7 @@ impl Stream {
             drop(slot);
         };
         std::thread::Builder::new().name("search".into()).spawn(work).map_err(|error| {
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("Could not start the search: {error}."))
+            HttpError::new(StatusCode::SERVICE_UNAVAILABLE, format!("Could not start the search: {error}."))
         })?;
         // By default, nginx buffers a response until it is complete.
         let headers = [(CONTENT_TYPE, content_type), (HeaderName::from_static("x-accel-buffering"), "no")];

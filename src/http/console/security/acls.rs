@@ -11,7 +11,7 @@ use crate::http::console::page::Page;
 use crate::http::console::posted::Posted;
 use crate::http::console::requests::{check, send};
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Resource, unmatched_acls};
 use axum::response::Response;
@@ -51,7 +51,7 @@ pub(super) struct Acls {
     warnings: BTreeSet<String>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Acls, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Acls, HttpError> {
     visit.authorize(Operation::Describe, Resource::Cluster)?;
     let (image, is_wanted) = (visit.services().image(), visit.name_filter());
     let wanted = image.acls.iter().filter(|acl| is_wanted(&acl.principal) || is_wanted(&acl.resource_name));
@@ -153,7 +153,7 @@ pub(super) async fn create(posted: Posted) -> Response {
     posted.answer(created, Address::new("acls"), build).await
 }
 
-async fn try_create(posted: &Posted) -> Result<String, Problem> {
+async fn try_create(posted: &Posted) -> Result<String, HttpError> {
     authorize_change(&posted.visit, Operation::Alter)?;
     let acl = parse(posted)?;
     let creation = AclCreation::default()
@@ -176,16 +176,16 @@ async fn try_create(posted: &Posted) -> Result<String, Problem> {
     Ok("acls".into())
 }
 
-fn parse(posted: &Posted) -> Result<Acl, Problem> {
-    fn chosen<T: Debug + Copy>(posted: &Posted, field: &'static str, all: &[T]) -> Result<T, Problem> {
+fn parse(posted: &Posted) -> Result<Acl, HttpError> {
+    fn chosen<T: Debug + Copy>(posted: &Posted, field: &'static str, all: &[T]) -> Result<T, HttpError> {
         let found = all.iter().copied().find(|value| word(value) == posted.text(field));
-        found.ok_or_else(|| Problem::bad(field, format!("Choose one of {}.", list(all.iter().map(word)))))
+        found.ok_or_else(|| HttpError::invalid(field, format!("Choose one of {}.", list(all.iter().map(word)))))
     }
     let (resource_type, pattern_type) =
         (chosen(posted, "type", &RESOURCE_TYPES)?, chosen(posted, "pattern", PatternType::ALL)?);
     let resource_name = match (resource_type, posted.text("resource")) {
         (ResourceType::Cluster, _) => CLUSTER_NAME,
-        (_, "") => return Err(Problem::bad("resource", "Enter a name, or * for all.")),
+        (_, "") => return Err(HttpError::invalid("resource", "Enter a name, or * for all.")),
         (_, name) => name,
     };
     let acl = Acl {
@@ -193,7 +193,7 @@ fn parse(posted: &Posted) -> Result<Acl, Problem> {
         resource_name: resource_name.into(),
         pattern_type,
         principal: match posted.text("principal") {
-            "" => return Err(Problem::bad("principal", "Enter a principal, such as User:alice.")),
+            "" => return Err(HttpError::invalid("principal", "Enter a principal, such as User:alice.")),
             principal if principal.contains(':') => principal.into(),
             user => format!("User:{user}"),
         },
@@ -206,7 +206,7 @@ fn parse(posted: &Posted) -> Result<Acl, Problem> {
     let of_anybody = Acl { principal: "User:*".into(), ..of_any_host.clone() };
     for (field, part) in [("resource", &of_anybody), ("principal", &of_any_host), ("host", &acl)] {
         if let Some(reason) = unmatched_acls([part].into_iter()).pop_first() {
-            return Err(Problem::bad(field, reason));
+            return Err(HttpError::invalid(field, reason));
         }
     }
     Ok(acl)
@@ -217,10 +217,10 @@ pub(super) async fn delete(posted: Posted) -> Response {
     posted.answer(deleted, Address::new("acls"), build).await
 }
 
-async fn try_delete(posted: &Posted) -> Result<String, Problem> {
+async fn try_delete(posted: &Posted) -> Result<String, HttpError> {
     authorize_change(&posted.visit, Operation::Alter)?;
     let acl: Acl = serde_json::from_str(posted.text("acl"))
-        .map_err(|error| Problem::bad("acl", format!("This is no ACL: {error}.")))?;
+        .map_err(|error| HttpError::invalid("acl", format!("This is no ACL: {error}.")))?;
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(acl.resource_type.code())
         .with_resource_name_filter(Some(text(&acl.resource_name)))

@@ -7,9 +7,9 @@ mod acls;
 mod quotas;
 mod users;
 
+use super::error::HttpError;
 use super::html::layout::{Head, Section};
 use super::page::page;
-use super::problem::Problem;
 use super::visit::Visit;
 use crate::config::ADMIN;
 use crate::http::AdminState;
@@ -40,11 +40,11 @@ fn head(visit: &Visit, current: &'static str) -> Head {
 }
 
 /// Checks that the viewer would have this permission on the cluster as a Kafka client.
-fn authorize_change(visit: &Visit, operation: Operation) -> Result<(), Problem> {
+fn authorize_change(visit: &Visit, operation: Operation) -> Result<(), HttpError> {
     let (viewer, listeners) = (&visit.viewer, &visit.running.parts.listener_security);
     let mut for_clients = listeners.iter().filter(|listener| listener.name != ADMIN);
     if viewer.user().is_none() && !for_clients.any(|listener| listener.is_open()) {
-        return Err(Problem::forbidden(
+        return Err(HttpError::forbidden(
             "To change ACLs, users and quotas, log in as a SCRAM user. Set users or acls under [admin] to allow that.",
         ));
     }
@@ -52,7 +52,7 @@ fn authorize_change(visit: &Visit, operation: Operation) -> Result<(), Problem> 
     match visit.services().authorizer.allows(&principal, viewer.peer.ip().to_canonical(), operation, Resource::Cluster)
     {
         true => Ok(()),
-        false => Err(Problem::forbidden(format!(
+        false => Err(HttpError::forbidden(format!(
             "Changes here need the permission {operation:?} on the cluster, which {principal} lacks."
         ))),
     }
@@ -66,5 +66,5 @@ fn may_change(visit: &Visit, operation: Operation) -> bool {
 /// Explains why a console that allows changes offers none on this page.
 fn refusal(visit: &Visit, operation: Operation) -> Markup {
     let refusal = authorize_change(visit, operation).err().filter(|_| visit.services().config.admin.may_write);
-    html! { @if let Some(refusal) = refusal { p.note { (refusal.sentence) } } }
+    html! { @if let Some(refusal) = refusal { p.note { (refusal.message) } } }
 }

@@ -11,7 +11,7 @@ use crate::http::console::page::Page;
 use crate::http::console::posted::Posted;
 use crate::http::console::requests::{check, send};
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::metadata::EntityName;
 use crate::security::{Operation, Resource};
 use axum::response::Response;
@@ -51,7 +51,7 @@ struct Quota {
     value: f64,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Quotas, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Quotas, HttpError> {
     visit.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
     let (is_wanted, mut quotas) = (visit.name_filter(), Vec::new());
     for (entity, values) in visit.services().image().client_quotas.iter() {
@@ -129,14 +129,14 @@ pub(super) async fn set(posted: Posted) -> Response {
 }
 
 /// Sets a quota, or deletes that of the field `entity`.
-async fn try_set(posted: &Posted) -> Result<String, Problem> {
+async fn try_set(posted: &Posted) -> Result<String, HttpError> {
     authorize_change(&posted.visit, Operation::AlterConfigs)?;
     let (quota, operation) = (posted.text("quota"), OpData::default().with_key(text(posted.text("quota"))));
     let (entity, operation) = match posted.text("entity") {
         "" => (parse_entity(posted, quota)?, operation.with_value(parse_limit(quota, posted.text("value"))?)),
         json => {
             let entity = serde_json::from_str(json)
-                .map_err(|error| Problem::bad("entity", format!("This is no entity: {error}.")))?;
+                .map_err(|error| HttpError::invalid("entity", format!("This is no entity: {error}.")))?;
             (entity, operation.with_remove(true))
         }
     };
@@ -146,31 +146,31 @@ async fn try_set(posted: &Posted) -> Result<String, Problem> {
     let entry = EntryData::default().with_entity(parts.collect()).with_ops(vec![operation]);
     for result in send(&posted.visit, 1, AlterClientQuotasRequest::default().with_entries(vec![entry])).await?.entries {
         check(&posted.visit, result.error_code, result.error_message.as_deref())
-            .map_err(|problem| problem.in_field("value"))?;
+            .map_err(|error| error.in_field("value"))?;
     }
     info!(name = quota, resource = named(&entity), user = posted.visit.viewer.user(), "quota changed from the console");
     Ok("quotas".into())
 }
 
-fn parse_entity(posted: &Posted, quota: &str) -> Result<Entity, Problem> {
+fn parse_entity(posted: &Posted, quota: &str) -> Result<Entity, HttpError> {
     let given = ENTITY_TYPES.iter().map(|(kind, _)| (*kind, posted.text(kind))).filter(|(_, name)| !name.is_empty());
     let entity: Entity =
         given.map(|(kind, name)| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()))).collect();
     let address = posted.text("ip");
     match (quota == "connection_creation_rate", address.is_empty()) {
-        _ if entity.is_empty() => Err(Problem::bad("user", "Enter a user, a client ID or an address.")),
-        (false, false) => Err(Problem::bad("ip", "An address can only have a quota of new connections.")),
+        _ if entity.is_empty() => Err(HttpError::invalid("user", "Enter a user, a client ID or an address.")),
+        (false, false) => Err(HttpError::invalid("ip", "An address can only have a quota of new connections.")),
         (true, _) if entity.len() > 1 || address != DEFAULT && address.parse::<std::net::IpAddr>().is_err() => {
-            Err(Problem::bad("ip", "For a quota of new connections, enter only an IP address, or *."))
+            Err(HttpError::invalid("ip", "For a quota of new connections, enter only an IP address, or *."))
         }
         (true, _) | (false, true) => Ok(entity),
     }
 }
 
-fn parse_limit(quota: &str, typed: &str) -> Result<f64, Problem> {
+fn parse_limit(quota: &str, typed: &str) -> Result<f64, HttpError> {
     match quota.ends_with("byte_rate") {
         true => (typed.trim_end_matches("/s").parse::<ByteSize>().map(|size| size.as_u64() as f64))
-            .map_err(|_| Problem::bad("value", "Enter a number of bytes, or a size such as 10MiB.")),
-        false => typed.parse().map_err(|_| Problem::bad("value", "Enter a number.")),
+            .map_err(|_| HttpError::invalid("value", "Enter a number of bytes, or a size such as 10MiB.")),
+        false => typed.parse().map_err(|_| HttpError::invalid("value", "Enter a number.")),
     }
 }

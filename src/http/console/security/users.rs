@@ -11,7 +11,7 @@ use crate::http::console::page::Page;
 use crate::http::console::posted::Posted;
 use crate::http::console::requests::{check, send};
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::metadata::ScramMechanism;
 use crate::security::sasl::scram::ITERATIONS_MIN;
 use crate::security::{Operation, Resource};
@@ -47,7 +47,7 @@ fn mechanism_name(mechanism: ScramMechanism) -> &'static str {
     }
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Users, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Users, HttpError> {
     fn counts<'a>(names: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
         let mut counts = HashMap::new();
         names.for_each(|name| *counts.entry(name).or_default() += 1);
@@ -123,14 +123,14 @@ pub(super) async fn set(posted: Posted) -> Response {
     posted.answer(saved, Address::new("users"), build).await
 }
 
-async fn try_set(posted: &Posted) -> Result<String, Problem> {
+async fn try_set(posted: &Posted) -> Result<String, HttpError> {
     authorize_change(&posted.visit, Operation::Alter)?;
     let (user, password) = (posted.text("user"), posted.fields.get("password"));
     if user.is_empty() || user.starts_with("User:") {
-        return Err(Problem::bad("user", "Enter the user's name, without User: in front."));
+        return Err(HttpError::invalid("user", "Enter the user's name, without User: in front."));
     }
     if password.is_empty() {
-        return Err(Problem::bad("password", "Enter a password."));
+        return Err(HttpError::invalid("password", "Enter a password."));
     }
     // A request can contain a user only once.
     for mechanism in ScramMechanism::ALL {
@@ -153,17 +153,17 @@ pub(super) async fn delete(posted: Posted) -> Response {
     posted.answer(deleted, Address::new("users"), build).await
 }
 
-async fn try_delete(posted: &Posted) -> Result<String, Problem> {
+async fn try_delete(posted: &Posted) -> Result<String, HttpError> {
     authorize_change(&posted.visit, Operation::Alter)?;
     let (user, image) = (posted.fields.get("user"), posted.visit.services().image());
-    for mechanism in image.scram_users.get(user).ok_or_else(|| Problem::unknown(&format!("user {user}")))?.keys() {
+    for mechanism in image.scram_users.get(user).ok_or_else(|| HttpError::not_found(&format!("user {user}")))?.keys() {
         let deletion = ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism.code());
         alter(&posted.visit, AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
     }
     Ok("users".into())
 }
 
-async fn alter(visit: &Visit, request: AlterUserScramCredentialsRequest) -> Result<(), Problem> {
+async fn alter(visit: &Visit, request: AlterUserScramCredentialsRequest) -> Result<(), HttpError> {
     let results = send(visit, 0, request).await?.results;
     results.iter().try_for_each(|result| check(visit, result.error_code, result.error_message.as_deref()))
 }

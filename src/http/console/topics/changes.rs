@@ -9,7 +9,7 @@ use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
 use crate::http::console::posted::Posted;
 use crate::http::console::requests::{TIMEOUT_MS, check, send};
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::partition::LookupError;
@@ -35,26 +35,27 @@ pub(super) async fn create(posted: Posted) -> Response {
     posted.answer(created, Address::new("topics"), list::build).await
 }
 
-async fn try_create(posted: &Posted) -> Result<String, Problem> {
+async fn try_create(posted: &Posted) -> Result<String, HttpError> {
     let (visit, name) = (&posted.visit, posted.text("name"));
     if !visit.allows(Operation::Create, Resource::Cluster) {
-        visit.authorize(Operation::Create, Resource::Topic(name)).map_err(|problem| problem.in_field("name"))?;
+        visit.authorize(Operation::Create, Resource::Topic(name)).map_err(|error| error.in_field("name"))?;
     }
     let lines = posted.text("settings").lines().map(str::trim).filter(|line| !line.is_empty());
     let setting = |line: &str| {
         let (name, value) = line.split_once('=').ok_or("Enter one setting per line, as NAME=VALUE.")?;
         Ok((name.trim().to_owned(), Some(setting_value(name.trim(), value.trim())?)))
     };
-    let configs = lines.map(setting).collect::<Result<_, String>>().map_err(|error| Problem::bad("settings", error))?;
+    let configs =
+        lines.map(setting).collect::<Result<_, String>>().map_err(|error| HttpError::invalid("settings", error))?;
     let positive = |field, what| match posted.number::<i32>(field, what)? {
-        Some(..1) => Err(Problem::bad(field, "Enter at least 1, or leave the field empty.")),
+        Some(..1) => Err(HttpError::invalid(field, "Enter at least 1, or leave the field empty.")),
         number => Ok(number),
     };
     let (partitions, replicas) =
         (positive("partitions", "the number of partitions")?, positive("replicas", "the number of replicas")?);
     let brokers = visit.services().image().brokers.len();
     if replicas.is_some_and(|replicas| replicas as usize > brokers) {
-        return Err(Problem::bad("replicas", format!("Enter at most {brokers}, the number of brokers.")));
+        return Err(HttpError::invalid("replicas", format!("Enter at most {brokers}, the number of brokers.")));
     }
     let replication_factor = replicas.map(|replicas| i16::try_from(replicas).unwrap_or(i16::MAX));
     let topic = NewTopic { name: name.into(), partitions, replication_factor, configs, ..NewTopic::default() };
@@ -62,7 +63,7 @@ async fn try_create(posted: &Posted) -> Result<String, Problem> {
         // Kafka's messages are the only hint at the field, also when they come from the controllers of a cluster.
         let fields = [("Topic", "name"), ("replication factor", "replicas"), ("partitions", "partitions")];
         let field = fields.into_iter().find(|(word, _)| error.contains(word)).map(|(_, field)| field);
-        Problem { field, ..Problem::refused(error) }
+        HttpError { field, ..HttpError::conflict(error) }
     })?;
     info!(topic = name, user = visit.viewer.user(), "topic created from the console");
     Ok(format!("topics/{name}"))
@@ -81,13 +82,14 @@ fn setting_value(name: &str, typed: &str) -> Result<String, String> {
 pub(super) async fn change(Path(topic): Path<String>, posted: Posted) -> Response {
     let changed = match posted.text("what") {
         "set" => set(&posted, &topic).await,
-        _ if is_internal(&topic) => {
-            Err(Problem::bad("what", "The broker needs this topic as it is, so only its settings can change here."))
-        }
+        _ if is_internal(&topic) => Err(HttpError::invalid(
+            "what",
+            "The broker needs this topic as it is, so only its settings can change here.",
+        )),
         "grow" => grow(&posted, &topic).await,
         "empty" => empty(&posted, &topic).await,
         "delete" => delete(&posted, &topic).await,
-        _ => Err(Problem::bad("what", "This change is unknown. Reload the page and try again.")),
+        _ => Err(HttpError::invalid("what", "This change is unknown. Reload the page and try again.")),
     };
     if changed.is_ok() {
         info!(topic, change = posted.text("what"), user = posted.visit.viewer.user(), "topic changed from the console");
@@ -96,11 +98,11 @@ pub(super) async fn change(Path(topic): Path<String>, posted: Posted) -> Respons
     posted.answer(changed, page, move |visit| settings::build(visit, &topic)).await
 }
 
-async fn set(posted: &Posted, topic: &str) -> Result<String, Problem> {
+async fn set(posted: &Posted, topic: &str) -> Result<String, HttpError> {
     find(&posted.visit, topic, Operation::AlterConfigs)?;
     let (name, typed) = (posted.text("name"), posted.text("value"));
     let value = (!typed.is_empty() && !posted.fields.has("reset")).then(|| setting_value(name, typed));
-    let value = value.transpose().map_err(|error| Problem::refused(error).in_field("value"))?;
+    let value = value.transpose().map_err(|error| HttpError::conflict(error).in_field("value"))?;
     let config = AlterableConfig::default()
         .with_name(text(name))
         .with_config_operation(if value.is_some() { SET } else { DELETE })
@@ -114,25 +116,25 @@ async fn set(posted: &Posted, topic: &str) -> Result<String, Problem> {
         .responses
     {
         check(&posted.visit, result.error_code, result.error_message.as_deref())
-            .map_err(|problem| problem.in_field("value"))?;
+            .map_err(|error| error.in_field("value"))?;
     }
     Ok(format!("topics/{topic}/settings?saved={name}#{name}", name = encoded(name)))
 }
 
-async fn grow(posted: &Posted, topic: &str) -> Result<String, Problem> {
+async fn grow(posted: &Posted, topic: &str) -> Result<String, HttpError> {
     find(&posted.visit, topic, Operation::Alter)?;
     let count = posted.number("value", "the number of partitions")?;
-    let count = count.ok_or_else(|| Problem::bad("value", "Enter the new number of partitions."))?;
+    let count = count.ok_or_else(|| HttpError::invalid("value", "Enter the new number of partitions."))?;
     let more = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(count).with_assignments(None);
     let request = CreatePartitionsRequest::default().with_topics(vec![more]).with_timeout_ms(TIMEOUT_MS);
     for result in send(&posted.visit, 3, request).await?.results {
         check(&posted.visit, result.error_code, result.error_message.as_deref())
-            .map_err(|problem| problem.in_field("value"))?;
+            .map_err(|error| error.in_field("value"))?;
     }
     Ok(format!("topics/{topic}"))
 }
 
-async fn delete(posted: &Posted, topic: &str) -> Result<String, Problem> {
+async fn delete(posted: &Posted, topic: &str) -> Result<String, HttpError> {
     find(&posted.visit, topic, Operation::Delete)?;
     posted.confirm(topic)?;
     let request = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(topic)]).with_timeout_ms(TIMEOUT_MS);
@@ -142,7 +144,7 @@ async fn delete(posted: &Posted, topic: &str) -> Result<String, Problem> {
     Ok("topics".into())
 }
 
-async fn empty(posted: &Posted, name: &str) -> Result<String, Problem> {
+async fn empty(posted: &Posted, name: &str) -> Result<String, HttpError> {
     let topic = find(&posted.visit, name, Operation::Delete)?;
     posted.confirm(name)?;
     posted.visit.blocking(move |visit| delete_records(visit, &topic)).await?;
@@ -150,7 +152,7 @@ async fn empty(posted: &Posted, name: &str) -> Result<String, Problem> {
 }
 
 /// Deletes all records of a topic at the leaders of its partitions. Blocks the calling thread.
-fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
+fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), HttpError> {
     const END: i64 = -1;
     let name = topic.name.as_str();
     let mut leaders = LeaderIds::new();
@@ -158,7 +160,7 @@ fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
         let has_failed_here = matches!(visit.services().partitions.find(name, index), Err(LookupError::Offline));
         let leader = if has_failed_here { brokers::remote_leader } else { brokers::leader };
         let leader = leader(visit, name, index)
-            .ok_or_else(|| Problem::refused("A partition of this topic is offline. See Overview for what to do."))?;
+            .ok_or_else(|| HttpError::conflict("A partition of this topic is offline. See Overview for what to do."))?;
         leaders.insert((name.to_owned(), index.0), leader);
     }
     let before: BTreeMap<_, _> = leaders.keys().map(|partition| (partition.clone(), END)).collect();
@@ -167,11 +169,11 @@ fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), Problem> {
     let Some((leader, error)) = deleted.errors.first_key_value() else { return Ok(()) };
     Err(match error.error_code() {
         Some(ErrorCode::PolicyViolation) => {
-            Problem::bad("what", "Records of a topic with cleanup.policy=compact cannot be deleted.")
+            HttpError::invalid("what", "Records of a topic with cleanup.policy=compact cannot be deleted.")
         }
-        Some(ErrorCode::RequestTimedOut) => Problem::refused(
+        Some(ErrorCode::RequestTimedOut) => HttpError::conflict(
             "Not all replicas have confirmed the deletion, so a failure may bring the records back. Try again.",
         ),
-        _ => brokers::change_problem(*leader, error),
+        _ => brokers::change_error(*leader, error),
     })
 }

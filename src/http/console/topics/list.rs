@@ -8,8 +8,8 @@ use crate::http::console::html::table::{Column, Sort, paged, sorted_table};
 use crate::http::console::html::text::{bytes, count, counted};
 use crate::http::console::page::Page;
 use crate::http::console::visit::Visit;
+use crate::http::error::HttpError;
 use crate::http::history::History;
-use crate::http::problem::Problem;
 use crate::metadata::Topic;
 use crate::partition::HostedTopics;
 use crate::security::Resource;
@@ -143,7 +143,7 @@ pub(super) struct Topics {
     hidden: usize,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Topics, Problem> {
+pub(super) fn build(visit: &Visit) -> Result<Topics, HttpError> {
     let mut topics = rows(visit, visit.name_filter());
     let all = topics.len();
     if !visit.address.query.has("internal") && !is_internal(visit.param("q").trim()) {

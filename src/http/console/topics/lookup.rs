@@ -2,16 +2,16 @@
 
 use crate::http::console::html::layout::{Head, Section};
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
 use std::sync::Arc;
 
 /// A topic on which the viewer has a permission. Without it, the error does not reveal whether the topic exists.
-pub(in crate::http::console) fn find(visit: &Visit, name: &str, operation: Operation) -> Result<Arc<Topic>, Problem> {
+pub(in crate::http::console) fn find(visit: &Visit, name: &str, operation: Operation) -> Result<Arc<Topic>, HttpError> {
     visit.authorize(operation, Resource::Topic(name))?;
-    visit.services().image().topic(name).cloned().ok_or_else(|| Problem::unknown(&format!("topic {name}")))
+    visit.services().image().topic(name).cloned().ok_or_else(|| HttpError::not_found(&format!("topic {name}")))
 }
 
 /// The head of a topic's pages, with the tabs that the viewer may open.

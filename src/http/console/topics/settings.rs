@@ -9,7 +9,7 @@ use crate::http::console::html::text::counted;
 use crate::http::console::page::Page;
 use crate::http::console::settings::{COLUMNS, Setting, Source};
 use crate::http::console::visit::Visit;
-use crate::http::problem::Problem;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
 use maud::{Markup, html};
@@ -32,7 +32,7 @@ pub(super) struct TopicSettings {
     settings: Vec<Setting>,
 }
 
-pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicSettings, Problem> {
+pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicSettings, HttpError> {
     let topic = find(visit, name, Operation::DescribeConfigs)?;
     let entries = topic_entries(&topic.configs, &visit.services().partitions.config());
     Ok(TopicSettings {

@@ -11,8 +11,8 @@ use crate::http::console::html::text::{bytes, count, list, name};
 use crate::http::console::page::Page;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::visit::Visit;
+use crate::http::error::HttpError;
 use crate::http::history::TopicRates;
-use crate::http::problem::Problem;
 use crate::metadata::Topic;
 use crate::partition::LookupError;
 use crate::security::{Operation, Resource};
@@ -57,7 +57,7 @@ struct PartitionRow {
     size_bytes: Option<u64>,
 }
 
-pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, Problem> {
+pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, HttpError> {
     let topic = find(visit, name, Operation::Describe)?;
     let Groups { consumers, shared } = groups::of_topic(visit, &topic.name);
     let mut groups = groups::rows(visit, &consumers);
