@@ -7,8 +7,8 @@
 //! * the functions that send requests block the calling thread.
 
 use super::error::HttpError;
-use super::requests::{CLIENT_ID, client};
-use super::visit::Visit;
+use super::forward::{CLIENT_ID, client};
+use super::request::PageRequest;
 use crate::client::admin::{Admin, LeaderIds, Partial, ask_each, partition_key};
 use crate::client::{Destination, Error};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicPartition};
@@ -29,58 +29,58 @@ const DENIALS: [ErrorCode; 3] = [
 ];
 
 /// The leader of a partition, which may be this broker. A node that is only a controller asks no broker, and finds none.
-pub(super) fn leader(visit: &Visit, topic: &str, partition: PartitionIndex) -> Option<i32> {
-    let services = visit.services();
+pub(super) fn leader(request: &PageRequest, topic: &str, partition: PartitionIndex) -> Option<i32> {
+    let services = request.services();
     let leader = services.image().topic(topic)?.partition(partition)?.leader?;
     (leader == services.config.node_id || services.router.has_remote_nodes()).then_some(leader.0)
 }
 
 /// The leader of a partition, if that is another broker.
-pub(super) fn remote_leader(visit: &Visit, topic: &str, partition: PartitionIndex) -> Option<i32> {
-    leader(visit, topic, partition).filter(|leader| *leader != visit.services().config.node_id.0)
+pub(super) fn remote_leader(request: &PageRequest, topic: &str, partition: PartitionIndex) -> Option<i32> {
+    leader(request, topic, partition).filter(|leader| *leader != request.services().config.node_id.0)
 }
 
 /// Asks the leaders of an internal topic in parallel, and joins their results.
 pub(super) fn ask_coordinators<T>(
-    visit: &Visit,
+    request: &PageRequest,
     topic: &str,
     ask: impl AsyncFn(i32) -> Result<Vec<T>, Error>,
 ) -> Vec<T> {
-    let partitions = visit.services().image().topic(topic).map_or(0, |topic| topic.partitions.len());
-    let leaders = (0..).take(partitions).filter_map(|index| leader(visit, topic, PartitionIndex(index)));
+    let partitions = request.services().image().topic(topic).map_or(0, |topic| topic.partitions.len());
+    let leaders = (0..).take(partitions).filter_map(|index| leader(request, topic, PartitionIndex(index)));
     let leaders: BTreeSet<i32> = leaders.collect();
-    collect(visit, ask_each(leaders.into_iter().collect(), |broker| ask(broker)))
+    collect(request, ask_each(leaders.into_iter().collect(), |broker| ask(broker)))
 }
 
 /// Makes the page say that some of its `items` may be missing, if partitions of their internal topic have no leader.
-pub(super) fn note_missing_coordinators(visit: &Visit, topic: &str, items: &str) {
-    let image = visit.services().image();
+pub(super) fn note_missing_coordinators(request: &PageRequest, topic: &str, items: &str) {
+    let image = request.services().image();
     if image.topic(topic).is_some_and(|found| found.partitions.iter().any(|of| of.leader.is_none())) {
         let sentence = format!("{items} may be missing, because partitions of {topic} have no leader.");
-        visit.failed_brokers.lock().insert(NO_BROKER, HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
+        request.failed_brokers.lock().insert(NO_BROKER, HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
     }
 }
 
 /// Waits for the results of several brokers. The page names those that fail.
-pub(super) fn collect<T>(visit: &Visit, requests: impl Future<Output = Partial<T>>) -> T {
-    let Partial { found, errors } = visit.wait(requests);
+pub(super) fn collect<T>(request: &PageRequest, responses: impl Future<Output = Partial<T>>) -> T {
+    let Partial { found, errors } = request.wait(responses);
     for (broker, error) in errors {
-        visit.failed_brokers.lock().entry(BrokerId(broker)).or_insert_with(|| http_error(broker, &error));
+        request.failed_brokers.lock().entry(BrokerId(broker)).or_insert_with(|| http_error(broker, &error));
     }
     found
 }
 
 /// Waits for the result of one broker. The page names the broker if it does not respond.
 pub(super) fn ask<T>(
-    visit: &Visit,
+    request: &PageRequest,
     broker: i32,
-    request: impl Future<Output = Result<T, Error>>,
+    response: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, HttpError> {
-    visit.wait(request).map_err(|error| {
+    request.wait(response).map_err(|error| {
         let is_unreachable = error.code().is_none();
         let error = http_error(broker, &error);
         if is_unreachable {
-            visit.failed_brokers.lock().insert(BrokerId(broker), error.clone());
+            request.failed_brokers.lock().insert(BrokerId(broker), error.clone());
         }
         error
     })
@@ -88,13 +88,13 @@ pub(super) fn ask<T>(
 
 /// The offsets that consumers can read in each of these partitions that another broker leads.
 pub(super) fn remote_offsets<'a>(
-    visit: &Visit,
+    request: &PageRequest,
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> HashMap<TopicPartition, Range<Offset>> {
     let mut leaders = LeaderIds::new();
     let mut names = HashMap::new();
     for name in partitions {
-        if let Some(leader) = remote_leader(visit, name.topic.as_str(), name.partition) {
+        if let Some(leader) = remote_leader(request, name.topic.as_str(), name.partition) {
             leaders.insert(partition_key(name), leader);
             names.insert(partition_key(name), name);
         }
@@ -102,26 +102,26 @@ pub(super) fn remote_offsets<'a>(
     if leaders.is_empty() {
         return HashMap::new();
     }
-    let found = collect(visit, visit.admin.offset_ranges(&leaders)).into_iter();
+    let found = collect(request, request.admin.offset_ranges(&leaders)).into_iter();
     found
         .filter_map(|(key, range)| Some((names.remove(&key)?.clone(), Offset(range.start)..Offset(range.end))))
         .collect()
 }
 
 /// The admin client for changes. This broker authorizes and logs them in the viewer's name.
-pub(super) fn admin_for_changes(visit: &Visit) -> Admin {
-    Admin::new(visit.services().router_for(client(visit), CLIENT_ID).with_timeout(2 * CHANGE_TIMEOUT))
+pub(super) fn admin_for_changes(request: &PageRequest) -> Admin {
+    Admin::new(request.services().router_for(client(request), CLIENT_ID).with_timeout(2 * CHANGE_TIMEOUT))
 }
 
 /// Makes a change at the coordinator of a group or a transactional ID.
 pub(super) fn change<T>(
-    visit: &Visit,
+    request: &PageRequest,
     coordinator: Destination<'_>,
     change: impl AsyncFnOnce(&Admin) -> Result<T, Error>,
 ) -> Result<T, HttpError> {
-    let broker = visit.wait(visit.services().router.find(coordinator));
+    let broker = request.wait(request.services().router.find(coordinator));
     let broker = broker.map_err(|_| HttpError::conflict("No coordinator is available."))?;
-    visit.wait(change(&admin_for_changes(visit))).map_err(|error| change_error(broker, &error))
+    request.wait(change(&admin_for_changes(request))).map_err(|error| change_error(broker, &error))
 }
 
 /// Turns the error of a change into one of the console.

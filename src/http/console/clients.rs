@@ -5,7 +5,7 @@ use super::html::layout::{Head, Section, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, name};
 use super::page::Page;
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::security::{Operation, Resource};
 use crate::server::api::Client;
 use maud::{Markup, html};
@@ -37,10 +37,10 @@ pub(super) fn software(client: &Client) -> Option<String> {
     client.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version))
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Clients, HttpError> {
-    visit.authorize(Operation::Describe, Resource::Cluster)?;
-    let (is_wanted, mut connections) = (visit.name_filter(), BTreeMap::<Origin, usize>::new());
-    for client in visit.running.parts.server.clients() {
+pub(super) fn build(request: &PageRequest) -> Result<Clients, HttpError> {
+    request.authorize(Operation::Describe, Resource::Cluster)?;
+    let (is_wanted, mut connections) = (request.name_filter(), BTreeMap::<Origin, usize>::new());
+    for client in request.running.parts.server.clients() {
         let (address, user) = (client.host().to_string(), client.user().map(str::to_owned));
         let origin = Origin { address, user, software: software(&client), listener: client.listener.clone() };
         if [&origin.address, &origin.listener]
@@ -56,11 +56,11 @@ pub(super) fn build(visit: &Visit) -> Result<Clients, HttpError> {
 }
 
 impl Page for Clients {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Clients, "Clients")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 5] = [
             Column::text("Address"),
             Column::text("User"),
@@ -68,11 +68,11 @@ impl Page for Clients {
             Column::text("Listener"),
             Column::number("Connections"),
         ];
-        let (rows, links) = paged(&visit.address, &self.clients);
+        let (rows, links) = paged(&request.address, &self.clients);
         html! {
-            (name_filter(&visit.address, "clients", html! {}))
+            (name_filter(&request.address, "clients", html! {}))
             (live("list", html! {
-                @if rows.is_empty() { (empty(&visit.address, "client", html! { "No clients are connected." })) } @else {
+                @if rows.is_empty() { (empty(&request.address, "client", html! { "No clients are connected." })) } @else {
                     (table("Clients", &COLUMNS, html! { @for Row { origin, connections } in rows { tr {
                         th scope="row" { (origin.address) }
                         td.name { @match &origin.user { Some(user) => (name(user)), None => span.note { "anonymous" } } }

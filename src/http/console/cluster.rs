@@ -6,7 +6,7 @@ use super::html::table::{Column, first, table};
 use super::html::text::{bytes, count, counted, list};
 use super::overview::cluster_findings::min_isr;
 use super::page::{self, Page};
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};
@@ -59,29 +59,29 @@ struct Move {
     bytes: u64,
 }
 
-pub(super) async fn show(visit: Visit) -> Result<Response, HttpError> {
-    visit.authorize(Operation::Describe, Resource::Cluster)?;
-    let services = visit.services();
+pub(super) async fn show(request: PageRequest) -> Result<Response, HttpError> {
+    request.authorize(Operation::Describe, Resource::Cluster)?;
+    let services = request.services();
     if services.role == NodeRole::Controller {
         return Err(HttpError::new(
             StatusCode::BAD_REQUEST,
             "This node is only a controller. Open this page on a broker.",
         ));
     }
-    let mut overview = visit.blocking(local_overview).await;
+    let mut overview = request.blocking(local_overview).await;
     let others = Vec::from_iter(overview.brokers.keys().copied().filter(|id| *id != services.config.node_id.0));
-    let sizes = visit.admin.available_log_directories(others, RESPONSE_TIMEOUT);
+    let sizes = request.admin.available_log_directories(others, RESPONSE_TIMEOUT);
     let (sizes, quorum) = join(sizes, services.membership.describe_quorum(RESPONSE_TIMEOUT)).await;
     for (id, response) in sizes {
         overview.add_sizes(id, &response);
     }
     overview.quorum = quorum;
-    Ok(page::show(visit, move |visit| Ok(Cluster::new(&overview, &visit.services().image()))).await)
+    Ok(page::show(request, move |request| Ok(Cluster::new(&overview, &request.services().image()))).await)
 }
 
 /// The metadata, and the sizes of this broker's replicas.
-fn local_overview(visit: &Visit) -> Overview {
-    let parts = &visit.running.parts;
+fn local_overview(request: &PageRequest) -> Overview {
+    let parts = &request.running.parts;
     let (image, hosted, mut overview) = (parts.services.image(), &parts.services.partitions, Overview::default());
     let config = hosted.config();
     for broker in image.brokers.values().filter(|broker| !broker.fenced) {
@@ -91,7 +91,7 @@ fn local_overview(visit: &Visit) -> Overview {
     }
     let (replicas, mut partitions) = (hosted.hosted(), Vec::new());
     for topic in image.topics() {
-        let min_isr = min_isr(visit, topic);
+        let min_isr = min_isr(request, topic);
         let here = replicas.topic(topic.name.as_str());
         for (index, partition) in (0..).zip(&topic.partitions) {
             let local = here.and_then(|here| here.partition(PartitionIndex(index)).ok());
@@ -237,11 +237,11 @@ impl Cluster {
 }
 
 impl Page for Cluster {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Brokers, "Brokers")
     }
 
-    fn render(&self, _: &Visit) -> Markup {
+    fn render(&self, _: &PageRequest) -> Markup {
         live(
             "nodes",
             html! {

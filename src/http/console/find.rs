@@ -6,7 +6,7 @@ use super::groups;
 use super::html::layout::{Head, Section};
 use super::html::text::name;
 use super::page::Page;
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::config::broker_entries;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
@@ -27,8 +27,8 @@ struct Found {
     link: String,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Results, HttpError> {
-    let (services, is_wanted, mut results) = (visit.services(), visit.name_filter(), Vec::new());
+pub(super) fn build(request: &PageRequest) -> Result<Results, HttpError> {
+    let (services, is_wanted, mut results) = (request.services(), request.name_filter(), Vec::new());
     let mut add = |kind, names: Vec<&str>, link: fn(&str) -> String| {
         let mut names: Vec<&str> = names.into_iter().filter(|name| is_wanted(name)).collect();
         // The shortest name is the closest match.
@@ -40,17 +40,18 @@ pub(super) fn build(visit: &Visit) -> Result<Results, HttpError> {
         }));
     };
     let image = services.image();
-    let groups = groups::names(visit);
-    let topics = image.topics().map(|topic| topic.name.as_str()).filter(|name| visit.sees(Resource::Topic(name)));
+    let groups = groups::names(request);
+    let topics =
+        image.topics().map(|topic| topic.name.as_str()).filter(|name| request.may_describe(Resource::Topic(name)));
     add("topic", topics.collect(), |name| format!("topics/{name}"));
-    let groups = groups.iter().map(|id| id.as_str()).filter(|id| visit.sees(Resource::Group(id)));
+    let groups = groups.iter().map(|id| id.as_str()).filter(|id| request.may_describe(Resource::Group(id)));
     add("group", groups.collect(), of_group);
-    if visit.sees(Resource::Cluster) {
+    if request.may_describe(Resource::Cluster) {
         add("user", image.scram_users.keys().map(String::as_str).collect(), |name| {
             format!("users?q={}", encoded(name))
         });
     }
-    if visit.allows(Operation::DescribeConfigs, Resource::Cluster) {
+    if request.allows(Operation::DescribeConfigs, Resource::Cluster) {
         let settings = broker_entries(&services.partitions.config());
         add("setting", settings.iter().map(|entry| entry.name).collect(), |name| format!("settings?q={name}"));
     }
@@ -58,11 +59,11 @@ pub(super) fn build(visit: &Visit) -> Result<Results, HttpError> {
 }
 
 impl Page for Results {
-    fn head(&self, visit: &Visit) -> Head {
-        Head::new(Section::None, format!("Search for “{}”", visit.param("q").trim()))
+    fn head(&self, request: &PageRequest) -> Head {
+        Head::new(Section::None, format!("Search for “{}”", request.param("q").trim()))
     }
 
-    fn render(&self, _: &Visit) -> Markup {
+    fn render(&self, _: &PageRequest) -> Markup {
         html! {
             div #found {
                 @if self.results.is_empty() { p.empty { "No topic, group, user or setting has such a name." } } @else {

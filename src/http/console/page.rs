@@ -3,7 +3,7 @@
 use super::address::Address;
 use super::error::HttpError;
 use super::html::layout::{Frame, Head, Section, is_live, live};
-use super::visit::{Format, Visit};
+use super::request::{Format, PageRequest};
 use crate::http::AdminState;
 use crate::http::viewer::Viewer;
 use axum::extract::{Path, Request, State};
@@ -36,10 +36,10 @@ const HEADERS: [(HeaderName, &str); 5] = [
 
 /// The data of a page. Its serialized form is the page's JSON, which is an interface: see `docs/reference/console-json.md`.
 pub(super) trait Page: Serialize + 'static {
-    fn head(&self, visit: &Visit) -> Head;
+    fn head(&self, request: &PageRequest) -> Head;
 
     /// The content below the head.
-    fn render(&self, visit: &Visit) -> Markup;
+    fn render(&self, request: &PageRequest) -> Markup;
 }
 
 /// The JSON of a page, with the reasons why it may be incomplete.
@@ -52,52 +52,53 @@ struct Partial<P> {
 }
 
 /// The route of a page.
-pub(super) fn page<P: Page>(build: fn(&Visit) -> Result<P, HttpError>) -> MethodRouter<Arc<AdminState>> {
-    get(move |visit: Visit| show(visit, build))
+pub(super) fn page<P: Page>(build: fn(&PageRequest) -> Result<P, HttpError>) -> MethodRouter<Arc<AdminState>> {
+    get(move |request: PageRequest| show(request, build))
 }
 
 /// The route of a page with a name in its path.
-pub(super) fn page_of<P: Page>(build: fn(&Visit, &str) -> Result<P, HttpError>) -> MethodRouter<Arc<AdminState>> {
-    get(move |visit: Visit, Path(name): Path<String>| show(visit, move |visit| build(visit, &name)))
+pub(super) fn page_of<P: Page>(build: fn(&PageRequest, &str) -> Result<P, HttpError>) -> MethodRouter<Arc<AdminState>> {
+    get(move |request: PageRequest, Path(name): Path<String>| show(request, move |request| build(request, &name)))
 }
 
 /// Builds and renders a page on a thread that may block.
 pub(super) async fn show<P: Page>(
-    visit: Visit,
-    build: impl FnOnce(&Visit) -> Result<P, HttpError> + Send + 'static,
+    request: PageRequest,
+    build: impl FnOnce(&PageRequest) -> Result<P, HttpError> + Send + 'static,
 ) -> Response {
-    let respond = |visit: &Visit| match (build(visit), visit.format) {
+    let respond = |request: &PageRequest| match (build(request), request.format) {
         (Ok(page), Format::Html) => {
-            let content = page.render(visit);
-            (status(visit), whole(visit, &page.head(visit), &content)).into_response()
+            let content = page.render(request);
+            (status(request), whole(request, &page.head(request), &content)).into_response()
         }
-        (Ok(page), Format::Json) => json(&Partial { page, errors: errors(visit) }),
+        (Ok(page), Format::Json) => json(&Partial { page, errors: errors(request) }),
         // If the page of a rejected form is not available, the form's error is the more useful one.
-        (Err(error), _) => visit.rejection.as_ref().map_or(error, |of| of.error.clone()).into_response(),
+        (Err(error), _) => request.rejection.as_ref().map_or(error, |of| of.error.clone()).into_response(),
     };
-    visit.blocking(respond).await
+    request.blocking(respond).await
 }
 
 /// The status of a page: that of its rejected form, if it has one.
-pub(super) fn status(visit: &Visit) -> StatusCode {
-    visit.rejection.as_ref().map_or(StatusCode::OK, |rejection| rejection.error.status)
+pub(super) fn status(request: &PageRequest) -> StatusCode {
+    request.rejection.as_ref().map_or(StatusCode::OK, |rejection| rejection.error.status)
 }
 
 /// A complete HTML page.
-pub(super) fn whole(visit: &Visit, head: &Head, content: &Markup) -> Markup {
-    let frame = Frame { address: &visit.address, root: &visit.root, access: Some((&visit.running, &visit.viewer)) };
-    let rejection = visit.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));
-    let notes = html! { @for error in errors(visit) { p.problem { (error) " This page may be incomplete." } } };
+pub(super) fn whole(request: &PageRequest, head: &Head, content: &Markup) -> Markup {
+    let frame =
+        Frame { address: &request.address, root: &request.root, access: Some((&request.running, &request.viewer)) };
+    let rejection = request.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));
+    let notes = html! { @for error in errors(request) { p.problem { (error) " This page may be incomplete." } } };
     let content = html! {
         @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.error.message) } }
-        @if is_live(content) && visit.services().router.has_remote_nodes() { (live("errors", notes)) } @else { (notes) }
+        @if is_live(content) && request.services().router.has_remote_nodes() { (live("errors", notes)) } @else { (notes) }
         (content)
     };
     frame.render(head, &content)
 }
 
-fn errors(visit: &Visit) -> Vec<String> {
-    visit.failed_brokers.lock().values().map(|error| error.message.clone()).collect()
+fn errors(request: &PageRequest) -> Vec<String> {
+    request.failed_brokers.lock().values().map(|error| error.message.clone()).collect()
 }
 
 fn json(value: &impl Serialize) -> Response {

@@ -4,7 +4,7 @@
 
 use super::brokers;
 use super::error::HttpError;
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::client::admin::{BatchRead, partition_key};
 use crate::client::{Isolation, OffsetSpec};
 use crate::http::lag;
@@ -26,7 +26,7 @@ pub(super) struct AnyPartition {
 enum Location {
     Local(Arc<Partition>),
     /// With the offsets that the leader reported last.
-    Remote(Box<Visit>, Mutex<Range<Offset>>),
+    Remote(Box<PageRequest>, Mutex<Range<Offset>>),
 }
 
 /// The result of a read.
@@ -45,47 +45,51 @@ pub(super) enum ReadFailure {
 
 impl AnyPartition {
     /// Those of these partitions that can be read, in the same order.
-    pub(super) fn available(visit: &Visit, names: Vec<TopicPartition>) -> Vec<AnyPartition> {
-        let found: Vec<_> = names.into_iter().map(|name| (local_replica(visit, &name), name)).collect();
+    pub(super) fn available(request: &PageRequest, names: Vec<TopicPartition>) -> Vec<AnyPartition> {
+        let found: Vec<_> = names.into_iter().map(|name| (local_replica(request, &name), name)).collect();
         let elsewhere = found.iter().filter(|(local, _)| local.is_none()).map(|(_, name)| name);
-        let offsets = brokers::remote_offsets(visit, elsewhere);
+        let offsets = brokers::remote_offsets(request, elsewhere);
         let located = found.into_iter().filter_map(|(local, name)| {
-            let remote = || Some(Location::Remote(Box::new(visit.clone()), Mutex::new(offsets.get(&name)?.clone())));
+            let remote = || Some(Location::Remote(Box::new(request.clone()), Mutex::new(offsets.get(&name)?.clone())));
             Some(AnyPartition { location: local.map(Location::Local).or_else(remote)?, name })
         });
         located.collect()
     }
 
     /// The partitions of a topic that can be read.
-    pub(super) fn of_topic(visit: &Visit, topic: &Topic) -> Vec<AnyPartition> {
+    pub(super) fn of_topic(request: &PageRequest, topic: &Topic) -> Vec<AnyPartition> {
         let name = |index| TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) };
-        AnyPartition::available(visit, (0..).take(topic.partitions.len()).map(name).collect())
+        AnyPartition::available(request, (0..).take(topic.partitions.len()).map(name).collect())
     }
 
     /// One partition.
     ///
     /// # Errors
     /// It does not exist, or cannot be read.
-    pub(super) fn find(visit: &Visit, topic: &str, partition: PartitionIndex) -> Result<AnyPartition, HttpError> {
-        let (image, what) = (visit.services().image(), format!("partition {partition} of topic {topic}"));
+    pub(super) fn find(
+        request: &PageRequest,
+        topic: &str,
+        partition: PartitionIndex,
+    ) -> Result<AnyPartition, HttpError> {
+        let (image, what) = (request.services().image(), format!("partition {partition} of topic {topic}"));
         let found = image.topic(topic).filter(|found| found.partition(partition).is_some());
         let name = TopicPartition { topic: found.ok_or_else(|| HttpError::not_found(&what))?.name.clone(), partition };
-        AnyPartition::available(visit, vec![name]).pop().ok_or_else(|| {
-            let leader = brokers::remote_leader(visit, topic, partition);
-            let failure = leader.and_then(|id| visit.failed_brokers.lock().get(&BrokerId(id)).cloned());
+        AnyPartition::available(request, vec![name]).pop().ok_or_else(|| {
+            let leader = brokers::remote_leader(request, topic, partition);
+            let failure = leader.and_then(|id| request.failed_brokers.lock().get(&BrokerId(id)).cloned());
             let sentence = format!("Cannot read {what}: it is offline. See Overview for what to do.");
             failure.unwrap_or_else(|| HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
         })
     }
 
     /// The same partition at its leader, if the replica here does not show this offset yet. A follower's high watermark trails the leader's.
-    pub(super) fn reaching(self, visit: &Visit, offset: Offset) -> AnyPartition {
+    pub(super) fn reaching(self, request: &PageRequest, offset: Offset) -> AnyPartition {
         if offset < self.offsets().end || matches!(self.location, Location::Remote(..)) {
             return self;
         }
-        match brokers::remote_offsets(visit, [&self.name]).remove(&self.name) {
+        match brokers::remote_offsets(request, [&self.name]).remove(&self.name) {
             Some(offsets) => {
-                AnyPartition { location: Location::Remote(Box::new(visit.clone()), Mutex::new(offsets)), ..self }
+                AnyPartition { location: Location::Remote(Box::new(request.clone()), Mutex::new(offsets)), ..self }
             }
             None => self,
         }
@@ -93,8 +97,8 @@ impl AnyPartition {
 
     /// Like [`Self::reaching`], but fails if the record may exist although it cannot be read. That is so without a leader, and while a
     /// new leader waits for its replicas.
-    pub(super) fn try_reaching(self, visit: &Visit, offset: Offset) -> Result<AnyPartition, HttpError> {
-        let reached = self.reaching(visit, offset);
+    pub(super) fn try_reaching(self, request: &PageRequest, offset: Offset) -> Result<AnyPartition, HttpError> {
+        let reached = self.reaching(request, offset);
         if let Location::Local(partition) = &reached.location
             && partition.latest(Bound::HighWatermark, None).is_err()
             && offset >= reached.offsets().end
@@ -131,12 +135,12 @@ impl AnyPartition {
     pub(super) fn refresh(partitions: &[AnyPartition]) {
         let remote = partitions.iter().filter_map(|partition| match &partition.location {
             Location::Local(_) => None,
-            Location::Remote(visit, offsets) => Some((visit, &partition.name, offsets)),
+            Location::Remote(request, offsets) => Some((request, &partition.name, offsets)),
         });
-        let Some((visit, ..)) = remote.clone().next() else { return };
-        visit.failed_brokers.lock().clear();
-        visit.admin.clear_unreachable();
-        let mut current = brokers::remote_offsets(visit, remote.clone().map(|(_, name, _)| name));
+        let Some((request, ..)) = remote.clone().next() else { return };
+        request.failed_brokers.lock().clear();
+        request.admin.clear_unreachable();
+        let mut current = brokers::remote_offsets(request, remote.clone().map(|(_, name, _)| name));
         for (_, name, offsets) in remote {
             current.remove(name).into_iter().for_each(|current| *offsets.lock() = current);
         }
@@ -156,8 +160,8 @@ impl AnyPartition {
         let from = from.max(self.offsets().start);
         let partition = match &self.location {
             Location::Local(partition) => partition,
-            Location::Remote(visit, _) => {
-                let fetched = fetch(visit, &self.name, from, bytes_max, bound);
+            Location::Remote(request, _) => {
+                let fetched = fetch(request, &self.name, from, bytes_max, bound);
                 return fetched.map_err(|error| ReadFailure::Unavailable(error.cause()));
             }
         };
@@ -205,11 +209,11 @@ impl AnyPartition {
             Location::Local(partition) => {
                 partition.local_offset_for_timestamp(at).map_err(HttpError::conflict)?.map(|found| found.offset)
             }
-            Location::Remote(visit, _) => {
+            Location::Remote(request, _) => {
                 let key = partition_key(&self.name);
                 let offsets =
-                    visit.admin.offsets([(key.clone(), OffsetSpec::At(at.0.max(0)))], Isolation::ReadUncommitted);
-                brokers::ask(visit, find_leader(visit, &self.name)?, offsets)?.remove(&key).map(Offset)
+                    request.admin.offsets([(key.clone(), OffsetSpec::At(at.0.max(0)))], Isolation::ReadUncommitted);
+                brokers::ask(request, find_leader(request, &self.name)?, offsets)?.remove(&key).map(Offset)
             }
         };
         Ok(found.unwrap_or(end))
@@ -217,8 +221,8 @@ impl AnyPartition {
 }
 
 /// The replica on this broker, unless it lags behind a leader.
-fn local_replica(visit: &Visit, name: &TopicPartition) -> Option<Arc<Partition>> {
-    let services = visit.services();
+fn local_replica(request: &PageRequest, name: &TopicPartition) -> Option<Arc<Partition>> {
+    let services = request.services();
     services
         .partitions
         .find(name.topic.as_str(), name.partition)
@@ -233,13 +237,13 @@ fn unknown_end(name: &TopicPartition) -> HttpError {
 
 /// Reads from a partition that another broker leads.
 fn fetch(
-    visit: &Visit,
+    request: &PageRequest,
     name: &TopicPartition,
     from: Offset,
     bytes_max: usize,
     bound: Bound,
 ) -> Result<Batches, HttpError> {
-    let leader = find_leader(visit, name)?;
+    let leader = find_leader(request, name)?;
     let read = BatchRead {
         partition: &partition_key(name),
         offset: from.0,
@@ -250,13 +254,13 @@ fn fetch(
             Isolation::ReadUncommitted
         },
     };
-    let found = brokers::ask(visit, leader, visit.admin.fetch_batches(leader, read))?;
+    let found = brokers::ask(request, leader, request.admin.fetch_batches(leader, read))?;
     let aborted = found.aborted.iter().map(|aborted| (ProducerId(aborted.producer_id.0), Offset(aborted.first_offset)));
     Ok(Batches { bytes: found.bytes.to_vec(), aborted: aborted.collect() })
 }
 
-fn find_leader(visit: &Visit, name: &TopicPartition) -> Result<i32, HttpError> {
-    brokers::remote_leader(visit, name.topic.as_str(), name.partition).ok_or_else(|| {
+fn find_leader(request: &PageRequest, name: &TopicPartition) -> Result<i32, HttpError> {
+    brokers::remote_leader(request, name.topic.as_str(), name.partition).ok_or_else(|| {
         HttpError::new(StatusCode::SERVICE_UNAVAILABLE, format!("The leader of {name} has changed. Try again."))
     })
 }

@@ -5,7 +5,7 @@ use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, table};
 use super::html::text::bytes;
 use super::page::Page;
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::config::{ConfigEntry, ConfigSource, broker_entries};
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
@@ -112,30 +112,30 @@ pub(super) struct BrokerSettings {
     settings: Vec<Setting>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<BrokerSettings, HttpError> {
-    visit.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
+pub(super) fn build(request: &PageRequest) -> Result<BrokerSettings, HttpError> {
+    request.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
     let (is_wanted, has_defaults) =
-        (visit.name_filter(), visit.address.query.has("all") || !visit.param("q").is_empty());
-    let entries = broker_entries(&visit.services().partitions.config()).into_iter();
+        (request.name_filter(), request.address.query.has("all") || !request.param("q").is_empty());
+    let entries = broker_entries(&request.services().partitions.config()).into_iter();
     let wanted =
         entries.filter(|entry| is_wanted(entry.name) && (has_defaults || entry.source != ConfigSource::Default));
     Ok(BrokerSettings { settings: wanted.map(Setting::new).collect() })
 }
 
 impl Page for BrokerSettings {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Settings, "Settings of this broker")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         let all = html! {
-            label.check { input type="checkbox" name="all" value="1" checked[visit.address.query.has("all")]; "Include defaults" }
+            label.check { input type="checkbox" name="all" value="1" checked[request.address.query.has("all")]; "Include defaults" }
         };
         let hint = html! { "All settings have their defaults. Tick “Include defaults” to list them." };
         html! {
-            (name_filter(&visit.address, "settings", all))
+            (name_filter(&request.address, "settings", all))
             (live("list", html! {
-                @if self.settings.is_empty() { (empty(&visit.address, "setting name", hint)) } @else {
+                @if self.settings.is_empty() { (empty(&request.address, "setting name", hint)) } @else {
                     (table("Settings", &COLUMNS, html! { @for setting in &self.settings { (setting.row(setting.render_value())) } }))
                 }
             }))

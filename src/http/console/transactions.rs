@@ -8,8 +8,8 @@ use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{counted, duration, list, name};
 use super::page::Page;
-use super::posted::Posted;
-use super::visit::Visit;
+use super::request::PageRequest;
+use super::submission::Submission;
 use crate::client::Destination;
 use crate::client::admin::{OPEN_STATES, Transaction};
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
@@ -45,30 +45,31 @@ struct Row {
 }
 
 /// The transactions that the viewer may see: those in one of these states, or all if there are none.
-fn visible(visit: &Visit, states: &[&str]) -> impl Iterator<Item = Transaction> {
-    let all = brokers::ask_coordinators(visit, TRANSACTIONS_TOPIC, async |broker| {
-        if visit.services().authorizer.is_on() {
-            visit.admin.check_transaction_access(broker).await?;
+fn visible(request: &PageRequest, states: &[&str]) -> impl Iterator<Item = Transaction> {
+    let all = brokers::ask_coordinators(request, TRANSACTIONS_TOPIC, async |broker| {
+        if request.services().authorizer.is_on() {
+            request.admin.check_transaction_access(broker).await?;
         }
-        visit.admin.transactions_at(broker, states).await
+        request.admin.transactions_at(broker, states).await
     });
-    all.into_iter().filter(|transaction| visit.sees(Resource::TransactionalId(transaction.id.as_str())))
+    all.into_iter().filter(|transaction| request.may_describe(Resource::TransactionalId(transaction.id.as_str())))
 }
 
 /// The number of transactions that have been open for longer than `transaction.max.timeout.ms`.
-pub(super) fn count_hanging(visit: &Visit) -> usize {
-    let now = visit.now();
-    let open_max = Duration::from_millis(visit.services().config.transactions.timeout_max_ms);
-    visible(visit, &OPEN_STATES).filter(|open| open.open_for(now).is_some_and(|time| time > open_max)).count()
+pub(super) fn count_hanging(request: &PageRequest) -> usize {
+    let now = request.now();
+    let open_max = Duration::from_millis(request.services().config.transactions.timeout_max_ms);
+    visible(request, &OPEN_STATES).filter(|open| open.open_for(now).is_some_and(|time| time > open_max)).count()
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Transactions, HttpError> {
-    brokers::note_missing_coordinators(visit, TRANSACTIONS_TOPIC, "Transactions");
-    let now = visit.now();
-    let is_wanted = visit.name_filter();
+pub(super) fn build(request: &PageRequest) -> Result<Transactions, HttpError> {
+    brokers::note_missing_coordinators(request, TRANSACTIONS_TOPIC, "Transactions");
+    let now = request.now();
+    let is_wanted = request.name_filter();
     let row = |transaction: Transaction| {
         let open = transaction.open_for(now);
-        let partitions = transaction.partitions.iter().filter(|name| visit.sees(Resource::Topic(name.topic.as_str())));
+        let partitions =
+            transaction.partitions.iter().filter(|name| request.may_describe(Resource::Topic(name.topic.as_str())));
         Row {
             id: transaction.id.to_string(),
             producer_id: transaction.producer_id.0,
@@ -80,7 +81,7 @@ pub(super) fn build(visit: &Visit) -> Result<Transactions, HttpError> {
             state: transaction.state,
         }
     };
-    let wanted = visible(visit, &[]).filter(|transaction| is_wanted(transaction.id.as_str()));
+    let wanted = visible(request, &[]).filter(|transaction| is_wanted(transaction.id.as_str()));
     let mut transactions: Vec<Row> = wanted.map(row).collect();
     transactions
         .sort_by(|a, b| (a.started_ms.unwrap_or(i64::MAX), &a.id).cmp(&(b.started_ms.unwrap_or(i64::MAX), &b.id)));
@@ -88,11 +89,11 @@ pub(super) fn build(visit: &Visit) -> Result<Transactions, HttpError> {
 }
 
 impl Page for Transactions {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Transactions, "Transactions")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 7] = [
             Column::text("Transactional ID"),
             Column::text("State"),
@@ -102,13 +103,13 @@ impl Page for Transactions {
             Column::number("Epoch"),
             Column::text("Action"),
         ];
-        let may_write = visit.services().config.admin.may_write;
-        let (rows, links) = paged(&visit.address, &self.transactions);
+        let may_write = request.services().config.admin.may_write;
+        let (rows, links) = paged(&request.address, &self.transactions);
         let hint = html! { "There are no transactions yet. Start a producer with a transactional.id, and its transactions appear here." };
         html! {
-            (name_filter(&visit.address, "transactions", html! {}))
+            (name_filter(&request.address, "transactions", html! {}))
             (live("list", html! {
-                @if rows.is_empty() { (empty(&visit.address, "transactional ID", hint)) } @else {
+                @if rows.is_empty() { (empty(&request.address, "transactional ID", hint)) } @else {
                     (table("Transactions", &COLUMNS[..if may_write { 7 } else { 6 }], html! { @for row in rows { tr {
                         th scope="row" { (name(&row.id)) }
                         td { (badge(if row.started_ms.is_some() { Tone::Warning } else { Tone::Neutral }, &row.state)) }
@@ -119,7 +120,7 @@ impl Page for Transactions {
                         }
                         td.number { (row.producer_id) }
                         td.number { (row.producer_epoch) }
-                        @if may_write { td { (row.abort_form(visit)) } }
+                        @if may_write { td { (row.abort_form(request)) } }
                     } } }))
                 }
                 (links)
@@ -133,10 +134,10 @@ impl Page for Transactions {
 }
 
 impl Row {
-    fn abort_form(&self, visit: &Visit) -> Markup {
-        let form = Form::new(visit, &self.id);
+    fn abort_form(&self, request: &PageRequest) -> Markup {
+        let form = Form::new(request, &self.id);
         html! {
-            @if self.is_ongoing && visit.allows(Operation::Write, Resource::TransactionalId(&self.id)) {
+            @if self.is_ongoing && request.allows(Operation::Write, Resource::TransactionalId(&self.id)) {
                 (form.confirm("Abort", "transactions/abort", html! {
                     (hidden("id", &self.id))
                     (hidden("started", self.started_ms.unwrap_or_default()))
@@ -148,22 +149,22 @@ impl Row {
     }
 }
 
-pub(super) async fn abort(posted: Posted) -> Response {
-    let aborted = posted.blocking(try_abort).await;
-    posted.answer(aborted, Address::new("transactions"), build).await
+pub(super) async fn abort(submission: Submission) -> Response {
+    let aborted = submission.blocking(try_abort).await;
+    submission.respond(aborted, Address::new("transactions"), build).await
 }
 
-fn try_abort(posted: &Posted) -> Result<String, HttpError> {
-    let visit = &posted.visit;
-    let id = posted.fields.get("id");
-    visit.authorize(Operation::Write, Resource::TransactionalId(id))?;
-    let started_at = posted.number("started", "the start")?.map(TimestampMs);
-    let was_open = brokers::change(visit, Destination::Transaction(id), async |admin| {
+fn try_abort(submission: &Submission) -> Result<String, HttpError> {
+    let request = &submission.request;
+    let id = submission.fields.get("id");
+    request.authorize(Operation::Write, Resource::TransactionalId(id))?;
+    let started_at = submission.number("started", "the start")?.map(TimestampMs);
+    let was_open = brokers::change(request, Destination::Transaction(id), async |admin| {
         admin.abort_transaction(id, started_at).await
     })?;
     if !was_open {
         return Err(HttpError::conflict("This transaction has ended in the meantime. Nothing was aborted."));
     }
-    info!(transactional_id = %id, user = visit.viewer.user(), "transaction aborted from the console");
+    info!(transactional_id = %id, user = request.viewer.user(), "transaction aborted from the console");
     Ok("transactions".into())
 }

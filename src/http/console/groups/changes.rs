@@ -14,9 +14,9 @@ use crate::http::console::html::table::{Column, first, table};
 use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::{Page, show};
 use crate::http::console::partition::AnyPartition;
-use crate::http::console::posted::Posted;
 use crate::http::console::records::parse_time;
-use crate::http::console::visit::{Format, Visit};
+use crate::http::console::request::{Format, PageRequest};
+use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
@@ -29,17 +29,17 @@ use std::ops::Range;
 use tracing::info;
 
 /// Where a reset moves the offsets.
-fn parse_target(visit: &Visit) -> Result<Position, HttpError> {
+fn parse_target(request: &PageRequest) -> Result<Position, HttpError> {
     let number = || {
-        let number = visit.param("at").trim().replace('−', "-").parse::<i64>();
+        let number = request.param("at").trim().replace('−', "-").parse::<i64>();
         number.map_err(|_| HttpError::invalid("at", "Enter the offset or difference as a whole number."))
     };
-    Ok(match visit.param("to") {
+    Ok(match request.param("to") {
         "earliest" => Position::Spec(OffsetSpec::Start),
         "latest" => Position::Spec(OffsetSpec::End),
         "offset" => Position::Offset(number()?),
         "shift" => Position::Committed(number()?),
-        "time" => Position::Spec(OffsetSpec::At(parse_time(visit.param("at"), visit.now())?.0.max(0))),
+        "time" => Position::Spec(OffsetSpec::At(parse_time(request.param("at"), request.now())?.0.max(0))),
         "current" => Position::Committed(0),
         _ => return Err(HttpError::invalid("to", "Choose where to reset the offsets to.")),
     })
@@ -62,20 +62,20 @@ struct Change {
     to: i64,
 }
 
-pub(super) async fn preview(visit: Visit) -> Response {
-    match parse_target(&visit) {
-        Ok(target) => show(visit, move |visit| build_preview(visit, target)).await,
-        Err(error) if visit.format == Format::Json => error.into_response(),
+pub(super) async fn preview(request: PageRequest) -> Response {
+    match parse_target(&request) {
+        Ok(target) => show(request, move |request| build_preview(request, target)).await,
+        Err(error) if request.format == Format::Json => error.into_response(),
         Err(error) => {
-            let (fields, address) = (visit.address.query.clone(), visit.address.at("group"));
-            show(Visit { address, ..visit }.rejected("reset", fields, error), group::build).await
+            let (fields, address) = (request.address.query.clone(), request.address.at("group"));
+            show(PageRequest { address, ..request }.rejected("reset", fields, error), group::build).await
         }
     }
 }
 
-fn build_preview(visit: &Visit, target: Position) -> Result<Preview, HttpError> {
-    let group = find(visit)?.lag;
-    let topic = visit.param("topic");
+fn build_preview(request: &PageRequest, target: Position) -> Result<Preview, HttpError> {
+    let group = find(request)?.lag;
+    let topic = request.param("topic");
     let mut current = BTreeMap::new();
     let mut left_out = 0;
     for lag in group.partitions.iter().filter(|_| group.kind != GroupKind::Share) {
@@ -83,14 +83,14 @@ fn build_preview(visit: &Visit, target: Position) -> Result<Preview, HttpError> 
         if !topic.is_empty() && name.topic.as_str() != topic {
             continue;
         }
-        if lag.end.is_some() && brokers::leader(visit, name.topic.as_str(), name.partition).is_some() {
+        if lag.end.is_some() && brokers::leader(request, name.topic.as_str(), name.partition).is_some() {
             current.insert(partition_key(name), lag.position().unwrap_or(Offset::ZERO).0);
         } else {
             left_out += 1;
         }
     }
     let partitions: Vec<Partition> = current.keys().cloned().collect();
-    let targets = visit.wait(visit.admin.offsets_at(&partitions, target, &current, Isolation::ReadUncommitted));
+    let targets = request.wait(request.admin.offsets_at(&partitions, target, &current, Isolation::ReadUncommitted));
     let targets = targets.map_err(|error| {
         HttpError::new(StatusCode::BAD_GATEWAY, format!("Could not find the new offsets: {error}."))
     })?;
@@ -102,11 +102,11 @@ fn build_preview(visit: &Visit, target: Position) -> Result<Preview, HttpError> 
 }
 
 impl Page for Preview {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Groups, format!("Reset offsets of group {}?", name(&self.group)))
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 5] = [
             Column::text("Topic"),
             Column::number("Partition"),
@@ -116,7 +116,7 @@ impl Page for Preview {
         ];
         let plan: String =
             self.offsets.iter().map(|row| format!("{},{},{}\n", row.topic, row.partition, row.to)).collect();
-        let (form, (rows, more)) = (Form::new(visit, "plan"), first(&self.offsets));
+        let (form, (rows, more)) = (Form::new(request, "plan"), first(&self.offsets));
         html! {
             @if self.members > 0 {
                 p.problem { "The group has " (counted(self.members, "member")) ". Stop its consumers first: only an empty group can be reset." }
@@ -150,44 +150,44 @@ impl Page for Preview {
 }
 
 /// The address of the group's page, with the query that its other pages need, too.
-fn group_address(posted: &Posted) -> Address {
-    let uri = format!("/{}", of_group(posted.fields.get("id")));
+fn group_address(submission: &Submission) -> Address {
+    let uri = format!("/{}", of_group(submission.fields.get("id")));
     uri.parse().map_or_else(|_| Address::new("group"), |uri| Address::of(&uri))
 }
 
-pub(super) async fn reset(posted: Posted) -> Response {
-    let (changed, page) = (posted.blocking(try_reset).await, group_address(&posted));
-    posted.answer(changed, page, |visit| build_preview(visit, Position::Committed(0))).await
+pub(super) async fn reset(submission: Submission) -> Response {
+    let (changed, page) = (submission.blocking(try_reset).await, group_address(&submission));
+    submission.respond(changed, page, |request| build_preview(request, Position::Committed(0))).await
 }
 
-fn try_reset(posted: &Posted) -> Result<String, HttpError> {
-    let visit = &posted.visit;
-    let id = posted.fields.get("id");
-    visit.authorize(Operation::Read, Resource::Group(id))?;
+fn try_reset(submission: &Submission) -> Result<String, HttpError> {
+    let request = &submission.request;
+    let id = submission.fields.get("id");
+    request.authorize(Operation::Read, Resource::Group(id))?;
     let mut commits = Commits::new();
-    for line in posted.text("plan").lines().map(str::trim).filter(|line| !line.is_empty()) {
-        let (partition, offset) = parse_position(visit, line).map_err(|error| error.in_field("plan"))?;
+    for line in submission.text("plan").lines().map(str::trim).filter(|line| !line.is_empty()) {
+        let (partition, offset) = parse_position(request, line).map_err(|error| error.in_field("plan"))?;
         commits.insert(partition_key(&partition), (offset.0, String::new()));
     }
-    commit(visit, id, &commits).map_err(|error| {
+    commit(request, id, &commits).map_err(|error| {
         let error = error.cause();
         HttpError::conflict(format!(
             "Could not reset offsets: {error}. Stop the group's consumers, and wait until the group has no members."
         ))
     })?;
-    info!(group = %id, user = visit.viewer.user(), "offsets reset from the console");
+    info!(group = %id, user = request.viewer.user(), "offsets reset from the console");
     Ok(of_group(id))
 }
 
 /// Parses and checks a line of the plan.
-fn parse_position(visit: &Visit, line: &str) -> Result<(TopicPartition, Offset), HttpError> {
+fn parse_position(request: &PageRequest, line: &str) -> Result<(TopicPartition, Offset), HttpError> {
     let parsed = parse_offset(line);
     let (TopicPartition { topic, partition }, offset) = parsed
         .ok_or_else(|| HttpError::invalid("plan", format!("Enter this line as TOPIC,PARTITION,OFFSET: {line}")))?;
-    visit.authorize(Operation::Read, Resource::Topic(topic.as_str()))?;
+    request.authorize(Operation::Read, Resource::Topic(topic.as_str()))?;
     // The preview has the leader's offsets, which a replica on this broker may trail.
     let found =
-        AnyPartition::find(visit, topic.as_str(), partition)?.reaching(visit, Offset(offset.0.saturating_sub(1)));
+        AnyPartition::find(request, topic.as_str(), partition)?.reaching(request, Offset(offset.0.saturating_sub(1)));
     let Range { start, end } = found.offsets();
     if !(start..=end).contains(&offset) {
         let sentence = format!(
@@ -206,16 +206,16 @@ fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
     fields.next().is_none().then_some((TopicPartition { topic, partition }, Offset(offset.parse().ok()?)))
 }
 
-pub(super) async fn delete(posted: Posted) -> Response {
-    let (deleted, page) = (posted.blocking(try_delete).await, group_address(&posted));
-    posted.answer(deleted, page, group::build).await
+pub(super) async fn delete(submission: Submission) -> Response {
+    let (deleted, page) = (submission.blocking(try_delete).await, group_address(&submission));
+    submission.respond(deleted, page, group::build).await
 }
 
-fn try_delete(posted: &Posted) -> Result<String, HttpError> {
-    let (visit, id) = (&posted.visit, posted.fields.get("id"));
-    visit.authorize(Operation::Delete, Resource::Group(id))?;
-    posted.confirm(id)?;
-    brokers::change(visit, Destination::Group(id), async |admin| admin.delete_group(id).await)?;
-    info!(group = id, user = visit.viewer.user(), "group deleted from the console");
+fn try_delete(submission: &Submission) -> Result<String, HttpError> {
+    let (request, id) = (&submission.request, submission.fields.get("id"));
+    request.authorize(Operation::Delete, Resource::Group(id))?;
+    submission.confirm(id)?;
+    brokers::change(request, Destination::Group(id), async |admin| admin.delete_group(id).await)?;
+    info!(group = id, user = request.viewer.user(), "group deleted from the console");
     Ok("groups".to_owned())
 }

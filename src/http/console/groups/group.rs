@@ -14,7 +14,7 @@ use crate::http::console::html::layout::{Head, Section, live, tile};
 use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::Page;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, TopicPartition};
@@ -77,47 +77,47 @@ pub(super) enum AnyGroup {
     Share(SharePage),
 }
 
-pub(super) fn build(visit: &Visit) -> Result<AnyGroup, HttpError> {
-    let found = find(visit)?;
+pub(super) fn build(request: &PageRequest) -> Result<AnyGroup, HttpError> {
+    let found = find(request)?;
     Ok(match found.group.kind {
-        GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(visit, found)),
-        GroupKind::Share => AnyGroup::Share(share_group::build(visit, &found.group, &found.lag)),
+        GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(request, found)),
+        GroupKind::Share => AnyGroup::Share(share_group::build(request, &found.group, &found.lag)),
     })
 }
 
 impl Page for AnyGroup {
-    fn head(&self, visit: &Visit) -> Head {
+    fn head(&self, request: &PageRequest) -> Head {
         match self {
-            AnyGroup::Consumers(page) => page.head(visit),
-            AnyGroup::Share(page) => page.head(visit),
+            AnyGroup::Consumers(page) => page.head(request),
+            AnyGroup::Share(page) => page.head(request),
         }
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         let (content, id) = match self {
-            AnyGroup::Consumers(page) => (page.render(visit), &page.group.id),
-            AnyGroup::Share(page) => (page.render(visit), &page.group.id),
+            AnyGroup::Consumers(page) => (page.render(request), &page.group.id),
+            AnyGroup::Share(page) => (page.render(request), &page.group.id),
         };
-        html! { (content) (delete_form(visit, id)) }
+        html! { (content) (delete_form(request, id)) }
     }
 }
 
-fn build_for_consumers(visit: &Visit, found: FoundGroup) -> GroupPage {
+fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
     let FoundGroup { group: described, lag, coordinator } = found;
     let id = &lag.id;
     let (course, end): (Vec<i64>, _) = {
-        let history = visit.running.history.lock();
+        let history = request.running.history.lock();
         (history.lags_of(id).into_iter().flatten().copied().collect(), history.sampled_at())
     };
-    let is_sampled = coordinator == visit.services().config.node_id.0;
+    let is_sampled = coordinator == request.services().config.node_id.0;
     let chart = || Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64));
     GroupPage {
         coordinator,
-        group: rows(visit, std::slice::from_ref(&lag)).remove(0),
-        diagnosis: beyond_end(visit, &lag).unwrap_or_else(|| diagnosis(&described, &lag, &course)),
+        group: rows(request, std::slice::from_ref(&lag)).remove(0),
+        diagnosis: beyond_end(request, &lag).unwrap_or_else(|| diagnosis(&described, &lag, &course)),
         charts: is_sampled.then(chart).into_iter().collect(),
-        members: members(visit, &described.members),
-        partitions: partitions(visit, &lag.partitions, &owners(&described.members)),
+        members: members(request, &described.members),
+        partitions: partitions(request, &lag.partitions, &owners(&described.members)),
         assignor: described.assignor,
     }
 }
@@ -181,11 +181,12 @@ fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
 }
 
 /// The diagnosis of a group that seems to have no lag, but has committed offsets beyond the end of partitions.
-fn beyond_end(visit: &Visit, group: &GroupLag) -> Option<String> {
+fn beyond_end(request: &PageRequest, group: &GroupLag) -> Option<String> {
     // The end of a follower on this broker may trail that of the leader.
     let is_follower = |name: &TopicPartition| {
-        visit.services().partitions.find(name.topic.as_str(), name.partition).is_ok()
-            && brokers::leader(visit, name.topic.as_str(), name.partition) != Some(visit.services().config.node_id.0)
+        request.services().partitions.find(name.topic.as_str(), name.partition).is_ok()
+            && brokers::leader(request, name.topic.as_str(), name.partition)
+                != Some(request.services().config.node_id.0)
     };
     let beyond = group.partitions.iter().filter(|lag| lag.committed > lag.end && !is_follower(&lag.partition)).count();
     (beyond > 0 && group.unknown_partitions() == 0 && group.records(None) == 0).then(|| {
@@ -201,10 +202,10 @@ fn owners(members: &[Member]) -> HashMap<&TopicPartition, &Member> {
     members.iter().flat_map(|member| member.partitions.iter().map(move |partition| (partition, member))).collect()
 }
 
-fn members(visit: &Visit, members: &[Member]) -> Vec<MemberRow> {
+fn members(request: &PageRequest, members: &[Member]) -> Vec<MemberRow> {
     // A member has no link to its connection, so its software is only known if all clients at its address use the same.
     let mut used = HashMap::<String, BTreeSet<String>>::new();
-    for client in visit.running.parts.server.clients() {
+    for client in request.running.parts.server.clients() {
         used.entry(client.host().to_string()).or_default().extend(software(&client));
     }
     let row = |member: &Member| MemberRow {
@@ -218,8 +219,12 @@ fn members(visit: &Visit, members: &[Member]) -> Vec<MemberRow> {
     members.iter().map(row).collect()
 }
 
-fn partitions(visit: &Visit, lags: &[PartitionLag], owners: &HashMap<&TopicPartition, &Member>) -> Vec<PartitionRow> {
-    let now = visit.now();
+fn partitions(
+    request: &PageRequest,
+    lags: &[PartitionLag],
+    owners: &HashMap<&TopicPartition, &Member>,
+) -> Vec<PartitionRow> {
+    let now = request.now();
     let row = |lag: &PartitionLag| PartitionRow {
         topic: lag.partition.topic.to_string(),
         partition: lag.partition.partition.0,
@@ -235,11 +240,11 @@ fn partitions(visit: &Visit, lags: &[PartitionLag], owners: &HashMap<&TopicParti
 }
 
 impl Page for GroupPage {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Groups, name(&self.group.id))
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         html! {
             (live("figures", html! {
                 p.diagnosis { (self.diagnosis) }
@@ -253,16 +258,16 @@ impl Page for GroupPage {
             }))
             @if self.charts.is_empty() {
                 p.note { "Broker " (self.coordinator) " coordinates this group. Its console also shows the lag over time." }
-            } @else { (live("charts", charts(&visit.address, "Lag", &self.charts))) }
-            (live("partitions", self.render_partitions(visit)))
+            } @else { (live("charts", charts(&request.address, "Lag", &self.charts))) }
+            (live("partitions", self.render_partitions(request)))
             (live("members", self.render_members()))
-            (self.reset_form(visit))
+            (self.reset_form(request))
         }
     }
 }
 
 impl GroupPage {
-    fn render_partitions(&self, visit: &Visit) -> Markup {
+    fn render_partitions(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 7] = [
             Column::text("Topic"),
             Column::number("Partition"),
@@ -272,7 +277,7 @@ impl GroupPage {
             Column::number("Behind"),
             Column::text("Assigned to"),
         ];
-        let (rows, links) = paged(&visit.address, &self.partitions);
+        let (rows, links) = paged(&request.address, &self.partitions);
         html! {
             h2 { "Partitions" }
             @if rows.is_empty() { p.empty { "The group has not committed any offset." } } @else {
@@ -281,7 +286,7 @@ impl GroupPage {
                     td.number { (row.partition) }
                     td.number {
                         @if let Some(committed) = row.committed_offset {
-                            @if row.lag > Some(0) && visit.allows(Operation::Read, Resource::Topic(&row.topic)) {
+                            @if row.lag > Some(0) && request.allows(Operation::Read, Resource::Topic(&row.topic)) {
                                 a href=(format!("topics/{}/{}/{}", row.topic, row.partition, committed))
                                     title="Open the first unread record" { (count(committed)) }
                             } @else { (count(committed)) }
@@ -318,11 +323,11 @@ impl GroupPage {
         }
     }
 
-    fn reset_form(&self, visit: &Visit) -> Markup {
-        let (id, reset) = (&self.group.id, Form::new(visit, "reset"));
+    fn reset_form(&self, request: &PageRequest) -> Markup {
+        let (id, reset) = (&self.group.id, Form::new(request, "reset"));
         let topics: BTreeSet<&str> = self.partitions.iter().map(|row| row.topic.as_str()).collect();
         html! {
-            @if visit.may_change(Operation::Read, Resource::Group(id)) {
+            @if request.may_change(Operation::Read, Resource::Group(id)) {
                 (reset.panel("Reset offsets", reset.get("group/reset", html! {
                     (hidden("id", id))
                     (reset.field("to", "Reset offsets to").class("wide").select(MODES))
@@ -335,10 +340,10 @@ impl GroupPage {
     }
 }
 
-fn delete_form(visit: &Visit, id: &str) -> Markup {
-    let delete = Form::new(visit, "delete");
+fn delete_form(request: &PageRequest, id: &str) -> Markup {
+    let delete = Form::new(request, "delete");
     html! {
-        @if visit.may_change(Operation::Delete, Resource::Group(id)) {
+        @if request.may_change(Operation::Delete, Resource::Group(id)) {
             (delete.panel("Delete group", delete.post("group/delete", html! {
                 (hidden("id", id))
                 p.whole { "This deletes the group and its offsets. It cannot be undone." }

@@ -5,7 +5,7 @@ use super::{all, share_group};
 use crate::http::console::html::layout::{Head, Section, empty, live, name_filter};
 use crate::http::console::html::table::{Sort, paged};
 use crate::http::console::page::Page;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::http::snapshot;
 use maud::{Markup, html};
@@ -19,10 +19,10 @@ pub(super) struct Groups {
     groups: Vec<GroupRow>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Groups, HttpError> {
-    let found = all(visit, snapshot::groups(&visit.running), visit.name_filter());
-    let (mut groups, sort) = (rows(visit, &found.consumers), Sort::new(&visit.address, ORDER));
-    groups.extend(share_group::rows(visit, &found.shared));
+pub(super) fn build(request: &PageRequest) -> Result<Groups, HttpError> {
+    let found = all(request, snapshot::groups(&request.running), request.name_filter());
+    let (mut groups, sort) = (rows(request, &found.consumers), Sort::new(&request.address, ORDER));
+    groups.extend(share_group::rows(request, &found.shared));
     sort.apply(&mut groups, |a, b| match sort.key {
         "state" => a.state.cmp(&b.state),
         "members" => a.members.cmp(&b.members),
@@ -34,21 +34,21 @@ pub(super) fn build(visit: &Visit) -> Result<Groups, HttpError> {
 }
 
 impl Page for Groups {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Groups, "Groups")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
-        let (rows, links) = paged(&visit.address, &self.groups);
+    fn render(&self, request: &PageRequest) -> Markup {
+        let (rows, links) = paged(&request.address, &self.groups);
         let hint = html! {
-            @if visit.viewer.is_limited() { "There are no groups that your ACLs let you describe." }
+            @if request.viewer.is_limited() { "There are no groups that your ACLs let you describe." }
             @else { "There are no groups yet. Start a consumer with a group.id, and its group appears here." }
         };
         html! {
-            (name_filter(&visit.address, "groups", html! {}))
+            (name_filter(&request.address, "groups", html! {}))
             (live("list", html! {
-                @if rows.is_empty() { (empty(&visit.address, "group name", hint)) }
-                @else { (table(rows, Some(Sort::new(&visit.address, ORDER)))) }
+                @if rows.is_empty() { (empty(&request.address, "group name", hint)) }
+                @else { (table(rows, Some(Sort::new(&request.address, ORDER)))) }
                 (links)
             }))
         }

@@ -8,7 +8,7 @@ use crate::client::admin::{Group, GroupLag, PartitionLag};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
 use crate::http::console::partition::AnyPartition;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::http::lag::{add_offsets, first_unread_time, time_of};
 use crate::http::snapshot;
@@ -37,40 +37,44 @@ pub(super) struct FoundGroup {
 }
 
 /// The names of all groups, also of those that the viewer may not see.
-pub(in crate::http::console) fn names(visit: &Visit) -> Vec<GroupId> {
-    brokers::ask_coordinators(visit, OFFSETS_TOPIC, async |broker| {
-        if visit.services().authorizer.is_on() {
-            visit.admin.check_group_access(broker).await?;
+pub(in crate::http::console) fn names(request: &PageRequest) -> Vec<GroupId> {
+    brokers::ask_coordinators(request, OFFSETS_TOPIC, async |broker| {
+        if request.services().authorizer.is_on() {
+            request.admin.check_group_access(broker).await?;
         }
-        Ok(visit.admin.list_groups(broker).await?.into_iter().map(|group| group.id).collect())
+        Ok(request.admin.list_groups(broker).await?.into_iter().map(|group| group.id).collect())
     })
 }
 
 /// Adds all other groups to the snapshot of this broker, and keeps those with a wanted name.
-pub(in crate::http::console) fn all(visit: &Visit, local: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Groups {
-    complete(visit, collect(visit, local, is_wanted))
+pub(in crate::http::console) fn all(
+    request: &PageRequest,
+    local: Vec<GroupLag>,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Groups {
+    complete(request, collect(request, local, is_wanted))
 }
 
 /// The groups with offsets in a topic, without their other topics.
-pub(in crate::http::console) fn of_topic(visit: &Visit, topic: &TopicName) -> Groups {
-    let mut groups = collect(visit, snapshot::groups(&visit.running), |_| true);
+pub(in crate::http::console) fn of_topic(request: &PageRequest, topic: &TopicName) -> Groups {
+    let mut groups = collect(request, snapshot::groups(&request.running), |_| true);
     groups.retain_mut(|group| {
         group.partitions.retain(|lag| lag.partition.topic == *topic);
         !group.partitions.is_empty()
     });
-    complete(visit, groups)
+    complete(request, groups)
 }
 
 /// The group in the field `id` of the query.
-pub(super) fn find(visit: &Visit) -> Result<FoundGroup, HttpError> {
-    if !visit.address.query.has("id") {
+pub(super) fn find(request: &PageRequest) -> Result<FoundGroup, HttpError> {
+    if !request.address.query.has("id") {
         return Err(HttpError::invalid("id", "The address names no group. Choose one from the list of groups."));
     }
-    let id = visit.param("id");
-    visit.authorize(Operation::Describe, Resource::Group(id))?;
+    let id = request.param("id");
+    request.authorize(Operation::Describe, Resource::Group(id))?;
     let unknown = || HttpError::not_found(&format!("group {id}"));
-    let coordinator = coordinator(visit, id)?.ok_or_else(unknown)?;
-    let group = match visit.wait(visit.admin.describe_group(id)) {
+    let coordinator = coordinator(request, id)?.ok_or_else(unknown)?;
+    let group = match request.wait(request.admin.describe_group(id)) {
         Ok(group) if group.is_dead() => return Err(unknown()),
         Ok(group) => group,
         Err(error) => {
@@ -85,51 +89,51 @@ pub(super) fn find(visit: &Visit) -> Result<FoundGroup, HttpError> {
             });
         }
     };
-    let positions = visit.admin.positions_at(coordinator, std::slice::from_ref(&group));
-    let mut lags = brokers::ask(visit, coordinator, positions)?;
-    lags.iter_mut().for_each(|lag| add_local_state(visit, lag));
-    let Groups { consumers, shared } = complete(visit, lags);
+    let positions = request.admin.positions_at(coordinator, std::slice::from_ref(&group));
+    let mut lags = brokers::ask(request, coordinator, positions)?;
+    lags.iter_mut().for_each(|lag| add_local_state(request, lag));
+    let Groups { consumers, shared } = complete(request, lags);
     let lag = consumers.into_iter().chain(shared).next().expect("there is a lag for each group");
     Ok(FoundGroup { group, lag, coordinator })
 }
 
 /// The wanted groups that the viewer may see, without the lag in partitions on other brokers.
-fn collect(visit: &Visit, mut groups: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Vec<GroupLag> {
-    brokers::note_missing_coordinators(visit, OFFSETS_TOPIC, "Groups");
-    let is_wanted = |id: &str| is_wanted(id) && visit.sees(Resource::Group(id));
+fn collect(request: &PageRequest, mut groups: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Vec<GroupLag> {
+    brokers::note_missing_coordinators(request, OFFSETS_TOPIC, "Groups");
+    let is_wanted = |id: &str| is_wanted(id) && request.may_describe(Resource::Group(id));
     groups.retain(|group| group.kind != GroupKind::Share && is_wanted(group.id.as_str()));
     let known: BTreeSet<&str> = groups.iter().map(|group| group.id.as_str()).collect();
     let is_missing = |id: &str| !known.contains(id) && is_wanted(id);
-    let others = brokers::ask_coordinators(visit, OFFSETS_TOPIC, async |broker| {
-        if visit.services().authorizer.is_on() {
-            visit.admin.check_group_access(broker).await?;
+    let others = brokers::ask_coordinators(request, OFFSETS_TOPIC, async |broker| {
+        if request.services().authorizer.is_on() {
+            request.admin.check_group_access(broker).await?;
         }
-        visit.admin.all_positions_at(broker, &is_missing).await
+        request.admin.all_positions_at(broker, &is_missing).await
     });
     // While a coordinator moves, two brokers may report the same group.
     let others: BTreeMap<GroupId, GroupLag> = others.into_iter().map(|group| (group.id.clone(), group)).collect();
     for mut group in others.into_values() {
-        add_local_state(visit, &mut group);
+        add_local_state(request, &mut group);
         groups.push(group);
     }
     groups
 }
 
 /// Adds what this broker has of a group from the admin client.
-fn add_local_state(visit: &Visit, group: &mut GroupLag) {
+fn add_local_state(request: &PageRequest, group: &mut GroupLag) {
     match group.kind {
         GroupKind::Classic | GroupKind::Consumer => {
             for lag in &mut group.partitions {
-                let found = visit.services().partitions.find(lag.partition.topic.as_str(), lag.partition.partition);
+                let found = request.services().partitions.find(lag.partition.topic.as_str(), lag.partition.partition);
                 let Ok(replica) = found else { continue };
-                add_offsets(lag, &replica, visit.services().config.node_id);
+                add_offsets(lag, &replica, request.services().config.node_id);
                 lag.unread_since = lag.unread().and_then(|unread| time_of(&replica, unread.start));
             }
         }
         // If a share coordinator is down, the positions are missing. The lag is then unknown, and not 0.
         GroupKind::Share if group.partitions.is_empty() => {
-            let image = visit.services().image();
-            let Ok(described) = visit.services().groups.describe_share_group(&group.id) else { return };
+            let image = request.services().image();
+            let Ok(described) = request.services().groups.describe_share_group(&group.id) else { return };
             for (topic, indexes) in described.partitions {
                 let Some(topic) = image.topic_by_id(topic) else { continue };
                 let names =
@@ -142,14 +146,14 @@ fn add_local_state(visit: &Visit, group: &mut GroupLag) {
 }
 
 /// Removes deleted partitions and the topics that the viewer may not see, and adds the lag of consumers in partitions on other brokers.
-fn complete(visit: &Visit, mut groups: Vec<GroupLag>) -> Groups {
-    for group in groups.iter_mut().filter(|_| visit.viewer.is_limited()) {
-        group.partitions.retain(|lag| visit.sees(Resource::Topic(lag.partition.topic.as_str())));
+fn complete(request: &PageRequest, mut groups: Vec<GroupLag>) -> Groups {
+    for group in groups.iter_mut().filter(|_| request.viewer.is_limited()) {
+        group.partitions.retain(|lag| request.may_describe(Resource::Topic(lag.partition.topic.as_str())));
     }
     let (shared, mut consumers): (Vec<_>, Vec<_>) =
         groups.into_iter().partition(|group| group.kind == GroupKind::Share);
     // A member of a classic group keeps a deleted partition until its next rebalance.
-    let image = visit.services().image();
+    let image = request.services().image();
     let exists = |name: &TopicPartition| {
         image.topic(name.topic.as_str()).is_some_and(|topic| topic.partition(name.partition).is_some())
     };
@@ -159,7 +163,7 @@ fn complete(visit: &Visit, mut groups: Vec<GroupLag>) -> Groups {
     let mut unknown: Vec<&mut PartitionLag> =
         consumers.iter_mut().flat_map(|group| &mut group.partitions).filter(|lag| lag.end.is_none()).collect();
     let names: BTreeSet<TopicPartition> = unknown.iter().map(|lag| lag.partition.clone()).collect();
-    let found = AnyPartition::available(visit, names.into_iter().collect());
+    let found = AnyPartition::available(request, names.into_iter().collect());
     let found: HashMap<&TopicPartition, &AnyPartition> =
         found.iter().filter(|one| one.check_end().is_ok()).map(|one| (&one.name, one)).collect();
     for lag in &mut unknown {

@@ -4,7 +4,7 @@ use crate::client::Destination;
 use crate::client::admin::{Commits, Committer};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use axum::http::StatusCode;
 
@@ -12,26 +12,26 @@ use axum::http::StatusCode;
 ///
 /// # Errors
 /// The partition that stores the group has no leader, so it is unknown whether the group exists.
-pub(super) fn coordinator(visit: &Visit, id: &str) -> Result<Option<i32>, HttpError> {
-    let image = visit.services().image();
-    let Some(index) = visit.services().groups.partition_of(&id.into()) else { return Ok(None) };
+pub(super) fn coordinator(request: &PageRequest, id: &str) -> Result<Option<i32>, HttpError> {
+    let image = request.services().image();
+    let Some(index) = request.services().groups.partition_of(&id.into()) else { return Ok(None) };
     let partition = image.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index));
     if partition.is_none_or(|partition| partition.leader.is_some()) {
-        return Ok(brokers::leader(visit, OFFSETS_TOPIC, index));
+        return Ok(brokers::leader(request, OFFSETS_TOPIC, index));
     }
     let sentence = format!("Group {id} is stored in {OFFSETS_TOPIC}-{}, which has no leader. See Overview.", index.0);
     Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
 }
 
 /// The committed offsets of a group.
-pub(in crate::http::console) fn committed(visit: &Visit, id: &str) -> Result<Commits, HttpError> {
-    let Some(broker) = coordinator(visit, id)? else { return Ok(Commits::new()) };
-    brokers::ask(visit, broker, visit.admin.committed_with_metadata(id))
+pub(in crate::http::console) fn committed(request: &PageRequest, id: &str) -> Result<Commits, HttpError> {
+    let Some(broker) = coordinator(request, id)? else { return Ok(Commits::new()) };
+    brokers::ask(request, broker, request.admin.committed_with_metadata(id))
 }
 
 /// Commits offsets for a group without members.
-pub(in crate::http::console) fn commit(visit: &Visit, id: &str, commits: &Commits) -> Result<(), HttpError> {
-    brokers::change(visit, Destination::Group(id), async |admin| {
+pub(in crate::http::console) fn commit(request: &PageRequest, id: &str, commits: &Commits) -> Result<(), HttpError> {
+    brokers::change(request, Destination::Group(id), async |admin| {
         admin.commit_with_metadata(id, Committer::ADMINISTRATOR, commits).await
     })
 }

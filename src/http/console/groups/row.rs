@@ -5,7 +5,7 @@ use crate::http::console::address::of_group;
 use crate::http::console::html::layout::{Tone, badge};
 use crate::http::console::html::table::{Column, Sort, sorted_table};
 use crate::http::console::html::text::{count, duration, name};
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::history::grows;
 use crate::types::GroupKind;
 use maud::{Markup, html};
@@ -41,8 +41,8 @@ impl GroupRow {
 }
 
 /// The rows of classic and consumer groups.
-pub(in crate::http::console) fn rows(visit: &Visit, groups: &[GroupLag]) -> Vec<GroupRow> {
-    let (history, now) = (visit.running.history.lock(), visit.now());
+pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag]) -> Vec<GroupRow> {
+    let (history, now) = (request.running.history.lock(), request.now());
     let row = |group: &GroupLag| GroupRow {
         id: group.id.to_string(),
         kind: group.kind.name(),

@@ -8,7 +8,7 @@ use crate::http::console::html::layout::{Head, Precision, Section, Tone, badge, 
 use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::Page;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, TimestampMs};
 use maud::{Markup, html};
@@ -56,8 +56,8 @@ struct PartitionRow {
 }
 
 /// The rows of share groups.
-pub(in crate::http::console) fn rows(visit: &Visit, groups: &[GroupLag]) -> Vec<GroupRow> {
-    let statuses = statuses(visit, groups);
+pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag]) -> Vec<GroupRow> {
+    let statuses = statuses(request, groups);
     groups.iter().map(|group| row(group, &partitions(group, &statuses))).collect()
 }
 
@@ -74,12 +74,12 @@ fn row(group: &GroupLag, partitions: &[PartitionRow]) -> GroupRow {
     }
 }
 
-fn statuses(visit: &Visit, groups: &[GroupLag]) -> Statuses {
+fn statuses(request: &PageRequest, groups: &[GroupLag]) -> Statuses {
     let partitions = groups.iter().flat_map(|group| &group.partitions).map(|lag| &lag.partition);
     let leaders: BTreeSet<i32> =
-        partitions.filter_map(|name| brokers::leader(visit, name.topic.as_str(), name.partition)).collect();
+        partitions.filter_map(|name| brokers::leader(request, name.topic.as_str(), name.partition)).collect();
     let ids: Vec<GroupId> = groups.iter().map(|group| group.id.clone()).collect();
-    brokers::collect(visit, visit.admin.share_statuses_at(leaders.into_iter().collect(), &ids))
+    brokers::collect(request, request.admin.share_statuses_at(leaders.into_iter().collect(), &ids))
 }
 
 fn partitions(group: &GroupLag, statuses: &Statuses) -> Vec<PartitionRow> {
@@ -105,8 +105,8 @@ fn partitions(group: &GroupLag, statuses: &Statuses) -> Vec<PartitionRow> {
     rows.collect()
 }
 
-pub(super) fn build(visit: &Visit, described: &Group, lag: &GroupLag) -> SharePage {
-    let mut partitions = partitions(lag, &statuses(visit, std::slice::from_ref(lag)));
+pub(super) fn build(request: &PageRequest, described: &Group, lag: &GroupLag) -> SharePage {
+    let mut partitions = partitions(lag, &statuses(request, std::slice::from_ref(lag)));
     partitions.sort_by_key(|partition| std::cmp::Reverse(partition.lag));
     let members = described.members.iter().map(|member| MemberRow {
         id: member.id.clone(),
@@ -115,11 +115,11 @@ pub(super) fn build(visit: &Visit, described: &Group, lag: &GroupLag) -> SharePa
         partitions: member.partitions.len(),
     });
     let group = row(lag, &partitions);
-    let image = visit.services().image();
+    let image = request.services().image();
     let dead_letter_topic = image.group_configs.get(&group.id).and_then(|settings| settings.get(DEAD_LETTER_TOPIC));
     SharePage {
         diagnosis: diagnosis(&group, &partitions),
-        dead_letter_topic: dead_letter_topic.filter(|topic| visit.sees(Resource::Topic(topic))).cloned(),
+        dead_letter_topic: dead_letter_topic.filter(|topic| request.may_describe(Resource::Topic(topic))).cloned(),
         members: members.collect(),
         group,
         partitions,
@@ -152,11 +152,11 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
 }
 
 impl Page for SharePage {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Groups, name(&self.group.id))
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         let sum = |of: fn(&PartitionRow) -> Option<i64>| {
             self.partitions.iter().filter_map(of).reduce(|a, b| a + b).map_or("–".into(), count)
         };
@@ -174,14 +174,14 @@ impl Page for SharePage {
                 }
                 @if let Some(topic) = &self.dead_letter_topic { p { "Dead letters go to " a href=(format!("topics/{topic}")) { (topic) } "." } }
             }))
-            (live("partitions", self.render_partitions(visit)))
+            (live("partitions", self.render_partitions(request)))
             (live("members", self.render_members()))
         }
     }
 }
 
 impl SharePage {
-    fn render_partitions(&self, visit: &Visit) -> Markup {
+    fn render_partitions(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 9] = [
             Column::text("Topic"),
             Column::number("Partition"),
@@ -193,7 +193,7 @@ impl SharePage {
             Column::number("Dead letters"),
             Column::text("Oldest unfinished record"),
         ];
-        let (rows, links) = paged(&visit.address, &self.partitions);
+        let (rows, links) = paged(&request.address, &self.partitions);
         html! {
             h2 { "Partitions" }
             @if rows.is_empty() { p.empty { "No start offsets are known." } } @else {
@@ -201,7 +201,7 @@ impl SharePage {
                     th scope="row" { a href=(format!("topics/{}", row.topic)) { (row.topic) } }
                     td.number { (row.partition) }
                     td.number { @match row.start_offset {
-                        Some(start) if row.lag > Some(0) && visit.allows(Operation::Read, Resource::Topic(&row.topic)) => {
+                        Some(start) if row.lag > Some(0) && request.allows(Operation::Read, Resource::Topic(&row.topic)) => {
                             a href=(format!("topics/{}/{}/{start}", row.topic, row.partition)) title="Open the oldest unfinished record" { (count(start)) }
                         }
                         start => (start.map_or("–".into(), count)),

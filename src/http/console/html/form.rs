@@ -1,19 +1,19 @@
 //! Renders forms. A form that was rejected keeps its input, and shows the error beside the field that is wrong.
 
-use crate::http::console::visit::{Rejection, Visit};
+use crate::http::console::request::{PageRequest, Rejection};
 use maud::{Markup, html};
 use std::sync::atomic::Ordering;
 
 /// A form on a page.
 pub(in crate::http::console) struct Form<'a> {
-    visit: &'a Visit,
+    request: &'a PageRequest,
     /// Identifies the form among those of its page.
     id: &'a str,
 }
 
 impl<'a> Form<'a> {
-    pub(in crate::http::console) fn new(visit: &'a Visit, id: &'a str) -> Form<'a> {
-        Form { visit, id }
+    pub(in crate::http::console) fn new(request: &'a PageRequest, id: &'a str) -> Form<'a> {
+        Form { request, id }
     }
 
     pub(in crate::http::console) fn field(&'a self, name: &'static str, label: &'a str) -> Field<'a> {
@@ -24,7 +24,7 @@ impl<'a> Form<'a> {
     pub(in crate::http::console) fn post(&self, action: &str, fields: Markup) -> Markup {
         html! {
             form.fields method="post" action=(action) data-form=(self.id) {
-                input type="hidden" name="token" value=(self.visit.state.access.token(&self.visit.viewer));
+                input type="hidden" name="token" value=(self.request.state.access.token(&self.request.viewer));
                 input type="hidden" name="form" value=(self.id);
                 (fields)
                 (self.error())
@@ -52,7 +52,7 @@ impl<'a> Form<'a> {
     }
 
     fn rejection(&self) -> Option<&Rejection> {
-        self.visit.rejection.as_deref().filter(|rejection| rejection.form == self.id)
+        self.request.rejection.as_deref().filter(|rejection| rejection.form == self.id)
     }
 
     /// The error, unless it has been rendered.

@@ -2,15 +2,15 @@
 
 use super::finding::{Finding, Harm};
 use crate::http::console::html::text::{counted, list};
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::snapshot::Snapshot;
 use crate::metadata::Topic;
 use crate::types::{PartitionIndex, TopicPartition};
 use crate::wire::api::NodeRole;
 use std::collections::BTreeSet;
 
-pub(super) fn check_nodes(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
-    let services = visit.services();
+pub(super) fn check_nodes(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
+    let services = request.services();
     if services.role == NodeRole::Controller {
         return Vec::new();
     }
@@ -33,7 +33,7 @@ pub(super) fn check_nodes(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
     findings.into_iter().map(|finding| finding.at("cluster")).collect()
 }
 
-pub(super) fn check_partitions(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
     let (mut findings, leaderless) = (Vec::new(), snapshot.leaderless());
     if let Some(first) = snapshot.offline.first() {
         let problem = format!("This broker cannot open {}.", partitions(snapshot.offline.len(), first));
@@ -50,7 +50,7 @@ pub(super) fn check_partitions(visit: &Visit, snapshot: &Snapshot) -> Vec<Findin
     for topic in snapshot.image.topics() {
         let led = (0..).zip(&topic.partitions).filter(|(_, of)| of.leader.is_some());
         for (index, of) in led.filter(|(_, of)| of.isr.len() + of.placement.adding.len() < of.replicas.len()) {
-            let found = if of.isr.len() < min_isr(visit, topic) { &mut too_few } else { &mut enough };
+            let found = if of.isr.len() < min_isr(request, topic) { &mut too_few } else { &mut enough };
             found.push(TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) });
         }
     }
@@ -68,9 +68,9 @@ pub(super) fn check_partitions(visit: &Visit, snapshot: &Snapshot) -> Vec<Findin
 }
 
 /// A topic's `min.insync.replicas`.
-pub(in crate::http::console) fn min_isr(visit: &Visit, topic: &Topic) -> usize {
+pub(in crate::http::console) fn min_isr(request: &PageRequest, topic: &Topic) -> usize {
     let own = topic.configs.get("min.insync.replicas").and_then(|count| count.trim().parse().ok());
-    own.unwrap_or_else(|| visit.services().partitions.config().log.insync_replicas_min as usize)
+    own.unwrap_or_else(|| request.services().partitions.config().log.insync_replicas_min as usize)
 }
 
 /// A number of partitions and the name of the first.

@@ -8,8 +8,8 @@ use crate::client::Destination;
 use crate::client::admin::GroupLag;
 use crate::http::console::address::of_group;
 use crate::http::console::html::text::{bytes, count, counted, duration, name};
+use crate::http::console::request::PageRequest;
 use crate::http::console::transactions;
-use crate::http::console::visit::Visit;
 use crate::http::history::grows;
 use crate::http::snapshot::Snapshot;
 use crate::security::{ListenerSecurity, Resource};
@@ -35,7 +35,7 @@ const FREE_PERCENT_MIN: u64 = 10;
 /// Groups that are reported by name.
 const NAMED_MAX: usize = 5;
 
-type Check = fn(&Visit, &Snapshot) -> Vec<Finding>;
+type Check = fn(&PageRequest, &Snapshot) -> Vec<Finding>;
 
 /// The checks of the broker, for viewers who may describe the cluster. Findings of equal harm appear in this order.
 const CHECKS: [Check; 5] = [check_nodes, check_broker, check_partitions, check_disk, check_logins];
@@ -43,15 +43,15 @@ const CHECKS: [Check; 5] = [check_nodes, check_broker, check_partitions, check_d
 const CHECKS_FOR_ALL: [Check; 3] = [check_transactions, check_share_groups, check_groups];
 
 /// All findings, in the order of their harm. `snapshot` has only the groups that the viewer may see.
-pub(in crate::http::console) fn find(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
-    let of_broker: &[Check] = if visit.sees(Resource::Cluster) { &CHECKS } else { &[] };
+pub(in crate::http::console) fn find(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
+    let of_broker: &[Check] = if request.may_describe(Resource::Cluster) { &CHECKS } else { &[] };
     let mut findings: Vec<Finding> =
-        of_broker.iter().chain(&CHECKS_FOR_ALL).flat_map(|check| check(visit, snapshot)).collect();
+        of_broker.iter().chain(&CHECKS_FOR_ALL).flat_map(|check| check(request, snapshot)).collect();
     findings.sort_by_key(|finding| finding.harm);
     findings
 }
 
-fn check_broker(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
+fn check_broker(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = Vec::new();
     if snapshot.space.is_none() {
         findings.push(Harm::Outage.finding(
@@ -60,7 +60,7 @@ fn check_broker(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
             "Check its disk and mount.",
         ));
     }
-    if visit.running.parts.is_fenced() {
+    if request.running.parts.is_fenced() {
         let problem = "This broker is fenced: the controllers do not let it lead partitions.";
         let next_step = "Check that it can reach the controllers. Its log has the reason.";
         findings.push(Harm::Outage.finding("fenced", problem, next_step).at("cluster"));
@@ -68,8 +68,8 @@ fn check_broker(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
     findings
 }
 
-fn check_disk(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
-    let (mut findings, parts) = (Vec::new(), &visit.running.parts);
+fn check_disk(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
+    let (mut findings, parts) = (Vec::new(), &request.running.parts);
     if let Some(space) = snapshot.space.filter(|space| space.free_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN) {
         let problem =
             format!("The disk is nearly full: {} of {} are free.", bytes(space.free_bytes), bytes(space.total_bytes));
@@ -95,7 +95,7 @@ fn check_disk(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
         let settings = format!("topics/{}/settings", state.name().topic);
         findings.push(Harm::Risk.finding("retention_blocked", problem, next_step).at(settings));
     }
-    let Leftovers { lost_files, strays, truncated } = visit.running.history.lock().leftovers();
+    let Leftovers { lost_files, strays, truncated } = request.running.history.lock().leftovers();
     if truncated > 0 {
         let problem = format!(
             "Directories ending in -truncated-stray, with records that a follower has set aside: {}.",
@@ -120,10 +120,10 @@ fn check_disk(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
     findings
 }
 
-fn check_logins(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
-    let (parts, now) = (&visit.running.parts, visit.now());
+fn check_logins(request: &PageRequest, _: &Snapshot) -> Vec<Finding> {
+    let (parts, now) = (&request.running.parts, request.now());
     let expiry = |security: &Arc<ListenerSecurity>| expiry(&security.name, security.tls.as_ref()?.expires_at(), now);
-    let failed = visit.running.history.lock().refused_by_listener(parts);
+    let failed = request.running.history.lock().refused_by_listener(parts);
     let failed = failed.into_iter().map(|(listener, logins)| {
         let problem = format!("{} on listener {listener} in the last hour.", counted(logins, "failed login"));
         Harm::Notice.finding("failed_logins", problem, "See the broker's log for addresses, users and reasons.")
@@ -146,8 +146,8 @@ fn expiry(listener: &str, expires_at: SystemTime, now: TimestampMs) -> Option<Fi
     Some(harm.finding("certificate", problem, "Replace its file. The broker needs no restart."))
 }
 
-fn check_transactions(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
-    let hanging = transactions::count_hanging(visit);
+fn check_transactions(request: &PageRequest, _: &Snapshot) -> Vec<Finding> {
+    let hanging = transactions::count_hanging(request);
     let problem =
         format!("{} stayed open for longer than transaction.max.timeout.ms.", counted(hanging, "transaction"));
     let next_step = "Abort them: consumers of committed records cannot read past an open transaction.";
@@ -156,11 +156,12 @@ fn check_transactions(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
     )
 }
 
-fn check_share_groups(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
+fn check_share_groups(request: &PageRequest, _: &Snapshot) -> Vec<Finding> {
     let mut findings = BTreeMap::new();
-    for LedSharePartition { group, partition, status, .. } in visit.services().shares.led(None) {
+    for LedSharePartition { group, partition, status, .. } in request.services().shares.led(None) {
         let (id, topic) = (group.as_str(), partition.topic.as_str());
-        let Some(status) = status.filter(|_| visit.sees(Resource::Group(id)) && visit.sees(Resource::Topic(topic)))
+        let Some(status) = status
+            .filter(|_| request.may_describe(Resource::Group(id)) && request.may_describe(Resource::Topic(topic)))
         else {
             continue;
         };
@@ -184,11 +185,11 @@ fn check_share_groups(visit: &Visit, _: &Snapshot) -> Vec<Finding> {
     findings.into_values().collect()
 }
 
-fn check_groups(visit: &Visit, snapshot: &Snapshot) -> Vec<Finding> {
-    let history = visit.running.history.lock();
-    let is_sampled = |id: &GroupId| !visit.services().router.is_remote(Destination::Group(id.as_str()));
+fn check_groups(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
+    let history = request.running.history.lock();
+    let is_sampled = |id: &GroupId| !request.services().router.is_remote(Destination::Group(id.as_str()));
     let trend = |id: &GroupId| is_sampled(id).then(|| history.lags_of(id).is_some_and(grows));
-    lagging_groups(&snapshot.groups, trend, visit.now())
+    lagging_groups(&snapshot.groups, trend, request.now())
 }
 
 /// Reports groups that fall behind or were abandoned, the largest lag first. `grows` returns whether a group's lag is growing, if

@@ -11,8 +11,8 @@ use super::html::layout::{Head, Section, Tone, badge, live, tile};
 use super::html::table::{Column, table};
 use super::html::text::{bytes, count};
 use super::page::Page;
+use super::request::PageRequest;
 use super::topics::{self, TopicRow};
-use super::visit::Visit;
 use crate::http::history::Sample;
 use crate::http::snapshot::Snapshot;
 use crate::metadata::Topic;
@@ -51,20 +51,20 @@ struct Load {
     charts: Vec<Chart>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Overview, HttpError> {
-    let mut snapshot = Snapshot::of(&visit.running);
-    let Groups { consumers, shared } = groups::all(visit, std::mem::take(&mut snapshot.groups), |_| true);
+pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
+    let mut snapshot = Snapshot::of(&request.running);
+    let Groups { consumers, shared } = groups::all(request, std::mem::take(&mut snapshot.groups), |_| true);
     let group_count = consumers.len() + shared.len();
     snapshot.groups = consumers;
-    let is_listed = |name: &str| !topics::is_internal(name) && visit.sees(Resource::Topic(name));
+    let is_listed = |name: &str| !topics::is_internal(name) && request.may_describe(Resource::Topic(name));
     let listed: Vec<&Topic> =
         snapshot.image.topics().map(|topic| &**topic).filter(|topic| is_listed(topic.name.as_str())).collect();
     let mut lagging: Vec<_> =
         snapshot.groups.iter().map(|group| (group.records(None), group)).filter(|(lag, _)| *lag > 0).collect();
     lagging.sort_by_key(|(lag, _)| Reverse(*lag));
     let slowest: Vec<_> = lagging.iter().take(TOP).map(|(_, group)| (*group).clone()).collect();
-    let mut slowest = groups::rows(visit, &slowest);
-    let shared = Vec::from_iter(groups::share_rows(visit, &shared).into_iter().filter(|group| group.lag > 0));
+    let mut slowest = groups::rows(request, &slowest);
+    let shared = Vec::from_iter(groups::share_rows(request, &shared).into_iter().filter(|group| group.lag > 0));
     let lagging_groups = lagging.len() + shared.len();
     slowest.extend(shared);
     slowest.sort_by_key(|group| Reverse(group.lag));
@@ -72,36 +72,36 @@ pub(super) fn build(visit: &Visit) -> Result<Overview, HttpError> {
     Ok(Overview {
         cluster_id: snapshot.image.cluster_id.to_string(),
         node_id: snapshot.node_id.0,
-        findings: findings::find(visit, &snapshot),
+        findings: findings::find(request, &snapshot),
         topics: listed.len(),
         partitions: listed.iter().map(|topic| topic.partitions.len()).sum(),
         groups: group_count,
         lagging_groups,
-        broker: visit.sees(Resource::Cluster).then(|| load(visit, &snapshot)),
-        busiest_topics: busiest(visit, listed),
+        broker: request.may_describe(Resource::Cluster).then(|| load(request, &snapshot)),
+        busiest_topics: busiest(request, listed),
         slowest_groups: slowest,
     })
 }
 
-fn busiest(visit: &Visit, mut topics: Vec<&Topic>) -> Vec<TopicRow> {
-    let (hosted, history) = (visit.services().partitions.hosted(), visit.running.history.lock());
+fn busiest(request: &PageRequest, mut topics: Vec<&Topic>) -> Vec<TopicRow> {
+    let (hosted, history) = (request.services().partitions.hosted(), request.running.history.lock());
     topics.sort_by_cached_key(|topic| Reverse(history.rate_of(&topic.name).written_bytes as u64));
     let mut rows = Vec::from_iter(topics.iter().take(TOP).map(|topic| TopicRow::new(topic, &hosted, &history)));
     drop(history);
-    topics::add_remote_records(visit, &mut rows);
+    topics::add_remote_records(request, &mut rows);
     rows
 }
 
-fn load(visit: &Visit, snapshot: &Snapshot) -> Load {
+fn load(request: &PageRequest, snapshot: &Snapshot) -> Load {
     fn milliseconds(time: Option<Duration>) -> f64 {
         time.map_or(0.0, |time| time.as_secs_f64() * 1000.0)
     }
-    let history = visit.running.history.lock();
+    let history = request.running.history.lock();
     let chart = |name, unit, value: fn(&Sample) -> f64| {
         Chart::new(name, unit, history.sampled_at(), history.samples().iter().map(value))
     };
     Load {
-        connections: visit.running.parts.server.clients().len(),
+        connections: request.running.parts.server.clients().len(),
         free_bytes: snapshot.space.map(|space| space.free_bytes),
         busy: history.samples().back().map_or(0.0, |sample| sample.busy),
         charts: vec![
@@ -115,13 +115,13 @@ fn load(visit: &Visit, snapshot: &Snapshot) -> Load {
 }
 
 impl Page for Overview {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Overview, "Overview")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         html! {
-            (live("findings", self.render_findings(visit)))
+            (live("findings", self.render_findings(request)))
             (live("figures", html! {
                 dl.tiles {
                     (tile("Topics", count(self.topics)))
@@ -134,7 +134,7 @@ impl Page for Overview {
                     }
                 }
             }))
-            @if let Some(load) = &self.broker { (live("charts", charts(&visit.address, "This broker", &load.charts))) }
+            @if let Some(load) = &self.broker { (live("charts", charts(&request.address, "This broker", &load.charts))) }
             (live("top", html! {
                 div.halves {
                     div { h2 { "Busiest topics" } (self.render_topics()) }
@@ -150,7 +150,7 @@ impl Page for Overview {
 }
 
 impl Overview {
-    fn render_findings(&self, visit: &Visit) -> Markup {
+    fn render_findings(&self, request: &PageRequest) -> Markup {
         let harm = |harm| match harm {
             Harm::Outage => badge(Tone::Bad, "Outage"),
             Harm::Risk => badge(Tone::Warning, "Risk"),
@@ -159,7 +159,7 @@ impl Overview {
         };
         html! {
             @if self.findings.is_empty() {
-                @if visit.failed_brokers.lock().is_empty() { p.well { "Nothing needs attention." } }
+                @if request.failed_brokers.lock().is_empty() { p.well { "Nothing needs attention." } }
             } @else {
                 ol.findings aria-label="What needs attention" { @for finding in &self.findings { li {
                     (harm(finding.harm))

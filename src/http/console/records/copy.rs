@@ -10,9 +10,9 @@ use super::stream::{HTML, RESULTS, Stream, split_page};
 use crate::http::console::address::{Address, Fields, encoded};
 use crate::http::console::html::layout::{Head, Section};
 use crate::http::console::html::text::counted;
-use crate::http::console::posted::Posted;
+use crate::http::console::request::{Format, PageRequest};
+use crate::http::console::submission::Submission;
 use crate::http::console::topics;
-use crate::http::console::visit::{Format, Visit};
 use crate::http::error::HttpError;
 use crate::record::partition_of;
 use crate::security::Operation;
@@ -25,7 +25,7 @@ use tracing::info;
 
 /// A copy in progress. The total is logged on drop, even if the browser has disconnected.
 struct Copying {
-    visit: Visit,
+    request: PageRequest,
     to: String,
     partitions: usize,
     stop: CancellationToken,
@@ -33,32 +33,39 @@ struct Copying {
     failure: Option<String>,
 }
 
-pub(super) async fn copy(Path(topic): Path<String>, posted: Posted) -> Result<Response, HttpError> {
-    let query = Fields::parse(posted.fields.get("question").as_bytes());
+pub(super) async fn copy(Path(topic): Path<String>, submission: Submission) -> Result<Response, HttpError> {
+    let query = Fields::parse(submission.fields.get("question").as_bytes());
     let (from, question) = (topic.clone(), query.clone());
-    match posted.blocking(move |posted| start(posted, &from, &question)).await {
-        Err(error) if posted.visit.format == Format::Html && matches!(error.field, Some("to" | "most")) => {
+    match submission.blocking(move |submission| start(submission, &from, &question)).await {
+        Err(error) if submission.request.format == Format::Html && matches!(error.field, Some("to" | "most")) => {
             let mut address = Address::new(format!("topics/{}/messages", encoded(&topic)));
             address.query = query;
-            let visit = Visit { address, ..posted.visit }.rejected("copy", posted.fields, error);
-            visit.blocking(move |visit| list::respond(visit, &topic)).await
+            let request = PageRequest { address, ..submission.request }.rejected("copy", submission.fields, error);
+            request.blocking(move |request| list::respond(request, &topic)).await
         }
         started => started,
     }
 }
 
-fn start(posted: &Posted, topic: &str, query: &Fields) -> Result<Response, HttpError> {
-    let (visit, to) = (&posted.visit, posted.text("to"));
-    let slot = SearchSlot::take(visit)?;
-    let search = whole_search(visit, topic, query, Detail::Stored)?;
+fn start(submission: &Submission, topic: &str, query: &Fields) -> Result<Response, HttpError> {
+    let (request, to) = (&submission.request, submission.text("to"));
+    let slot = SearchSlot::take(request)?;
+    let search = whole_search(request, topic, query, Detail::Stored)?;
     search.presenter.check_unmasked("copy them")?;
-    let partitions = topics::find(visit, to, Operation::Write).map_err(|error| error.in_field("to"))?.partitions.len();
-    let limit = posted.number("most", "the maximum number of copies")?;
+    let partitions =
+        topics::find(request, to, Operation::Write).map_err(|error| error.in_field("to"))?.partitions.len();
+    let limit = submission.number("most", "the maximum number of copies")?;
     let limit = limit.ok_or_else(|| HttpError::invalid("most", "Enter the maximum number of copies."))?;
     let head = Head::new(Section::Topics, format!("Copy records from {topic} to {to}"));
-    let (start, end) = split_page(visit, &head, &html! { div.results { (RESULTS) } });
-    let mut copying =
-        Copying { visit: visit.clone(), to: to.into(), partitions, stop: slot.stop.clone(), sent: 0, failure: None };
+    let (start, end) = split_page(request, &head, &html! { div.results { (RESULTS) } });
+    let mut copying = Copying {
+        request: request.clone(),
+        to: to.into(),
+        partitions,
+        stop: slot.stop.clone(),
+        sent: 0,
+        failure: None,
+    };
     Stream { slot, search: Search { limit, ..search }, content_type: HTML, start }.respond(move |event| {
         let text = copying.handle(event).into_string();
         Ok(if matches!(event, SearchEvent::Ended { .. }) { text + &end } else { text })
@@ -91,7 +98,7 @@ impl Copying {
             Some(key) => partition_of(key, self.partitions),
             None => PartitionIndex(record.partition % i32::try_from(self.partitions).unwrap_or(i32::MAX)),
         };
-        match append(&self.visit, &self.to, content, partition, record.time) {
+        match append(&self.request, &self.to, content, partition, record.time) {
             Ok(_) => self.sent += 1,
             Err(error) => {
                 self.failure =
@@ -104,6 +111,11 @@ impl Copying {
 
 impl Drop for Copying {
     fn drop(&mut self) {
-        info!(topic = self.to, records = self.sent, user = self.visit.viewer.user(), "records copied from the console");
+        info!(
+            topic = self.to,
+            records = self.sent,
+            user = self.request.viewer.user(),
+            "records copied from the console"
+        );
     }
 }

@@ -13,8 +13,8 @@ use crate::client::admin::{Commits, partition_key};
 use crate::http::console::address::Fields;
 use crate::http::console::groups;
 use crate::http::console::partition::AnyPartition;
+use crate::http::console::request::PageRequest;
 use crate::http::console::topics::find;
-use crate::http::console::visit::Visit;
 use crate::http::error::HttpError;
 use crate::record::{RecordView, partition_of};
 use crate::security::{Operation, Resource};
@@ -60,7 +60,7 @@ pub(super) struct Source {
 
 /// The dead letters that the fields `where`, `to` and `again` select.
 pub(super) struct Selection<'a> {
-    visit: &'a Visit,
+    request: &'a PageRequest,
     topic: &'a str,
     pub(super) conditions: Vec<String>,
     filters: Vec<Filter>,
@@ -70,24 +70,28 @@ pub(super) struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn new(visit: &'a Visit, topic: &'a str, fields: &'a Fields) -> Result<Selection<'a>, HttpError> {
+    pub(super) fn new(
+        request: &'a PageRequest,
+        topic: &'a str,
+        fields: &'a Fields,
+    ) -> Result<Selection<'a>, HttpError> {
         let conditions: Vec<String> =
             fields.all("where").map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned).collect();
         if conditions.len() > FILTERS_MAX {
             return Err(HttpError::invalid("where", format!("Enter at most {FILTERS_MAX} conditions.")));
         }
         if !conditions.is_empty() {
-            Presenter::new(visit, topic).check_unchanged("select them by conditions")?;
+            Presenter::new(request, topic).check_unchanged("select them by conditions")?;
         }
         let filters = conditions.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
         let to = Some(fields.get("to").trim()).filter(|to| !to.is_empty());
         if to == Some(topic) {
             return Err(HttpError::invalid("to", "Dead letters cannot be sent to their own topic."));
         }
-        to.map(|to| find(visit, to, Operation::Write)).transpose().map_err(|error| error.in_field("to"))?;
+        to.map(|to| find(request, to, Operation::Write)).transpose().map_err(|error| error.in_field("to"))?;
         let filters = filters.map_err(|error| HttpError::invalid("where", error))?;
         let selection = Selection {
-            visit,
+            request,
             topic,
             conditions,
             filters,
@@ -100,7 +104,7 @@ impl<'a> Selection<'a> {
 
     /// Rejects a redrive that could reveal hidden or masked content of a topic. Returns whether the viewer may see its records as they are.
     fn check_masks(&self, topic: &str) -> Result<bool, HttpError> {
-        let presenter = Presenter::new(self.visit, topic);
+        let presenter = Presenter::new(self.request, topic);
         if !self.filters.is_empty() {
             presenter.check_unchanged("select them by conditions")?;
         }
@@ -112,13 +116,13 @@ impl<'a> Selection<'a> {
 
     /// The partitions of the topic, in their order.
     pub(super) fn sources(&self) -> Result<Vec<Source>, HttpError> {
-        let topic = find(self.visit, self.topic, Operation::Read)?;
-        let committed = groups::committed(self.visit, GROUP)?;
-        let mut available = AnyPartition::of_topic(self.visit, &topic).into_iter().peekable();
+        let topic = find(self.request, self.topic, Operation::Read)?;
+        let committed = groups::committed(self.request, GROUP)?;
+        let mut available = AnyPartition::of_topic(self.request, &topic).into_iter().peekable();
         let mut weight = 0;
         let source = |index: i32| {
             let partition = available.next_if(|partition| partition.index() == index);
-            let partition = partition.map_or_else(|| find_partition(self.visit, self.topic, index), Ok)?;
+            let partition = partition.map_or_else(|| find_partition(self.request, self.topic, index), Ok)?;
             // Hidden dead letters would count as lost, and their progress with them.
             partition.check_end()?;
             let stored = committed.get(&partition_key(&partition.name));
@@ -204,7 +208,8 @@ impl<'a> Selection<'a> {
             if !is_selected {
                 return Ok(None);
             }
-            let outcome = origin.as_ref().map(|origin| self.origins.borrow_mut().outcome(self.visit, origin, content));
+            let outcome =
+                origin.as_ref().map(|origin| self.origins.borrow_mut().outcome(self.request, origin, content));
             match outcome.transpose()?.flatten() {
                 Some(Outcome::Aborted) => Ok(Some(Selected::Skipped(ABORTED))),
                 Some(Outcome::Pending) => Ok(Some(Selected::Pending)),
@@ -217,9 +222,9 @@ impl<'a> Selection<'a> {
         if !self.includes_sent && progress.is_sent_by_headers(offset, letter) {
             return Ok(None);
         }
-        self.visit.authorize(Operation::Read, Resource::Topic(&origin.topic))?;
-        let found = find_partition(self.visit, &origin.topic, origin.partition).and_then(|partition| {
-            let partition = partition.try_reaching(self.visit, Offset(origin.offset))?;
+        self.request.authorize(Operation::Read, Resource::Topic(&origin.topic))?;
+        let found = find_partition(self.request, &origin.topic, origin.partition).and_then(|partition| {
+            let partition = partition.try_reaching(self.request, Offset(origin.offset))?;
             with_record(&partition, Offset(origin.offset), |batch, record| {
                 let is_origin = batch.base_offset.0 + i64::from(record.offset_delta) == origin.offset;
                 (is_origin && redrive::can_be_origin(record.timestamp(batch).0, letter, time.0))
@@ -243,7 +248,7 @@ impl<'a> Selection<'a> {
         let Some(topic) = self.to.or(origin.map(|origin| origin.topic.as_str())) else {
             return Ok(Selected::Skipped("it has no headers that name its origin"));
         };
-        let partitions = match find(self.visit, topic, Operation::Write) {
+        let partitions = match find(self.request, topic, Operation::Write) {
             Err(error)
                 if error.status == StatusCode::NOT_FOUND && self.to.is_none() && TopicName::new(topic).is_ok() =>
             {
@@ -259,7 +264,7 @@ impl<'a> Selection<'a> {
             Some(_) | None => PartitionIndex(index % count),
         };
         let headers = redrive::headers_to_send(record, time.0);
-        if message_bytes_max(self.visit, topic).is_some_and(|limit| !redrive::fits(record, &headers, limit)) {
+        if message_bytes_max(self.request, topic).is_some_and(|limit| !redrive::fits(record, &headers, limit)) {
             return Ok(Selected::Skipped(TOO_LARGE));
         }
         let content = RecordContent { headers, ..RecordContent::of(record) };
@@ -276,7 +281,7 @@ impl<'a> Selection<'a> {
 
     fn store(&self, Source { partition, progress, .. }: &Source) -> Result<(), HttpError> {
         let commit = (partition_key(&partition.name), (progress.next_offset(), progress.metadata()));
-        groups::commit(self.visit, GROUP, &Commits::from([commit]))
+        groups::commit(self.request, GROUP, &Commits::from([commit]))
     }
 
     /// Stores that the selected dead letters before `until` were sent. Blocks the calling thread.

@@ -9,7 +9,7 @@ use super::search::SearchEvent;
 use super::searches::SearchSlot;
 use super::stream::Stream;
 use crate::http::console::html::text::iso_time;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use axum::extract::Path;
 use axum::http::header::CONTENT_DISPOSITION;
@@ -26,15 +26,15 @@ const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 type Line = fn(&Record, &str) -> String;
 
-pub(super) async fn download(visit: Visit, Path(topic): Path<String>) -> Result<Response, HttpError> {
-    visit.blocking(move |visit| respond(visit, topic)).await
+pub(super) async fn download(request: PageRequest, Path(topic): Path<String>) -> Result<Response, HttpError> {
+    request.blocking(move |request| respond(request, topic)).await
 }
 
-fn respond(visit: &Visit, topic: String) -> Result<Response, HttpError> {
-    let slot = SearchSlot::take(visit)?;
-    let search = whole_search(visit, &topic, &visit.address.query, Detail::Whole)?;
+fn respond(request: &PageRequest, topic: String) -> Result<Response, HttpError> {
+    let slot = SearchSlot::take(request)?;
+    let search = whole_search(request, &topic, &request.address.query, Detail::Whole)?;
     search.presenter.check_visible("download them")?;
-    let format = visit.param("format");
+    let format = request.param("format");
     let (content_type, start, line): (_, _, Line) = match format {
         "jsonl" => {
             ("application/jsonl", String::new(), |record, topic| format!("{}\n", Value::from(record.to_json(topic))))
@@ -42,7 +42,7 @@ fn respond(visit: &Visit, topic: String) -> Result<Response, HttpError> {
         "csv" => {
             let heads = ["partition", "offset", "time", "key", "value", "headers"]
                 .into_iter()
-                .chain(columns::names(visit.param("columns")));
+                .chain(columns::names(request.param("columns")));
             ("text/csv; charset=utf-8", BYTE_ORDER_MARK.to_owned() + &csv_line(heads), |record, _| csv_record(record))
         }
         _ => return Err(HttpError::invalid("format", "Choose a format: jsonl or csv.")),

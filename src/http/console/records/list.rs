@@ -14,8 +14,8 @@ use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Precision, moment};
 use crate::http::console::html::text::{bytes, count, counted, line};
 use crate::http::console::page::{status, whole};
+use crate::http::console::request::{Format, PageRequest};
 use crate::http::console::topics;
-use crate::http::console::visit::{Format, Visit};
 use crate::http::error::HttpError;
 use crate::security::Operation;
 use crate::types::Offset;
@@ -36,26 +36,28 @@ const BEGINNINGS: [(&str, &str); 5] = [
 const PARTS: [(&str, &str); 4] =
     [("key", "Key contains"), ("value", "Value contains"), ("path", "At JSONPath"), ("header", "Header contains")];
 
-pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, HttpError> {
-    visit.blocking(move |visit| respond(visit, &topic)).await
+pub(super) async fn show(request: PageRequest, Path(topic): Path<String>) -> Result<Response, HttpError> {
+    request.blocking(move |request| respond(request, &topic)).await
 }
 
-pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, HttpError> {
-    let partitions = topics::find(visit, topic, Operation::Read)?.partitions.len();
-    let slot = SearchSlot::take(visit)?;
-    let search = match page_search(visit, topic, &visit.address.query) {
+pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, HttpError> {
+    let partitions = topics::find(request, topic, Operation::Read)?.partitions.len();
+    let slot = SearchSlot::take(request)?;
+    let search = match page_search(request, topic, &request.address.query) {
         Ok(search) => search,
-        Err(error) if visit.format == Format::Json => return Err(error),
+        Err(error) if request.format == Format::Json => return Err(error),
         Err(error) => {
-            let visit = visit.clone().rejected("search", visit.address.query.clone(), error);
-            let form = search_form(&visit, topic, partitions);
-            return Ok((status(&visit), whole(&visit, &topics::head(&visit, topic, "Records"), &form)).into_response());
+            let request = request.clone().rejected("search", request.address.query.clone(), error);
+            let form = search_form(&request, topic, partitions);
+            return Ok(
+                (status(&request), whole(&request, &topics::head(&request, topic, "Records"), &form)).into_response()
+            );
         }
     };
-    let timeline = Timeline::new(&search.partitions, visit.param("span"), visit.now());
-    let (address, name) = (visit.address.clone(), topic.to_owned());
-    let missing = missing_partitions(visit, topic, &address.query, &search);
-    if visit.format == Format::Json {
+    let timeline = Timeline::new(&search.partitions, request.param("span"), request.now());
+    let (address, name) = (request.address.clone(), topic.to_owned());
+    let missing = missing_partitions(request, topic, &address.query, &search);
+    if request.format == Format::Json {
         let errors = missing.map(|missing| format!(r#""errors":{},"#, json!([missing]))).unwrap_or_default();
         let start = format!(
             r#"{{{errors}"topic":{},"timeline":{},"fields":{},"records":["#,
@@ -66,15 +68,15 @@ pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, HttpError>
         return Stream { slot, search, content_type: "application/json", start }.respond(json_events(name, address));
     }
     let content = html! {
-        (search_form(visit, topic, partitions))
+        (search_form(request, topic, partitions))
         @if let Some(timeline) = &timeline {
             (timeline.render(&address, if let StartAt::Time(at) = search.start_at { Some(at) } else { None }))
         }
         @if let Some(missing) = &missing { p.problem { (missing) } }
-        (actions(visit, topic, &search))
+        (actions(request, topic, &search))
         (results(&address, &search, &slot))
     };
-    let (start, end) = split_page(visit, &topics::head(visit, topic, "Records"), &content);
+    let (start, end) = split_page(request, &topics::head(request, topic, "Records"), &content);
     let (mut found, has_content) = (0, !search.presenter.hides_records);
     let stream = Stream { slot, search, content_type: HTML, start };
     let response = stream.respond(move |event| {
@@ -82,15 +84,15 @@ pub(super) fn respond(visit: &Visit, topic: &str) -> Result<Response, HttpError>
         let text = render_event(event, (&name, has_content), &address, found).into_string();
         Ok(if matches!(event, SearchEvent::Ended { .. }) { text + &end } else { text })
     });
-    Ok((status(visit), response?).into_response())
+    Ok((status(request), response?).into_response())
 }
 
-fn search_form(visit: &Visit, topic: &str, partitions: usize) -> Markup {
-    let (form, query) = (Form::new(visit, "search"), &visit.address.query);
+fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Markup {
+    let (form, query) = (Form::new(request, "search"), &request.address.query);
     let field = |name, label| form.field(name, label).value(query.get(name));
     // The positions where a previous page ended mean nothing to a user.
     let at = Some(query.get("at")).filter(|at| !at.contains(':') || at.contains([' ', '-'])).unwrap_or_default();
-    let shows_records = !Presenter::new(visit, topic).hides_records;
+    let shows_records = !Presenter::new(request, topic).hides_records;
     let conditions: Vec<&str> = query.all("where").filter(|condition| !condition.trim().is_empty()).collect();
     form.get(
         &format!("topics/{topic}/messages"),
@@ -132,15 +134,15 @@ fn offered_columns(search: &Search) -> Vec<String> {
 }
 
 /// Links that add and remove columns, downloads, and the form that copies the matching records.
-fn actions(visit: &Visit, topic: &str, search: &Search) -> Markup {
-    let (address, chosen) = (&visit.address, columns::names(visit.param("columns")));
+fn actions(request: &PageRequest, topic: &str, search: &Search) -> Markup {
+    let (address, chosen) = (&request.address, columns::names(request.param("columns")));
     let toggled = |name: &str| {
         let others = chosen.iter().copied().filter(|other| *other != name);
         address.with("columns", &others.chain((!chosen.contains(&name)).then_some(name)).collect::<Vec<_>>().join(", "))
     };
     let (offered, is_live) = (offered_columns(search), search.start_at == StartAt::Now);
     let download = |format| address.at(format!("topics/{topic}/download")).with("format", format);
-    let copy = Form::new(visit, "copy");
+    let copy = Form::new(request, "copy");
     html! {
         div.toolbar {
             div.chips {
@@ -154,7 +156,7 @@ fn actions(visit: &Visit, topic: &str, search: &Search) -> Markup {
                     a.button.secondary href=(download("csv")) download { "CSV" }
                 }
             }
-            @if visit.services().config.admin.may_write && !is_live && !search.presenter.has_masks() {
+            @if request.services().config.admin.may_write && !is_live && !search.presenter.has_masks() {
                 (copy.panel("Copy to a topic", copy.post(&format!("topics/{topic}/copy"), html! {
                     (hidden("question", address.to_string().split_once('?').map_or("", |(_, query)| query)))
                     p.whole { "Copies all matching records, oldest first, without those of aborted transactions and up to the first open one. They keep their timestamps; those with a key go to the partition of that key." }

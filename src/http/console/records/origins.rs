@@ -6,7 +6,7 @@ use super::outcomes::{Outcome, Outcomes};
 use super::read::{find_partition, read_header, with_record};
 use crate::http::console::brokers;
 use crate::http::console::partition::AnyPartition;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::record::{BatchInfo, HEADER_BYTES, RecordView};
 use crate::tools::redrive::Origin;
@@ -28,13 +28,13 @@ impl Origins {
     /// `None` if the record with this content has no transaction, or can no longer be read.
     pub(super) fn outcome(
         &mut self,
-        visit: &Visit,
+        request: &PageRequest,
         origin: &Origin,
         content: &RecordView<'_>,
     ) -> Result<Option<Outcome>, HttpError> {
         let found = match self.0.entry((origin.topic.clone(), origin.partition)) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(Readable::find(visit, origin)?),
+            Entry::Vacant(new) => new.insert(Readable::find(request, origin)?),
         };
         found.as_mut().map_or(Ok(None), |readable| readable.outcome(Offset(origin.offset), content))
     }
@@ -42,10 +42,10 @@ impl Origins {
 
 impl Readable {
     /// Fails if the partition has a leader that does not name its end, because the record may be hidden.
-    fn find(visit: &Visit, origin: &Origin) -> Result<Option<Readable>, HttpError> {
-        let found = find_partition(visit, &origin.topic, origin.partition)
-            .and_then(|partition| partition.try_reaching(visit, Offset(origin.offset)));
-        let has_leader = || brokers::leader(visit, &origin.topic, PartitionIndex(origin.partition)).is_some();
+    fn find(request: &PageRequest, origin: &Origin) -> Result<Option<Readable>, HttpError> {
+        let found = find_partition(request, &origin.topic, origin.partition)
+            .and_then(|partition| partition.try_reaching(request, Offset(origin.offset)));
+        let has_leader = || brokers::leader(request, &origin.topic, PartitionIndex(origin.partition)).is_some();
         match found {
             Ok(partition) => Ok(Some(Readable { partition, last: None })),
             Err(error) if error.status.is_server_error() && has_leader() => Err(error),

@@ -3,7 +3,7 @@
 //! Invariant: if a rule masks fields of a value that cannot be parsed, and the value could have fields, all of it is masked.
 
 use crate::config::MaskedField;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::tools::filter::Document;
@@ -80,10 +80,10 @@ pub(super) struct Presenter {
 }
 
 impl Presenter {
-    pub(super) fn new(visit: &Visit, topic: &str) -> Presenter {
-        let admin = &visit.services().config.admin;
+    pub(super) fn new(request: &PageRequest, topic: &str) -> Presenter {
+        let admin = &request.services().config.admin;
         Presenter {
-            registry: visit.running.registry.clone().filter(|_| admin.shows_records),
+            registry: request.running.registry.clone().filter(|_| admin.shows_records),
             topic: topic.to_owned(),
             is_internal: is_internal(topic),
             masks: admin.masks.iter().filter(|mask| mask.applies_to(topic)).map(|mask| mask.field.clone()).collect(),

@@ -9,8 +9,8 @@ use super::search::{Search, StartAt};
 use crate::http::console::address::{Address, Fields};
 use crate::http::console::html::text::count;
 use crate::http::console::partition::AnyPartition;
+use crate::http::console::request::PageRequest;
 use crate::http::console::topics::find;
-use crate::http::console::visit::Visit;
 use crate::http::error::HttpError;
 use crate::security::Operation;
 use crate::types::{TimestampMs, moment};
@@ -23,23 +23,23 @@ pub(super) const RECORDS_DEFAULT: usize = 50;
 const RECORDS_MAX: usize = 1000;
 
 /// The search for one page of records.
-pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<Search, HttpError> {
-    let found = find(visit, topic, Operation::Read)?;
-    let presenter = Presenter::new(visit, topic);
+pub(super) fn page_search(request: &PageRequest, topic: &str, query: &Fields) -> Result<Search, HttpError> {
+    let found = find(request, topic, Operation::Read)?;
+    let presenter = Presenter::new(request, topic);
     // The hits of a search would reveal the content.
     if Conditions::are_in(query) {
         presenter.check_visible("search by key, value or header")?;
     }
     let conditions = Conditions::parse(query)?;
     let partitions = match query.get("partition").trim() {
-        "" => AnyPartition::of_topic(visit, &found),
+        "" => AnyPartition::of_topic(request, &found),
         index => {
             let index =
                 index.parse().map_err(|_| HttpError::invalid("partition", "Enter the number of a partition."))?;
-            vec![find_partition(visit, topic, index).map_err(|error| error.in_field("partition"))?]
+            vec![find_partition(request, topic, index).map_err(|error| error.in_field("partition"))?]
         }
     };
-    let start_at = start_at(query, visit.now())?;
+    let start_at = start_at(query, request.now())?;
     let limit = match query.get("limit").trim() {
         "" if start_at == StartAt::Now => RECORDS_MAX,
         "" => RECORDS_DEFAULT,
@@ -51,9 +51,14 @@ pub(super) fn page_search(visit: &Visit, topic: &str, query: &Fields) -> Result<
 }
 
 /// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.
-pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: Detail) -> Result<Search, HttpError> {
-    let search = page_search(visit, topic, query)?;
-    if let Some(sentence) = missing_partitions(visit, topic, query, &search) {
+pub(super) fn whole_search(
+    request: &PageRequest,
+    topic: &str,
+    query: &Fields,
+    detail: Detail,
+) -> Result<Search, HttpError> {
+    let search = page_search(request, topic, query)?;
+    if let Some(sentence) = missing_partitions(request, topic, query, &search) {
         return Err(HttpError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             sentence + " Choose a single partition, or try again later.",
@@ -67,11 +72,16 @@ pub(super) fn whole_search(visit: &Visit, topic: &str, query: &Fields, detail: D
 }
 
 /// A sentence on the partitions that a search should cover, but cannot.
-pub(super) fn missing_partitions(visit: &Visit, topic: &str, query: &Fields, search: &Search) -> Option<String> {
+pub(super) fn missing_partitions(
+    request: &PageRequest,
+    topic: &str,
+    query: &Fields,
+    search: &Search,
+) -> Option<String> {
     if let Some(hiding) = search.partitions.iter().find(|partition| partition.check_end().is_err()) {
         return Some(format!("The end of partition {} is not known yet, so records may be missing.", hiding.index()));
     }
-    let (all, read) = (visit.services().image().topic(topic)?.partitions.len(), search.partitions.len());
+    let (all, read) = (request.services().image().topic(topic)?.partitions.len(), search.partitions.len());
     let is_incomplete = query.get("partition").trim().is_empty() && read < all;
     is_incomplete.then(|| format!("Only {read} of {all} partitions are available."))
 }

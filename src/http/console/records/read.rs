@@ -1,7 +1,7 @@
 //! Reads records from partitions.
 
 use crate::http::console::partition::{AnyPartition, ReadFailure};
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::security::{Operation, Resource};
@@ -129,7 +129,7 @@ pub(super) fn with_record<T>(
 }
 
 /// A partition that the viewer may read.
-pub(super) fn find_partition(visit: &Visit, topic: &str, partition: i32) -> Result<AnyPartition, HttpError> {
-    visit.authorize(Operation::Read, Resource::Topic(topic))?;
-    AnyPartition::find(visit, topic, PartitionIndex(partition))
+pub(super) fn find_partition(request: &PageRequest, topic: &str, partition: i32) -> Result<AnyPartition, HttpError> {
+    request.authorize(Operation::Read, Resource::Topic(topic))?;
+    AnyPartition::find(request, topic, PartitionIndex(partition))
 }

@@ -9,16 +9,16 @@ use super::searches::SearchSlot;
 use super::send::append;
 use crate::client::text;
 use crate::http::console::address::{Address, Fields, encoded};
+use crate::http::console::forward::send;
 use crate::http::console::groups;
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::Head;
 use crate::http::console::html::table::{Column, table};
 use crate::http::console::html::text::{counted, line, list};
 use crate::http::console::page::{self, Page};
-use crate::http::console::posted::Posted;
-use crate::http::console::requests::send;
+use crate::http::console::request::{Format, PageRequest};
+use crate::http::console::submission::Submission;
 use crate::http::console::topics;
-use crate::http::console::visit::{Format, Visit};
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::tools::redrive::GROUP;
@@ -63,27 +63,27 @@ struct Listed {
     value: Option<String>,
 }
 
-fn check(visit: &Visit, topic: &str) -> Result<(), HttpError> {
-    topics::find(visit, topic, Operation::Read)?;
-    visit.authorize(Operation::Read, Resource::Group(GROUP))
+fn check(request: &PageRequest, topic: &str) -> Result<(), HttpError> {
+    topics::find(request, topic, Operation::Read)?;
+    request.authorize(Operation::Read, Resource::Group(GROUP))
 }
 
-pub(super) async fn show(visit: Visit, Path(topic): Path<String>) -> Result<Response, HttpError> {
-    check(&visit, &topic)?;
+pub(super) async fn show(request: PageRequest, Path(topic): Path<String>) -> Result<Response, HttpError> {
+    check(&request, &topic)?;
     let name = topic.clone();
-    Ok(match visit.blocking(move |visit| preview(visit, &name)).await {
-        Ok(preview) => page::show(visit, |_| Ok(preview)).await,
-        Err(error) if visit.format == Format::Json => return Err(error),
+    Ok(match request.blocking(move |request| preview(request, &name)).await {
+        Ok(preview) => page::show(request, |_| Ok(preview)).await,
+        Err(error) if request.format == Format::Json => return Err(error),
         Err(error) => {
-            let fields = visit.address.query.clone();
-            page::show(visit.rejected("select", fields, error), |_| Ok(Preview { topic, ..Preview::default() })).await
+            let fields = request.address.query.clone();
+            page::show(request.rejected("select", fields, error), |_| Ok(Preview { topic, ..Preview::default() })).await
         }
     })
 }
 
-fn preview(visit: &Visit, topic: &str) -> Result<Preview, HttpError> {
-    let _slot = SearchSlot::take(visit)?;
-    let (selection, began, mut selected) = (Selection::new(visit, topic, &visit.address.query)?, Instant::now(), 0);
+fn preview(request: &PageRequest, topic: &str) -> Result<Preview, HttpError> {
+    let _slot = SearchSlot::take(request)?;
+    let (selection, began, mut selected) = (Selection::new(request, topic, &request.address.query)?, Instant::now(), 0);
     let mut preview = Preview { topic: topic.into(), is_complete: true, ..Preview::default() };
     for (partition, mut source) in (0..).zip(selection.sources()?) {
         let (mut next, end) = (0, if preview.is_complete { source.partition.offsets().end.0 } else { 0 });
@@ -126,13 +126,14 @@ impl Preview {
 }
 
 impl Page for Preview {
-    fn head(&self, visit: &Visit) -> Head {
-        topics::head(visit, &self.topic, "Redrive")
+    fn head(&self, request: &PageRequest) -> Head {
+        topics::head(request, &self.topic, "Redrive")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 3] = [Column::text("Dead letter"), Column::text("Value"), Column::text("Destination")];
-        let (select, confirm, query) = (Form::new(visit, "select"), Form::new(visit, "redrive"), &visit.address.query);
+        let (select, confirm, query) =
+            (Form::new(request, "select"), Form::new(request, "redrive"), &request.address.query);
         let (action, total) = (format!("topics/{}/redrive", self.topic), self.targets.values().sum::<usize>());
         let conditions: Vec<&str> = query.all("where").filter(|condition| !condition.trim().is_empty()).collect();
         html! {
@@ -158,9 +159,9 @@ impl Page for Preview {
                 @if self.skipped > 0 { p.problem { (counted(self.skipped, "dead letter")) " cannot be sent. A redrive passes over them." } }
                 @if self.has_pending { p.note { "Some dead letters wait for an open transaction." } }
                 @if !self.is_complete { p.note { "There may be more. Repeat the redrive, or use " code { "klamm redrive" } "." } }
-                @if total > 0 && visit.services().config.admin.may_write {
+                @if total > 0 && request.services().config.admin.may_write {
                     (confirm.post(&action, html! {
-                        (hidden("question", visit.address.to_string().split_once('?').map_or("", |(_, query)| query)))
+                        (hidden("question", request.address.to_string().split_once('?').map_or("", |(_, query)| query)))
                         @for until in &self.until { (hidden("until", until)) }
                         p.whole { "This sends " (list(self.targets.iter().map(|(topic, count)| format!("{} to {topic}", counted(*count, "record"))))) "." }
                         button { "Send " (counted(total, "dead letter")) }
@@ -171,30 +172,32 @@ impl Page for Preview {
     }
 }
 
-pub(super) async fn redrive(Path(topic): Path<String>, posted: Posted) -> Response {
+pub(super) async fn redrive(Path(topic): Path<String>, submission: Submission) -> Response {
     let mut page = Address::new(format!("topics/{}/redrive", encoded(&topic)));
-    page.query = Fields::parse(posted.fields.get("question").as_bytes());
-    let sent = try_redrive(&posted, &topic, &page.query).await;
+    page.query = Fields::parse(submission.fields.get("question").as_bytes());
+    let sent = try_redrive(&submission, &topic, &page.query).await;
     let next = sent.map(|sent| page.with("again", "").with("sent", &sent.to_string()).to_string());
-    posted
-        .answer(next, page.with("sent", ""), move |visit| check(visit, &topic).and_then(|()| preview(visit, &topic)))
+    submission
+        .respond(next, page.with("sent", ""), move |request| {
+            check(request, &topic).and_then(|()| preview(request, &topic))
+        })
         .await
 }
 
-async fn try_redrive(posted: &Posted, topic: &str, query: &Fields) -> Result<usize, HttpError> {
-    check(&posted.visit, topic)?;
-    let until = posted.fields.all("until").map(str::parse).collect::<Result<Vec<i64>, _>>();
+async fn try_redrive(submission: &Submission, topic: &str, query: &Fields) -> Result<usize, HttpError> {
+    check(&submission.request, topic)?;
+    let until = submission.fields.all("until").map(str::parse).collect::<Result<Vec<i64>, _>>();
     let until = until.map_err(|_| HttpError::invalid("until", "Open the preview again."))?;
     // This creates the topic for committed offsets, if no group has done so.
-    send(&posted.visit, 4, FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await?;
+    send(&submission.request, 4, FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await?;
     let (topic, query) = (topic.to_owned(), query.clone());
-    posted.visit.blocking(move |visit| run(visit, &topic, &query, &until)).await
+    submission.request.blocking(move |request| run(request, &topic, &query, &until)).await
 }
 
-fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, HttpError> {
-    let _slot = SearchSlot::take(visit)?;
+fn run(request: &PageRequest, topic: &str, query: &Fields, until: &[i64]) -> Result<usize, HttpError> {
+    let _slot = SearchSlot::take(request)?;
     let began = Instant::now();
-    while let Err(error) = groups::committed(visit, GROUP) {
+    while let Err(error) = groups::committed(request, GROUP) {
         if began.elapsed() > TIME_MAX {
             return Err(HttpError::conflict(format!(
                 "Could not read which dead letters were sent: {}.",
@@ -204,28 +207,27 @@ fn run(visit: &Visit, topic: &str, query: &Fields, until: &[i64]) -> Result<usiz
         std::thread::sleep(Duration::from_millis(20));
     }
     // A second click waits, and then finds nothing to send.
-    let _alone = visit.running.redrive.lock();
-    let (selection, mut sent) = (Selection::new(visit, topic, query)?, 0);
+    let _alone = request.running.redrive.lock();
+    let (selection, mut sent) = (Selection::new(request, topic, query)?, 0);
     let sources = selection.sources()?;
     sources.first().map_or(Ok(()), |source| selection.check_commit(source))?;
     for (mut source, until) in sources.into_iter().zip(until) {
         let (mut next, end) = (0, source.partition.offsets().end.0.min(*until));
         let scanned = selection.scan(&mut source, (&mut next, end), |offset, selected| {
             if let Some(Selected::Letter(letter)) = selected {
-                append(visit, &letter.topic, &letter.content, letter.partition, visit.services().clock.now()).map_err(
-                    |error| {
+                append(request, &letter.topic, &letter.content, letter.partition, request.services().clock.now())
+                    .map_err(|error| {
                         HttpError::conflict(format!(
                             "Sent {}, but not the one at offset {offset}: {error}",
                             counted(sent, "dead letter")
                         ))
-                    },
-                )?;
+                    })?;
                 sent += 1;
             }
             Ok(if sent < LETTERS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         });
         selection.commit(source, next.min(end)).and(scanned)?;
     }
-    info!(topic, records = sent, user = visit.viewer.user(), "dead letters sent from the console");
+    info!(topic, records = sent, user = request.viewer.user(), "dead letters sent from the console");
     Ok(sent)
 }

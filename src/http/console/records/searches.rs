@@ -4,7 +4,7 @@
 //! syncs and health checks need too.
 
 use crate::http::console::address::Fields;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use axum::body::Bytes;
 use axum::http::StatusCode;
@@ -40,16 +40,16 @@ pub(super) struct SearchSlot {
 
 impl SearchSlot {
     /// Registers a new search, unless too many are running.
-    pub(super) fn take(visit: &Visit) -> Result<SearchSlot, HttpError> {
-        let searches = visit.running.searches.clone();
-        let mut running = visit.running.searches.0.lock();
-        let viewer = visit.viewer.user().map_or_else(|| visit.viewer.peer.ip().to_string(), str::to_owned);
+    pub(super) fn take(request: &PageRequest) -> Result<SearchSlot, HttpError> {
+        let searches = request.running.searches.clone();
+        let mut running = request.running.searches.0.lock();
+        let viewer = request.viewer.user().map_or_else(|| request.viewer.peer.ip().to_string(), str::to_owned);
         let own = running.values().filter(|search| search.viewer == viewer).count();
         if running.len() >= SEARCHES_MAX || own >= OWN_SEARCHES_MAX {
             let sentence = "Too many searches are running. Stop one of them, or try again in a moment.";
             return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
         }
-        let (id, stop) = (Uuid::new_v4(), visit.state.stop.child_token());
+        let (id, stop) = (Uuid::new_v4(), request.state.stop.child_token());
         running.insert(id, RunningSearch { viewer, stop: stop.clone() });
         Ok(SearchSlot { id, stop, searches })
     }
@@ -62,9 +62,9 @@ impl Drop for SearchSlot {
 }
 
 /// Stops a search if it is still running. Its page stays open and is completed.
-pub(super) async fn stop(visit: Visit, form: Bytes) -> StatusCode {
+pub(super) async fn stop(request: PageRequest, form: Bytes) -> StatusCode {
     let id = Fields::parse(&form).get("search").parse().unwrap_or_default();
-    if let Some(search) = visit.running.searches.0.lock().get(&id) {
+    if let Some(search) = request.running.searches.0.lock().get(&id) {
         search.stop.cancel();
     }
     StatusCode::NO_CONTENT

@@ -6,13 +6,13 @@ use super::record::RecordContent;
 use crate::config::LogConfig;
 use crate::http::console::address::{Address, Fields, encoded};
 use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
+use crate::http::console::forward::{CLIENT_ID, client};
 use crate::http::console::html::form::Form;
 use crate::http::console::html::layout::Head;
 use crate::http::console::page::Page;
-use crate::http::console::posted::Posted;
-use crate::http::console::requests::{CLIENT_ID, client};
+use crate::http::console::request::PageRequest;
+use crate::http::console::submission::Submission;
 use crate::http::console::topics;
-use crate::http::console::visit::Visit;
 use crate::http::error::HttpError;
 use crate::record::{BatchBuilder, partition_of};
 use crate::security::Operation;
@@ -31,15 +31,15 @@ use tracing::info;
 const EDITED_BYTES_MAX: usize = 256 << 10;
 
 /// The `max.message.bytes` of a topic, as this broker resolves it.
-pub(super) fn message_bytes_max(visit: &Visit, topic: &str) -> Option<usize> {
-    let (services, image) = (visit.services(), visit.services().image());
+pub(super) fn message_bytes_max(request: &PageRequest, topic: &str) -> Option<usize> {
+    let (services, image) = (request.services(), request.services().image());
     let config = LogConfig::resolve(&image.topic(topic)?.configs, &services.partitions.config()).ok()?;
     Some(config.message_bytes_max as usize)
 }
 
 /// Appends one record at the leader of its partition, compressed if it fits only then. The viewer must have the permission. Blocks the calling thread.
 pub(super) fn append(
-    visit: &Visit,
+    request: &PageRequest,
     topic: &str,
     record: &RecordContent,
     partition: PartitionIndex,
@@ -49,23 +49,25 @@ pub(super) fn append(
         record.headers.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
     let mut batch = BatchBuilder::new(Offset::ZERO);
     batch.append_with_raw_headers(at, record.key.as_deref(), record.value.as_deref(), &headers);
-    if let Some(limit) = message_bytes_max(visit, topic) {
+    if let Some(limit) = message_bytes_max(request, topic) {
         // If no codec is enough, the leader refuses the batch.
         batch.compress_to_fit(limit);
     }
-    let image = visit.services().image();
+    let image = request.services().image();
     let found = image.topic(topic);
     if found.and_then(|found| found.partition(partition)).is_some_and(|found| found.leader.is_none()) {
         return Err(format!("partition {partition} has no leader"));
     }
-    let appended = match found.filter(|_| brokers::remote_leader(visit, topic, partition).is_some()) {
+    let appended = match found.filter(|_| brokers::remote_leader(request, topic, partition).is_some()) {
         Some(found) => {
-            let router = visit.services().router.with_timeout(CHANGE_TIMEOUT);
-            visit
+            let router = request.services().router.with_timeout(CHANGE_TIMEOUT);
+            request
                 .wait(router.produce(&found.name, found.id, partition, batch.build()))
                 .map_err(|error| error.to_string())
         }
-        None => visit.wait(produce_one(visit.services(), &client(visit), CLIENT_ID, topic, partition, &batch.build())),
+        None => {
+            request.wait(produce_one(request.services(), &client(request), CLIENT_ID, topic, partition, &batch.build()))
+        }
     };
     appended.map_err(|error| record_error(&error).unwrap_or(&error).to_owned())
 }
@@ -125,12 +127,12 @@ pub(super) struct Draft {
     schema: Option<u32>,
 }
 
-pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, HttpError> {
-    topics::find(visit, topic, Operation::Write)?;
+pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpError> {
+    topics::find(request, topic, Operation::Write)?;
     let mut record = RecordContent { value: Some(Vec::new()), ..RecordContent::default() };
-    if let (Ok(partition), Ok(offset)) = (visit.param("partition").parse(), visit.param("offset").parse()) {
-        Presenter::new(visit, topic).check_unchanged("edit them")?;
-        let partition = find_partition(visit, topic, partition)?;
+    if let (Ok(partition), Ok(offset)) = (request.param("partition").parse(), request.param("offset").parse()) {
+        Presenter::new(request, topic).check_unchanged("edit them")?;
+        let partition = find_partition(request, topic, partition)?;
         record = with_record(&partition, Offset(offset), |_, record| RecordContent::of(record))?;
     }
     if record.bytes() > EDITED_BYTES_MAX {
@@ -142,7 +144,7 @@ pub(super) fn build(visit: &Visit, topic: &str) -> Result<Draft, HttpError> {
         let sentence = "The form would change a header of this record, so it cannot be edited. Use “Copy to a topic”.";
         return Err(HttpError::invalid("offset", sentence));
     }
-    let decoded = decode(visit, topic, &record);
+    let decoded = decode(request, topic, &record);
     if decoded.is_some() {
         record.value = None;
     }
@@ -166,8 +168,8 @@ fn is_editable_name(name: &[u8]) -> bool {
 }
 
 /// The schema of the value and the value as JSON, if the form can encode it again without a change.
-fn decode(visit: &Visit, topic: &str, record: &RecordContent) -> Option<(SchemaId, String)> {
-    let registry = visit.running.registry.as_deref()?.as_ref().ok()?;
+fn decode(request: &PageRequest, topic: &str, record: &RecordContent) -> Option<(SchemaId, String)> {
+    let registry = request.running.registry.as_deref()?.as_ref().ok()?;
     let value = record.value.as_deref()?;
     let id = schema::schema_id(value)?;
     let headers = record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
@@ -187,12 +189,12 @@ fn decode(visit: &Visit, topic: &str, record: &RecordContent) -> Option<(SchemaI
 }
 
 impl Page for Draft {
-    fn head(&self, visit: &Visit) -> Head {
-        topics::head(visit, &self.topic, "Send a record")
+    fn head(&self, request: &PageRequest) -> Head {
+        topics::head(request, &self.topic, "Send a record")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
-        let (form, tick) = (Form::new(visit, "send"), |is_ticked| if is_ticked { "1" } else { "" });
+    fn render(&self, request: &PageRequest) -> Markup {
+        let (form, tick) = (Form::new(request, "send"), |is_ticked| if is_ticked { "1" } else { "" });
         let schema = self.schema.map(|id| id.to_string()).unwrap_or_default();
         let coding = if self.coding == Coding::Base64 { "base64" } else { "text" };
         form.post(&format!("topics/{}/send", self.topic), html! {
@@ -201,9 +203,9 @@ impl Page for Draft {
             (form.field("value", "Value").value(self.value.as_deref().unwrap_or_default()).class("whole code").area(12))
             (form.field("no_value", "Send no value: a tombstone, which deletes the key").value(tick(self.value.is_none())).checkbox())
             (form.field("headers", "Headers, one NAME: VALUE per line").value(&self.headers).class("whole code").area(3))
-            (form.field("partition", "Partition").value(visit.param("partition")).hint("chosen by key").text())
+            (form.field("partition", "Partition").value(request.param("partition")).hint("chosen by key").text())
             (form.field("coding", "The fields contain").value(coding).select([("text", "text"), ("base64", "base64")]))
-            @if visit.running.registry.is_some() {
+            @if request.running.registry.is_some() {
                 (form.field("schema", "Encode the JSON value with schema").value(&schema).hint("ID or subject").class("wide").text())
             }
             button { "Send record" }
@@ -236,8 +238,8 @@ fn parse(fields: &Fields) -> Result<RecordContent, HttpError> {
 }
 
 /// Encodes JSON with the schema that has this id, or the latest one of this subject.
-fn encode(visit: &Visit, schema: &str, json: &[u8]) -> Result<Vec<u8>, HttpError> {
-    let registry = visit
+fn encode(request: &PageRequest, schema: &str, json: &[u8]) -> Result<Vec<u8>, HttpError> {
+    let registry = request
         .running
         .registry
         .as_deref()
@@ -248,24 +250,24 @@ fn encode(visit: &Visit, schema: &str, json: &[u8]) -> Result<Vec<u8>, HttpError
     encoder.map_err(failed("schema"))?.encode(json).map_err(failed("value"))
 }
 
-pub(super) async fn send(Path(topic): Path<String>, posted: Posted) -> Response {
+pub(super) async fn send(Path(topic): Path<String>, submission: Submission) -> Response {
     let name = topic.clone();
-    let sent = posted.blocking(move |posted| try_send(posted, &name)).await;
+    let sent = submission.blocking(move |submission| try_send(submission, &name)).await;
     let page = Address::new(format!("topics/{}/send", encoded(&topic)));
-    posted.answer(sent, page, move |visit| build(visit, &topic)).await
+    submission.respond(sent, page, move |request| build(request, &topic)).await
 }
 
-fn try_send(posted: &Posted, topic: &str) -> Result<String, HttpError> {
-    let visit = &posted.visit;
-    let partitions = topics::find(visit, topic, Operation::Write)?.partitions.len();
-    let mut record = parse(&posted.fields)?;
-    if let Some(value) = record.value.as_mut().filter(|_| !posted.text("schema").is_empty()) {
-        *value = encode(visit, posted.text("schema"), value)?;
+fn try_send(submission: &Submission, topic: &str) -> Result<String, HttpError> {
+    let request = &submission.request;
+    let partitions = topics::find(request, topic, Operation::Write)?.partitions.len();
+    let mut record = parse(&submission.fields)?;
+    if let Some(value) = record.value.as_mut().filter(|_| !submission.text("schema").is_empty()) {
+        *value = encode(request, submission.text("schema"), value)?;
     }
     let is_led = |index: &PartitionIndex| {
-        visit.services().partitions.find(topic, *index).is_ok_and(|found| found.leadership().is_local)
+        request.services().partitions.find(topic, *index).is_ok_and(|found| found.leadership().is_local)
     };
-    let partition = match (posted.number::<i32>("partition", "the partition")?, &record.key) {
+    let partition = match (submission.number::<i32>("partition", "the partition")?, &record.key) {
         (Some(index), _) if usize::try_from(index).is_ok_and(|index| index < partitions) => PartitionIndex(index),
         (Some(_), _) => {
             return Err(HttpError::invalid("partition", format!("Enter a partition from 0 to {}.", partitions - 1)));
@@ -273,10 +275,10 @@ fn try_send(posted: &Posted, topic: &str) -> Result<String, HttpError> {
         (None, Some(key)) => partition_of(key, partitions),
         (None, None) => (0..).take(partitions).map(PartitionIndex).find(is_led).unwrap_or(PartitionIndex(0)),
     };
-    let offset = append(visit, topic, &record, partition, visit.now())
+    let offset = append(request, topic, &record, partition, request.now())
         .map_err(|error| HttpError::conflict(format!("Could not send the record: {}.", error.trim_end_matches('.'))))?;
-    info!(topic, %partition, %offset, user = visit.viewer.user(), "record sent from the console");
-    Ok(match find_partition(visit, topic, partition.0) {
+    info!(topic, %partition, %offset, user = request.viewer.user(), "record sent from the console");
+    Ok(match find_partition(request, topic, partition.0) {
         Ok(_) => format!("topics/{topic}/{partition}/{offset}"),
         Err(_) => format!("topics/{topic}"),
     })

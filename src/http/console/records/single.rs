@@ -7,8 +7,8 @@ use super::record::{Detail, Record};
 use crate::http::console::html::layout::{Head, Precision, moment, tile};
 use crate::http::console::html::text::bytes;
 use crate::http::console::page::{self, Page};
+use crate::http::console::request::PageRequest;
 use crate::http::console::topics;
-use crate::http::console::visit::Visit;
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::Offset;
@@ -36,10 +36,10 @@ impl Serialize for RecordPage {
     }
 }
 
-pub(super) async fn show(visit: Visit, Path((topic, index, offset)): Path<Location>) -> Response {
-    let build = move |visit: &Visit| {
-        let partition = find_partition(visit, &topic, index)?.reaching(visit, Offset(offset));
-        let presenter = Presenter::new(visit, &topic);
+pub(super) async fn show(request: PageRequest, Path((topic, index, offset)): Path<Location>) -> Response {
+    let build = move |request: &PageRequest| {
+        let partition = find_partition(request, &topic, index)?.reaching(request, Offset(offset));
+        let presenter = Presenter::new(request, &topic);
         let (mut record, outcome) = with_record(&partition, Offset(offset), |batch, stored| {
             let record = presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page));
             (record, Outcomes::default().of(&partition, batch, batch.size_bytes as usize))
@@ -48,15 +48,15 @@ pub(super) async fn show(visit: Visit, Path((topic, index, offset)): Path<Locati
         let is_unchanged = !presenter.hides_records && !presenter.has_masks();
         Ok(RecordPage { topic, record, offsets: partition.offsets(), is_unchanged })
     };
-    page::show(visit, build).await
+    page::show(request, build).await
 }
 
 impl Page for RecordPage {
-    fn head(&self, visit: &Visit) -> Head {
-        topics::head(visit, &self.topic, "Records")
+    fn head(&self, request: &PageRequest) -> Head {
+        topics::head(request, &self.topic, "Records")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         let (topic, Record { partition, offset, .. }) = (&self.topic, &self.record);
         let address = |offset: i64| format!("topics/{topic}/{partition}/{offset}");
         html! {
@@ -72,7 +72,7 @@ impl Page for RecordPage {
                 @if offset + 1 < self.offsets.end.0 { a.button.secondary rel="next" href=(address(offset + 1)) { "Next →" } }
                 @if self.is_unchanged {
                     a.button.secondary href=(address(*offset) + "/value") { "Download value" }
-                    @if visit.may_change(Operation::Write, Resource::Topic(topic)) {
+                    @if request.may_change(Operation::Write, Resource::Topic(topic)) {
                         a.button.secondary href=(format!("topics/{topic}/send?partition={partition}&offset={offset}")) { "Edit and resend" }
                     }
                 }
@@ -83,14 +83,17 @@ impl Page for RecordPage {
 }
 
 /// The stored value of a record.
-pub(super) async fn value(visit: Visit, Path((topic, index, offset)): Path<Location>) -> Result<Response, HttpError> {
-    let read = move |visit: &Visit| {
-        let partition = find_partition(visit, &topic, index)?;
-        Presenter::new(visit, &topic).check_unchanged("download the stored value")?;
+pub(super) async fn value(
+    request: PageRequest,
+    Path((topic, index, offset)): Path<Location>,
+) -> Result<Response, HttpError> {
+    let read = move |request: &PageRequest| {
+        let partition = find_partition(request, &topic, index)?;
+        Presenter::new(request, &topic).check_unchanged("download the stored value")?;
         let value = with_record(&partition, Offset(offset), |_, record| record.value.map(<[u8]>::to_vec))?;
         value.ok_or_else(|| HttpError::not_found("value at this offset"))
     };
     // Sent as a download, because a browser might execute a value that contains HTML.
     let headers = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment; filename=\"value\"")];
-    Ok((headers, visit.blocking(read).await?).into_response())
+    Ok((headers, request.blocking(read).await?).into_response())
 }

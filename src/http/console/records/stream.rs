@@ -6,7 +6,7 @@ use super::search::{Disconnected, Search, SearchEvent};
 use super::searches::SearchSlot;
 use crate::http::console::html::layout::Head;
 use crate::http::console::page::whole;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use axum::body::{Body, Bytes};
 use axum::http::header::CONTENT_TYPE;
@@ -26,8 +26,8 @@ pub(super) const RESULTS: PreEscaped<&str> = PreEscaped("<!--results-->");
 pub(super) const HTML: &str = "text/html; charset=utf-8";
 
 /// The parts of a page before and after [`RESULTS`].
-pub(super) fn split_page(visit: &Visit, head: &Head, content: &Markup) -> (String, String) {
-    let page = whole(visit, head, content).into_string();
+pub(super) fn split_page(request: &PageRequest, head: &Head, content: &Markup) -> (String, String) {
+    let page = whole(request, head, content).into_string();
     let (before, after) = page.split_once(RESULTS.0).expect("the content contains the marker");
     (before.to_owned(), after.to_owned())
 }

@@ -3,14 +3,14 @@
 use super::{authorize_change, head, may_change, refusal};
 use crate::client::text;
 use crate::http::console::address::Address;
+use crate::http::console::forward::{check, send};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
 use crate::http::console::html::table::{Column, paged, table};
 use crate::http::console::html::text::{list, name};
 use crate::http::console::page::Page;
-use crate::http::console::posted::Posted;
-use crate::http::console::requests::{check, send};
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
+use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Resource, unmatched_acls};
@@ -51,13 +51,13 @@ pub(super) struct Acls {
     warnings: BTreeSet<String>,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Acls, HttpError> {
-    visit.authorize(Operation::Describe, Resource::Cluster)?;
-    let (image, is_wanted) = (visit.services().image(), visit.name_filter());
+pub(super) fn build(request: &PageRequest) -> Result<Acls, HttpError> {
+    request.authorize(Operation::Describe, Resource::Cluster)?;
+    let (image, is_wanted) = (request.services().image(), request.name_filter());
     let wanted = image.acls.iter().filter(|acl| is_wanted(&acl.principal) || is_wanted(&acl.resource_name));
     let mut acls: Vec<Arc<Acl>> = wanted.cloned().collect();
     acls.sort_by(|a, b| a.principal.cmp(&b.principal));
-    let authorizer = visit.services().config.authorizer.as_ref();
+    let authorizer = request.services().config.authorizer.as_ref();
     Ok(Acls {
         is_enforced: authorizer.is_some(),
         super_users: authorizer
@@ -76,11 +76,11 @@ fn word(value: impl Debug) -> String {
 }
 
 impl Page for Acls {
-    fn head(&self, visit: &Visit) -> Head {
-        head(visit, "ACLs")
+    fn head(&self, request: &PageRequest) -> Head {
+        head(request, "ACLs")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 6] = [
             Column::text("Principal"),
             Column::text("Permission"),
@@ -89,13 +89,13 @@ impl Page for Acls {
             Column::text("Host"),
             Column::text("Action"),
         ];
-        let may_change = self.is_enforced && may_change(visit, Operation::Alter);
-        let (rows, links) = paged(&visit.address, &self.acls);
+        let may_change = self.is_enforced && may_change(request, Operation::Alter);
+        let (rows, links) = paged(&request.address, &self.acls);
         html! {
-            div.toolbar { (name_filter(&visit.address, "acls", html! {})) @if may_change { (create_form(visit)) } }
+            div.toolbar { (name_filter(&request.address, "acls", html! {})) @if may_change { (create_form(request)) } }
             (live("list", html! {
                 @for warning in self.warnings.iter().take(5) { p.problem { (warning) } }
-                @if rows.is_empty() { (empty(&visit.address, "ACL", html! { "There are no ACLs." })) } @else {
+                @if rows.is_empty() { (empty(&request.address, "ACL", html! { "There are no ACLs." })) } @else {
                     (table("ACLs", &COLUMNS[..if may_change { 6 } else { 5 }], html! { @for acl in rows { tr {
                         th scope="row" { (name(&acl.principal)) }
                         td { (badge(if acl.permission == Permission::Allow { Tone::Good } else { Tone::Bad }, &word(acl.permission))) }
@@ -105,7 +105,7 @@ impl Page for Acls {
                             code { (name(&acl.resource_name)) }
                         }
                         td.name { (if acl.host == "*" { "any" } else { acl.host.as_str() }) }
-                        @if may_change { td { (delete_form(visit, acl)) } }
+                        @if may_change { td { (delete_form(request, acl)) } }
                     } } }))
                 }
                 (links)
@@ -114,17 +114,17 @@ impl Page for Acls {
                 p.note { "Every client may do everything, because no authorizer is set. To use ACLs, set " code { "authorizer.class.name" } "." }
             } @else {
                 @if !self.super_users.is_empty() { p.note { "Super users need no ACL: " (list(&self.super_users)) "." } }
-                (refusal(visit, Operation::Alter))
+                (refusal(request, Operation::Alter))
             }
         }
     }
 }
 
-fn create_form(visit: &Visit) -> Markup {
+fn create_form(request: &PageRequest) -> Markup {
     fn options<T: Debug + Copy>(values: &[T]) -> impl Iterator<Item = (String, String)> {
         values.iter().map(|value| (word(value), word(value)))
     }
-    let form = Form::new(visit, "create");
+    let form = Form::new(request, "create");
     let fields = html! {
         (form.field("principal", "Principal").hint("User:alice").required().text())
         (form.field("permission", "Permission").select(options(&[Permission::Allow, Permission::Deny])))
@@ -138,24 +138,24 @@ fn create_form(visit: &Visit) -> Markup {
     form.panel("Add ACL", form.post("acls", fields))
 }
 
-fn delete_form(visit: &Visit, acl: &Acl) -> Markup {
+fn delete_form(request: &PageRequest, acl: &Acl) -> Markup {
     // The ACL is sent as JSON, because browsers change line breaks in fields.
     let json = serde_json::to_string(acl).expect("an ACL can be written as JSON");
-    Form::new(visit, &json).confirm(
+    Form::new(request, &json).confirm(
         "Delete",
         "acls/delete",
         html! { (hidden("acl", &json)) button.danger { "Delete ACL" } },
     )
 }
 
-pub(super) async fn create(posted: Posted) -> Response {
-    let created = try_create(&posted).await;
-    posted.answer(created, Address::new("acls"), build).await
+pub(super) async fn create(submission: Submission) -> Response {
+    let created = try_create(&submission).await;
+    submission.respond(created, Address::new("acls"), build).await
 }
 
-async fn try_create(posted: &Posted) -> Result<String, HttpError> {
-    authorize_change(&posted.visit, Operation::Alter)?;
-    let acl = parse(posted)?;
+async fn try_create(submission: &Submission) -> Result<String, HttpError> {
+    authorize_change(&submission.request, Operation::Alter)?;
+    let acl = parse(submission)?;
     let creation = AclCreation::default()
         .with_resource_type(acl.resource_type.code())
         .with_resource_name(text(&acl.resource_name))
@@ -164,26 +164,28 @@ async fn try_create(posted: &Posted) -> Result<String, HttpError> {
         .with_host(text(&acl.host))
         .with_operation(acl.operation.code())
         .with_permission_type(acl.permission.code());
-    for result in send(&posted.visit, 3, CreateAclsRequest::default().with_creations(vec![creation])).await?.results {
-        check(&posted.visit, result.error_code, result.error_message.as_deref())?;
+    for result in
+        send(&submission.request, 3, CreateAclsRequest::default().with_creations(vec![creation])).await?.results
+    {
+        check(&submission.request, result.error_code, result.error_message.as_deref())?;
     }
     info!(
         principal = acl.principal,
         resource = acl.resource_name,
-        user = posted.visit.viewer.user(),
+        user = submission.request.viewer.user(),
         "ACL created from the console"
     );
     Ok("acls".into())
 }
 
-fn parse(posted: &Posted) -> Result<Acl, HttpError> {
-    fn chosen<T: Debug + Copy>(posted: &Posted, field: &'static str, all: &[T]) -> Result<T, HttpError> {
-        let found = all.iter().copied().find(|value| word(value) == posted.text(field));
+fn parse(submission: &Submission) -> Result<Acl, HttpError> {
+    fn chosen<T: Debug + Copy>(submission: &Submission, field: &'static str, all: &[T]) -> Result<T, HttpError> {
+        let found = all.iter().copied().find(|value| word(value) == submission.text(field));
         found.ok_or_else(|| HttpError::invalid(field, format!("Choose one of {}.", list(all.iter().map(word)))))
     }
     let (resource_type, pattern_type) =
-        (chosen(posted, "type", &RESOURCE_TYPES)?, chosen(posted, "pattern", PatternType::ALL)?);
-    let resource_name = match (resource_type, posted.text("resource")) {
+        (chosen(submission, "type", &RESOURCE_TYPES)?, chosen(submission, "pattern", PatternType::ALL)?);
+    let resource_name = match (resource_type, submission.text("resource")) {
         (ResourceType::Cluster, _) => CLUSTER_NAME,
         (_, "") => return Err(HttpError::invalid("resource", "Enter a name, or * for all.")),
         (_, name) => name,
@@ -192,14 +194,14 @@ fn parse(posted: &Posted) -> Result<Acl, HttpError> {
         resource_type,
         resource_name: resource_name.into(),
         pattern_type,
-        principal: match posted.text("principal") {
+        principal: match submission.text("principal") {
             "" => return Err(HttpError::invalid("principal", "Enter a principal, such as User:alice.")),
             principal if principal.contains(':') => principal.into(),
             user => format!("User:{user}"),
         },
-        host: Some(posted.text("host")).filter(|host| !host.is_empty()).unwrap_or("*").into(),
-        operation: chosen(posted, "operation", &OPERATIONS)?,
-        permission: chosen(posted, "permission", Permission::ALL)?,
+        host: Some(submission.text("host")).filter(|host| !host.is_empty()).unwrap_or("*").into(),
+        operation: chosen(submission, "operation", &OPERATIONS)?,
+        permission: chosen(submission, "permission", Permission::ALL)?,
     };
     // An ACL that matches no client looks like protection, but gives none.
     let of_any_host = Acl { host: "*".into(), ..acl.clone() };
@@ -212,14 +214,14 @@ fn parse(posted: &Posted) -> Result<Acl, HttpError> {
     Ok(acl)
 }
 
-pub(super) async fn delete(posted: Posted) -> Response {
-    let deleted = try_delete(&posted).await;
-    posted.answer(deleted, Address::new("acls"), build).await
+pub(super) async fn delete(submission: Submission) -> Response {
+    let deleted = try_delete(&submission).await;
+    submission.respond(deleted, Address::new("acls"), build).await
 }
 
-async fn try_delete(posted: &Posted) -> Result<String, HttpError> {
-    authorize_change(&posted.visit, Operation::Alter)?;
-    let acl: Acl = serde_json::from_str(posted.text("acl"))
+async fn try_delete(submission: &Submission) -> Result<String, HttpError> {
+    authorize_change(&submission.request, Operation::Alter)?;
+    let acl: Acl = serde_json::from_str(submission.text("acl"))
         .map_err(|error| HttpError::invalid("acl", format!("This is no ACL: {error}.")))?;
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(acl.resource_type.code())
@@ -229,14 +231,15 @@ async fn try_delete(posted: &Posted) -> Result<String, HttpError> {
         .with_host_filter(Some(text(&acl.host)))
         .with_operation(acl.operation.code())
         .with_permission_type(acl.permission.code());
-    for result in send(&posted.visit, 3, DeleteAclsRequest::default().with_filters(vec![filter])).await?.filter_results
+    for result in
+        send(&submission.request, 3, DeleteAclsRequest::default().with_filters(vec![filter])).await?.filter_results
     {
-        check(&posted.visit, result.error_code, result.error_message.as_deref())?;
+        check(&submission.request, result.error_code, result.error_message.as_deref())?;
     }
     info!(
         principal = acl.principal,
         resource = acl.resource_name,
-        user = posted.visit.viewer.user(),
+        user = submission.request.viewer.user(),
         "ACL deleted from the console"
     );
     Ok("acls".into())

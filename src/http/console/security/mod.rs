@@ -10,7 +10,7 @@ mod users;
 use super::error::HttpError;
 use super::html::layout::{Head, Section};
 use super::page::page;
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::config::ADMIN;
 use crate::http::AdminState;
 use crate::security::{Operation, Resource};
@@ -28,20 +28,20 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/quotas", page(quotas::build).post(quotas::set))
 }
 
-fn head(visit: &Visit, current: &'static str) -> Head {
+fn head(request: &PageRequest, current: &'static str) -> Head {
     let tabs = [
         ("acls", "ACLs", Operation::Describe),
         ("users", "Users", Operation::Describe),
         ("quotas", "Quotas", Operation::DescribeConfigs),
     ];
-    let tabs = tabs.into_iter().filter(|tab| visit.allows(tab.2, Resource::Cluster));
+    let tabs = tabs.into_iter().filter(|tab| request.allows(tab.2, Resource::Cluster));
     Head::new(Section::Security, "Security")
         .with_tabs(tabs.map(|(path, name, _)| (path.to_owned(), name)).collect(), current)
 }
 
 /// Checks that the viewer would have this permission on the cluster as a Kafka client.
-fn authorize_change(visit: &Visit, operation: Operation) -> Result<(), HttpError> {
-    let (viewer, listeners) = (&visit.viewer, &visit.running.parts.listener_security);
+fn authorize_change(request: &PageRequest, operation: Operation) -> Result<(), HttpError> {
+    let (viewer, listeners) = (&request.viewer, &request.running.parts.listener_security);
     let mut for_clients = listeners.iter().filter(|listener| listener.name != ADMIN);
     if viewer.user().is_none() && !for_clients.any(|listener| listener.is_open()) {
         return Err(HttpError::forbidden(
@@ -49,8 +49,12 @@ fn authorize_change(visit: &Visit, operation: Operation) -> Result<(), HttpError
         ));
     }
     let principal = viewer.principal();
-    match visit.services().authorizer.allows(&principal, viewer.peer.ip().to_canonical(), operation, Resource::Cluster)
-    {
+    match request.services().authorizer.allows(
+        &principal,
+        viewer.peer.ip().to_canonical(),
+        operation,
+        Resource::Cluster,
+    ) {
         true => Ok(()),
         false => Err(HttpError::forbidden(format!(
             "Changes here need the permission {operation:?} on the cluster, which {principal} lacks."
@@ -59,12 +63,12 @@ fn authorize_change(visit: &Visit, operation: Operation) -> Result<(), HttpError
 }
 
 /// Whether the page offers changes that need this permission.
-fn may_change(visit: &Visit, operation: Operation) -> bool {
-    visit.services().config.admin.may_write && authorize_change(visit, operation).is_ok()
+fn may_change(request: &PageRequest, operation: Operation) -> bool {
+    request.services().config.admin.may_write && authorize_change(request, operation).is_ok()
 }
 
 /// Explains why a console that allows changes offers none on this page.
-fn refusal(visit: &Visit, operation: Operation) -> Markup {
-    let refusal = authorize_change(visit, operation).err().filter(|_| visit.services().config.admin.may_write);
+fn refusal(request: &PageRequest, operation: Operation) -> Markup {
+    let refusal = authorize_change(request, operation).err().filter(|_| request.services().config.admin.may_write);
     html! { @if let Some(refusal) = refusal { p.note { (refusal.message) } } }
 }

@@ -3,14 +3,14 @@
 use super::{authorize_change, head, may_change, refusal};
 use crate::client::text;
 use crate::http::console::address::Address;
+use crate::http::console::forward::{check, send};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, empty, live, name_filter};
 use crate::http::console::html::table::{Column, paged, table};
 use crate::http::console::html::text::{bytes, list, name};
 use crate::http::console::page::Page;
-use crate::http::console::posted::Posted;
-use crate::http::console::requests::{check, send};
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
+use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::metadata::EntityName;
 use crate::security::{Operation, Resource};
@@ -51,10 +51,10 @@ struct Quota {
     value: f64,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Quotas, HttpError> {
-    visit.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
-    let (is_wanted, mut quotas) = (visit.name_filter(), Vec::new());
-    for (entity, values) in visit.services().image().client_quotas.iter() {
+pub(super) fn build(request: &PageRequest) -> Result<Quotas, HttpError> {
+    request.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
+    let (is_wanted, mut quotas) = (request.name_filter(), Vec::new());
+    for (entity, values) in request.services().image().client_quotas.iter() {
         let part = |(kind, name)| match name {
             EntityName::Default => (kind, None),
             EntityName::Named(name) => (kind, Some(name)),
@@ -77,19 +77,19 @@ fn named(entity: &Entity) -> String {
 }
 
 impl Page for Quotas {
-    fn head(&self, visit: &Visit) -> Head {
-        head(visit, "Quotas")
+    fn head(&self, request: &PageRequest) -> Head {
+        head(request, "Quotas")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 4] =
             [Column::text("Applies to"), Column::text("Quota"), Column::number("Limit"), Column::text("Action")];
         let (may_change, (rows, links)) =
-            (may_change(visit, Operation::AlterConfigs), paged(&visit.address, &self.quotas));
-        let set = Form::new(visit, "set");
+            (may_change(request, Operation::AlterConfigs), paged(&request.address, &self.quotas));
+        let set = Form::new(request, "set");
         html! {
             div.toolbar {
-                (name_filter(&visit.address, "quotas", html! {}))
+                (name_filter(&request.address, "quotas", html! {}))
                 @if may_change {
                     (set.panel("Set quota", set.post("quotas", html! {
                         @for (kind, label) in ENTITY_TYPES { (set.field(kind, label).hint("* for the default").text()) }
@@ -100,14 +100,14 @@ impl Page for Quotas {
                 }
             }
             (live("list", html! {
-                @if rows.is_empty() { (empty(&visit.address, "quota", html! { "There are no quotas." })) } @else {
+                @if rows.is_empty() { (empty(&request.address, "quota", html! { "There are no quotas." })) } @else {
                     (table("Quotas", &COLUMNS[..if may_change { 4 } else { 3 }], html! { @for quota in rows { tr {
                         th scope="row" { (named(&quota.entity)) }
                         td { code { (quota.name) } }
                         td.number { @if quota.name.ends_with("byte_rate") { (bytes(quota.value as u64)) "/s" } @else { (quota.value) } }
                         @if may_change { td {
                             @let entity = serde_json::to_string(&quota.entity).expect("an entity can be written as JSON");
-                            (Form::new(visit, &format!("{entity} {}", quota.name)).confirm("Delete", "quotas", html! {
+                            (Form::new(request, &format!("{entity} {}", quota.name)).confirm("Delete", "quotas", html! {
                                 (hidden("entity", &entity))
                                 (hidden("quota", &quota.name))
                                 button.danger { "Delete quota" }
@@ -118,22 +118,22 @@ impl Page for Quotas {
                 (links)
             }))
             p.note { "Each broker applies a quota on its own." }
-            (refusal(visit, Operation::AlterConfigs))
+            (refusal(request, Operation::AlterConfigs))
         }
     }
 }
 
-pub(super) async fn set(posted: Posted) -> Response {
-    let changed = try_set(&posted).await;
-    posted.answer(changed, Address::new("quotas"), build).await
+pub(super) async fn set(submission: Submission) -> Response {
+    let changed = try_set(&submission).await;
+    submission.respond(changed, Address::new("quotas"), build).await
 }
 
 /// Sets a quota, or deletes that of the field `entity`.
-async fn try_set(posted: &Posted) -> Result<String, HttpError> {
-    authorize_change(&posted.visit, Operation::AlterConfigs)?;
-    let (quota, operation) = (posted.text("quota"), OpData::default().with_key(text(posted.text("quota"))));
-    let (entity, operation) = match posted.text("entity") {
-        "" => (parse_entity(posted, quota)?, operation.with_value(parse_limit(quota, posted.text("value"))?)),
+async fn try_set(submission: &Submission) -> Result<String, HttpError> {
+    authorize_change(&submission.request, Operation::AlterConfigs)?;
+    let (quota, operation) = (submission.text("quota"), OpData::default().with_key(text(submission.text("quota"))));
+    let (entity, operation) = match submission.text("entity") {
+        "" => (parse_entity(submission, quota)?, operation.with_value(parse_limit(quota, submission.text("value"))?)),
         json => {
             let entity = serde_json::from_str(json)
                 .map_err(|error| HttpError::invalid("entity", format!("This is no entity: {error}.")))?;
@@ -144,19 +144,27 @@ async fn try_set(posted: &Posted) -> Result<String, HttpError> {
         EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
     });
     let entry = EntryData::default().with_entity(parts.collect()).with_ops(vec![operation]);
-    for result in send(&posted.visit, 1, AlterClientQuotasRequest::default().with_entries(vec![entry])).await?.entries {
-        check(&posted.visit, result.error_code, result.error_message.as_deref())
+    for result in
+        send(&submission.request, 1, AlterClientQuotasRequest::default().with_entries(vec![entry])).await?.entries
+    {
+        check(&submission.request, result.error_code, result.error_message.as_deref())
             .map_err(|error| error.in_field("value"))?;
     }
-    info!(name = quota, resource = named(&entity), user = posted.visit.viewer.user(), "quota changed from the console");
+    info!(
+        name = quota,
+        resource = named(&entity),
+        user = submission.request.viewer.user(),
+        "quota changed from the console"
+    );
     Ok("quotas".into())
 }
 
-fn parse_entity(posted: &Posted, quota: &str) -> Result<Entity, HttpError> {
-    let given = ENTITY_TYPES.iter().map(|(kind, _)| (*kind, posted.text(kind))).filter(|(_, name)| !name.is_empty());
+fn parse_entity(submission: &Submission, quota: &str) -> Result<Entity, HttpError> {
+    let given =
+        ENTITY_TYPES.iter().map(|(kind, _)| (*kind, submission.text(kind))).filter(|(_, name)| !name.is_empty());
     let entity: Entity =
         given.map(|(kind, name)| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()))).collect();
-    let address = posted.text("ip");
+    let address = submission.text("ip");
     match (quota == "connection_creation_rate", address.is_empty()) {
         _ if entity.is_empty() => Err(HttpError::invalid("user", "Enter a user, a client ID or an address.")),
         (false, false) => Err(HttpError::invalid("ip", "An address can only have a quota of new connections.")),

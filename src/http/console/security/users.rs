@@ -3,14 +3,14 @@
 use super::{authorize_change, head, may_change, refusal};
 use crate::client::{salted_password, text};
 use crate::http::console::address::{Address, encoded};
+use crate::http::console::forward::{check, send};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
 use crate::http::console::html::table::{Column, paged, table};
 use crate::http::console::html::text::{count, list, name};
 use crate::http::console::page::Page;
-use crate::http::console::posted::Posted;
-use crate::http::console::requests::{check, send};
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
+use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::metadata::ScramMechanism;
 use crate::security::sasl::scram::ITERATIONS_MIN;
@@ -47,18 +47,18 @@ fn mechanism_name(mechanism: ScramMechanism) -> &'static str {
     }
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Users, HttpError> {
+pub(super) fn build(request: &PageRequest) -> Result<Users, HttpError> {
     fn counts<'a>(names: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
         let mut counts = HashMap::new();
         names.for_each(|name| *counts.entry(name).or_default() += 1);
         counts
     }
-    visit.authorize(Operation::Describe, Resource::Cluster)?;
+    request.authorize(Operation::Describe, Resource::Cluster)?;
     let (image, clients, is_wanted) =
-        (visit.services().image(), visit.running.parts.server.clients(), visit.name_filter());
+        (request.services().image(), request.running.parts.server.clients(), request.name_filter());
     let acls = counts(image.acls.iter().filter_map(|acl| acl.principal.strip_prefix("User:")));
     let connections = counts(clients.iter().filter_map(|client| client.user()));
-    let authorizer = visit.services().config.authorizer.as_ref();
+    let authorizer = request.services().config.authorizer.as_ref();
     let users = image.scram_users.iter().filter(|(name, _)| is_wanted(name)).map(|(name, credentials)| User {
         name: name.clone(),
         mechanisms: credentials.keys().copied().map(mechanism_name).collect(),
@@ -70,11 +70,11 @@ pub(super) fn build(visit: &Visit) -> Result<Users, HttpError> {
 }
 
 impl Page for Users {
-    fn head(&self, visit: &Visit) -> Head {
-        head(visit, "Users")
+    fn head(&self, request: &PageRequest) -> Head {
+        head(request, "Users")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 5] = [
             Column::text("User"),
             Column::text("Mechanisms"),
@@ -82,11 +82,11 @@ impl Page for Users {
             Column::number("Connections"),
             Column::text("Action"),
         ];
-        let (may_change, (rows, links)) = (may_change(visit, Operation::Alter), paged(&visit.address, &self.users));
-        let set = Form::new(visit, "set");
+        let (may_change, (rows, links)) = (may_change(request, Operation::Alter), paged(&request.address, &self.users));
+        let set = Form::new(request, "set");
         html! {
             div.toolbar {
-                (name_filter(&visit.address, "users", html! {}))
+                (name_filter(&request.address, "users", html! {}))
                 @if may_change {
                     (set.panel("Add user or change password", set.post("users", html! {
                         (set.field("user", "Name").class("wide").required().text())
@@ -95,16 +95,16 @@ impl Page for Users {
                     })))
                 }
             }
-            @if visit.address.query.has("saved") { p.well role="status" { "Saved the password." } }
+            @if request.address.query.has("saved") { p.well role="status" { "Saved the password." } }
             (live("list", html! {
-                @if rows.is_empty() { (empty(&visit.address, "user name", html! { "There are no SCRAM users." })) } @else {
+                @if rows.is_empty() { (empty(&request.address, "user name", html! { "There are no SCRAM users." })) } @else {
                     (table("Users", &COLUMNS[..if may_change { 5 } else { 4 }], html! { @for user in rows { tr {
                         th scope="row" { (name(&user.name)) @if user.is_super_user { " " (badge(Tone::Warning, "super user")) } }
                         td { (list(&user.mechanisms)) }
                         td.number { a href=(format!("acls?q=User%3A{}", encoded(&user.name))) { (count(user.acls)) } }
                         td.number { (count(user.connections)) }
                         @if may_change { td {
-                            (Form::new(visit, &format!("delete {}", user.name)).confirm("Delete", "users/delete", html! {
+                            (Form::new(request, &format!("delete {}", user.name)).confirm("Delete", "users/delete", html! {
                                 (hidden("user", &user.name))
                                 button.danger { "Delete user" }
                             }))
@@ -113,19 +113,19 @@ impl Page for Users {
                 }
                 (links)
             }))
-            (refusal(visit, Operation::Alter))
+            (refusal(request, Operation::Alter))
         }
     }
 }
 
-pub(super) async fn set(posted: Posted) -> Response {
-    let saved = try_set(&posted).await;
-    posted.answer(saved, Address::new("users"), build).await
+pub(super) async fn set(submission: Submission) -> Response {
+    let saved = try_set(&submission).await;
+    submission.respond(saved, Address::new("users"), build).await
 }
 
-async fn try_set(posted: &Posted) -> Result<String, HttpError> {
-    authorize_change(&posted.visit, Operation::Alter)?;
-    let (user, password) = (posted.text("user"), posted.fields.get("password"));
+async fn try_set(submission: &Submission) -> Result<String, HttpError> {
+    authorize_change(&submission.request, Operation::Alter)?;
+    let (user, password) = (submission.text("user"), submission.fields.get("password"));
     if user.is_empty() || user.starts_with("User:") {
         return Err(HttpError::invalid("user", "Enter the user's name, without User: in front."));
     }
@@ -135,35 +135,36 @@ async fn try_set(posted: &Posted) -> Result<String, HttpError> {
     // A request can contain a user only once.
     for mechanism in ScramMechanism::ALL {
         let password = password.to_owned();
-        let hash = move |_: &Visit| salted_password(mechanism_name(mechanism), &password, ITERATIONS_MIN);
-        let (salt, salted) = posted.visit.blocking(hash).await;
+        let hash = move |_: &PageRequest| salted_password(mechanism_name(mechanism), &password, ITERATIONS_MIN);
+        let (salt, salted) = submission.request.blocking(hash).await;
         let upsertion = ScramCredentialUpsertion::default()
             .with_name(text(user))
             .with_mechanism(mechanism.code())
             .with_iterations(ITERATIONS_MIN.cast_signed())
             .with_salt(salt.into())
             .with_salted_password(salted.into());
-        alter(&posted.visit, AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion])).await?;
+        alter(&submission.request, AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]))
+            .await?;
     }
     Ok("users?saved=1".into())
 }
 
-pub(super) async fn delete(posted: Posted) -> Response {
-    let deleted = try_delete(&posted).await;
-    posted.answer(deleted, Address::new("users"), build).await
+pub(super) async fn delete(submission: Submission) -> Response {
+    let deleted = try_delete(&submission).await;
+    submission.respond(deleted, Address::new("users"), build).await
 }
 
-async fn try_delete(posted: &Posted) -> Result<String, HttpError> {
-    authorize_change(&posted.visit, Operation::Alter)?;
-    let (user, image) = (posted.fields.get("user"), posted.visit.services().image());
+async fn try_delete(submission: &Submission) -> Result<String, HttpError> {
+    authorize_change(&submission.request, Operation::Alter)?;
+    let (user, image) = (submission.fields.get("user"), submission.request.services().image());
     for mechanism in image.scram_users.get(user).ok_or_else(|| HttpError::not_found(&format!("user {user}")))?.keys() {
         let deletion = ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism.code());
-        alter(&posted.visit, AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
+        alter(&submission.request, AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
     }
     Ok("users".into())
 }
 
-async fn alter(visit: &Visit, request: AlterUserScramCredentialsRequest) -> Result<(), HttpError> {
-    let results = send(visit, 0, request).await?.results;
-    results.iter().try_for_each(|result| check(visit, result.error_code, result.error_message.as_deref()))
+async fn alter(request: &PageRequest, change: AlterUserScramCredentialsRequest) -> Result<(), HttpError> {
+    let results = send(request, 0, change).await?.results;
+    results.iter().try_for_each(|result| check(request, result.error_code, result.error_message.as_deref()))
 }

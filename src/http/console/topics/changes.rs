@@ -6,9 +6,9 @@ use crate::client::{text, topic_name};
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::http::console::address::{Address, encoded};
 use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
-use crate::http::console::posted::Posted;
-use crate::http::console::requests::{TIMEOUT_MS, check, send};
-use crate::http::console::visit::Visit;
+use crate::http::console::forward::{TIMEOUT_MS, check, send};
+use crate::http::console::request::PageRequest;
+use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
@@ -30,42 +30,42 @@ const TOPIC_RESOURCE: i8 = 2;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-pub(super) async fn create(posted: Posted) -> Response {
-    let created = try_create(&posted).await;
-    posted.answer(created, Address::new("topics"), list::build).await
+pub(super) async fn create(submission: Submission) -> Response {
+    let created = try_create(&submission).await;
+    submission.respond(created, Address::new("topics"), list::build).await
 }
 
-async fn try_create(posted: &Posted) -> Result<String, HttpError> {
-    let (visit, name) = (&posted.visit, posted.text("name"));
-    if !visit.allows(Operation::Create, Resource::Cluster) {
-        visit.authorize(Operation::Create, Resource::Topic(name)).map_err(|error| error.in_field("name"))?;
+async fn try_create(submission: &Submission) -> Result<String, HttpError> {
+    let (request, name) = (&submission.request, submission.text("name"));
+    if !request.allows(Operation::Create, Resource::Cluster) {
+        request.authorize(Operation::Create, Resource::Topic(name)).map_err(|error| error.in_field("name"))?;
     }
-    let lines = posted.text("settings").lines().map(str::trim).filter(|line| !line.is_empty());
+    let lines = submission.text("settings").lines().map(str::trim).filter(|line| !line.is_empty());
     let setting = |line: &str| {
         let (name, value) = line.split_once('=').ok_or("Enter one setting per line, as NAME=VALUE.")?;
         Ok((name.trim().to_owned(), Some(setting_value(name.trim(), value.trim())?)))
     };
     let configs =
         lines.map(setting).collect::<Result<_, String>>().map_err(|error| HttpError::invalid("settings", error))?;
-    let positive = |field, what| match posted.number::<i32>(field, what)? {
+    let positive = |field, what| match submission.number::<i32>(field, what)? {
         Some(..1) => Err(HttpError::invalid(field, "Enter at least 1, or leave the field empty.")),
         number => Ok(number),
     };
     let (partitions, replicas) =
         (positive("partitions", "the number of partitions")?, positive("replicas", "the number of replicas")?);
-    let brokers = visit.services().image().brokers.len();
+    let brokers = request.services().image().brokers.len();
     if replicas.is_some_and(|replicas| replicas as usize > brokers) {
         return Err(HttpError::invalid("replicas", format!("Enter at most {brokers}, the number of brokers.")));
     }
     let replication_factor = replicas.map(|replicas| i16::try_from(replicas).unwrap_or(i16::MAX));
     let topic = NewTopic { name: name.into(), partitions, replication_factor, configs, ..NewTopic::default() };
-    visit.services().create_topic(topic).await.map_err(|error| {
+    request.services().create_topic(topic).await.map_err(|error| {
         // Kafka's messages are the only hint at the field, also when they come from the controllers of a cluster.
         let fields = [("Topic", "name"), ("replication factor", "replicas"), ("partitions", "partitions")];
         let field = fields.into_iter().find(|(word, _)| error.contains(word)).map(|(_, field)| field);
         HttpError { field, ..HttpError::conflict(error) }
     })?;
-    info!(topic = name, user = visit.viewer.user(), "topic created from the console");
+    info!(topic = name, user = request.viewer.user(), "topic created from the console");
     Ok(format!("topics/{name}"))
 }
 
@@ -79,29 +79,34 @@ fn setting_value(name: &str, typed: &str) -> Result<String, String> {
     Ok(value)
 }
 
-pub(super) async fn change(Path(topic): Path<String>, posted: Posted) -> Response {
-    let changed = match posted.text("what") {
-        "set" => set(&posted, &topic).await,
+pub(super) async fn change(Path(topic): Path<String>, submission: Submission) -> Response {
+    let changed = match submission.text("what") {
+        "set" => set(&submission, &topic).await,
         _ if is_internal(&topic) => Err(HttpError::invalid(
             "what",
             "The broker needs this topic as it is, so only its settings can change here.",
         )),
-        "grow" => grow(&posted, &topic).await,
-        "empty" => empty(&posted, &topic).await,
-        "delete" => delete(&posted, &topic).await,
+        "grow" => grow(&submission, &topic).await,
+        "empty" => empty(&submission, &topic).await,
+        "delete" => delete(&submission, &topic).await,
         _ => Err(HttpError::invalid("what", "This change is unknown. Reload the page and try again.")),
     };
     if changed.is_ok() {
-        info!(topic, change = posted.text("what"), user = posted.visit.viewer.user(), "topic changed from the console");
+        info!(
+            topic,
+            change = submission.text("what"),
+            user = submission.request.viewer.user(),
+            "topic changed from the console"
+        );
     }
     let page = Address::new(format!("topics/{}/settings", encoded(&topic)));
-    posted.answer(changed, page, move |visit| settings::build(visit, &topic)).await
+    submission.respond(changed, page, move |request| settings::build(request, &topic)).await
 }
 
-async fn set(posted: &Posted, topic: &str) -> Result<String, HttpError> {
-    find(&posted.visit, topic, Operation::AlterConfigs)?;
-    let (name, typed) = (posted.text("name"), posted.text("value"));
-    let value = (!typed.is_empty() && !posted.fields.has("reset")).then(|| setting_value(name, typed));
+async fn set(submission: &Submission, topic: &str) -> Result<String, HttpError> {
+    find(&submission.request, topic, Operation::AlterConfigs)?;
+    let (name, typed) = (submission.text("name"), submission.text("value"));
+    let value = (!typed.is_empty() && !submission.fields.has("reset")).then(|| setting_value(name, typed));
     let value = value.transpose().map_err(|error| HttpError::conflict(error).in_field("value"))?;
     let config = AlterableConfig::default()
         .with_name(text(name))
@@ -111,61 +116,61 @@ async fn set(posted: &Posted, topic: &str) -> Result<String, HttpError> {
         .with_resource_type(TOPIC_RESOURCE)
         .with_resource_name(text(topic))
         .with_configs(vec![config]);
-    for result in send(&posted.visit, 1, IncrementalAlterConfigsRequest::default().with_resources(vec![resource]))
+    for result in send(&submission.request, 1, IncrementalAlterConfigsRequest::default().with_resources(vec![resource]))
         .await?
         .responses
     {
-        check(&posted.visit, result.error_code, result.error_message.as_deref())
+        check(&submission.request, result.error_code, result.error_message.as_deref())
             .map_err(|error| error.in_field("value"))?;
     }
     Ok(format!("topics/{topic}/settings?saved={name}#{name}", name = encoded(name)))
 }
 
-async fn grow(posted: &Posted, topic: &str) -> Result<String, HttpError> {
-    find(&posted.visit, topic, Operation::Alter)?;
-    let count = posted.number("value", "the number of partitions")?;
+async fn grow(submission: &Submission, topic: &str) -> Result<String, HttpError> {
+    find(&submission.request, topic, Operation::Alter)?;
+    let count = submission.number("value", "the number of partitions")?;
     let count = count.ok_or_else(|| HttpError::invalid("value", "Enter the new number of partitions."))?;
     let more = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(count).with_assignments(None);
-    let request = CreatePartitionsRequest::default().with_topics(vec![more]).with_timeout_ms(TIMEOUT_MS);
-    for result in send(&posted.visit, 3, request).await?.results {
-        check(&posted.visit, result.error_code, result.error_message.as_deref())
+    let change = CreatePartitionsRequest::default().with_topics(vec![more]).with_timeout_ms(TIMEOUT_MS);
+    for result in send(&submission.request, 3, change).await?.results {
+        check(&submission.request, result.error_code, result.error_message.as_deref())
             .map_err(|error| error.in_field("value"))?;
     }
     Ok(format!("topics/{topic}"))
 }
 
-async fn delete(posted: &Posted, topic: &str) -> Result<String, HttpError> {
-    find(&posted.visit, topic, Operation::Delete)?;
-    posted.confirm(topic)?;
-    let request = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(topic)]).with_timeout_ms(TIMEOUT_MS);
-    for result in send(&posted.visit, 5, request).await?.responses {
-        check(&posted.visit, result.error_code, result.error_message.as_deref())?;
+async fn delete(submission: &Submission, topic: &str) -> Result<String, HttpError> {
+    find(&submission.request, topic, Operation::Delete)?;
+    submission.confirm(topic)?;
+    let change = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(topic)]).with_timeout_ms(TIMEOUT_MS);
+    for result in send(&submission.request, 5, change).await?.responses {
+        check(&submission.request, result.error_code, result.error_message.as_deref())?;
     }
     Ok("topics".into())
 }
 
-async fn empty(posted: &Posted, name: &str) -> Result<String, HttpError> {
-    let topic = find(&posted.visit, name, Operation::Delete)?;
-    posted.confirm(name)?;
-    posted.visit.blocking(move |visit| delete_records(visit, &topic)).await?;
+async fn empty(submission: &Submission, name: &str) -> Result<String, HttpError> {
+    let topic = find(&submission.request, name, Operation::Delete)?;
+    submission.confirm(name)?;
+    submission.request.blocking(move |request| delete_records(request, &topic)).await?;
     Ok(format!("topics/{name}"))
 }
 
 /// Deletes all records of a topic at the leaders of its partitions. Blocks the calling thread.
-fn delete_records(visit: &Visit, topic: &Topic) -> Result<(), HttpError> {
+fn delete_records(request: &PageRequest, topic: &Topic) -> Result<(), HttpError> {
     const END: i64 = -1;
     let name = topic.name.as_str();
     let mut leaders = LeaderIds::new();
     for index in (0..).take(topic.partitions.len()).map(PartitionIndex) {
-        let has_failed_here = matches!(visit.services().partitions.find(name, index), Err(LookupError::Offline));
+        let has_failed_here = matches!(request.services().partitions.find(name, index), Err(LookupError::Offline));
         let leader = if has_failed_here { brokers::remote_leader } else { brokers::leader };
-        let leader = leader(visit, name, index)
+        let leader = leader(request, name, index)
             .ok_or_else(|| HttpError::conflict("A partition of this topic is offline. See Overview for what to do."))?;
         leaders.insert((name.to_owned(), index.0), leader);
     }
     let before: BTreeMap<_, _> = leaders.keys().map(|partition| (partition.clone(), END)).collect();
-    let admin = brokers::admin_for_changes(visit);
-    let deleted = visit.wait(admin.delete_records(&before, &leaders, CHANGE_TIMEOUT.as_millis() as i32));
+    let admin = brokers::admin_for_changes(request);
+    let deleted = request.wait(admin.delete_records(&before, &leaders, CHANGE_TIMEOUT.as_millis() as i32));
     let Some((leader, error)) = deleted.errors.first_key_value() else { return Ok(()) };
     Err(match error.error_code() {
         Some(ErrorCode::PolicyViolation) => {

@@ -7,7 +7,7 @@ use crate::http::console::html::layout::{Head, Section, Tone, badge, empty, live
 use crate::http::console::html::table::{Column, Sort, paged, sorted_table};
 use crate::http::console::html::text::{bytes, count, counted};
 use crate::http::console::page::Page;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::http::history::History;
 use crate::metadata::Topic;
@@ -104,8 +104,8 @@ impl TopicRow {
 }
 
 /// Adds the records of the partitions without a replica on this broker. Blocks the calling thread.
-pub(in crate::http::console) fn add_remote_records(visit: &Visit, rows: &mut [TopicRow]) {
-    let (image, partitions) = (visit.services().image(), &visit.services().partitions);
+pub(in crate::http::console) fn add_remote_records(request: &PageRequest, rows: &mut [TopicRow]) {
+    let (image, partitions) = (request.services().image(), &request.services().partitions);
     let topics =
         rows.iter().filter(|row| row.local_partitions < row.partitions).filter_map(|row| image.topic(&row.name));
     let names = topics.flat_map(|topic| {
@@ -113,7 +113,7 @@ pub(in crate::http::console) fn add_remote_records(visit: &Visit, rows: &mut [To
         (0..).take(topic.partitions.len()).map(name)
     });
     let names = Vec::from_iter(names.filter(|name| partitions.find(name.topic.as_str(), name.partition).is_err()));
-    let offsets = brokers::remote_offsets(visit, &names);
+    let offsets = brokers::remote_offsets(request, &names);
     let mut records = HashMap::<&str, i64>::new();
     for (name, offsets) in &offsets {
         *records.entry(name.topic.as_str()).or_default() += offsets.end.0 - offsets.start.0;
@@ -127,12 +127,12 @@ pub(in crate::http::console) fn is_internal(topic: &str) -> bool {
 }
 
 /// The wanted topics that the viewer may see, ordered by name.
-fn rows(visit: &Visit, is_wanted: impl Fn(&str) -> bool) -> Vec<TopicRow> {
+fn rows(request: &PageRequest, is_wanted: impl Fn(&str) -> bool) -> Vec<TopicRow> {
     let (image, hosted, history) =
-        (visit.services().image(), visit.services().partitions.hosted(), visit.running.history.lock());
+        (request.services().image(), request.services().partitions.hosted(), request.running.history.lock());
     let wanted = image
         .topics()
-        .filter(|topic| is_wanted(topic.name.as_str()) && visit.sees(Resource::Topic(topic.name.as_str())));
+        .filter(|topic| is_wanted(topic.name.as_str()) && request.may_describe(Resource::Topic(topic.name.as_str())));
     wanted.map(|topic| TopicRow::new(topic, &hosted, &history)).collect()
 }
 
@@ -143,14 +143,14 @@ pub(super) struct Topics {
     hidden: usize,
 }
 
-pub(super) fn build(visit: &Visit) -> Result<Topics, HttpError> {
-    let mut topics = rows(visit, visit.name_filter());
+pub(super) fn build(request: &PageRequest) -> Result<Topics, HttpError> {
+    let mut topics = rows(request, request.name_filter());
     let all = topics.len();
-    if !visit.address.query.has("internal") && !is_internal(visit.param("q").trim()) {
+    if !request.address.query.has("internal") && !is_internal(request.param("q").trim()) {
         topics.retain(|topic| !is_internal(&topic.name));
     }
-    add_remote_records(visit, &mut topics);
-    let sort = Sort::new(&visit.address, "name");
+    add_remote_records(request, &mut topics);
+    let sort = Sort::new(&request.address, "name");
     sort.apply(&mut topics, |a, b| match sort.key {
         "partitions" => a.partitions.cmp(&b.partitions),
         "replicas" => a.replication_factor.cmp(&b.replication_factor),
@@ -165,19 +165,19 @@ pub(super) fn build(visit: &Visit) -> Result<Topics, HttpError> {
 }
 
 impl Page for Topics {
-    fn head(&self, _: &Visit) -> Head {
+    fn head(&self, _: &PageRequest) -> Head {
         Head::new(Section::Topics, "Topics")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
-        let (address, may_write) = (&visit.address, visit.services().config.admin.may_write);
+    fn render(&self, request: &PageRequest) -> Markup {
+        let (address, may_write) = (&request.address, request.services().config.admin.may_write);
         let (rows, links) = paged(address, &self.topics);
         let internal = html! {
             label.check { input type="checkbox" name="internal" value="1" checked[address.query.has("internal")]; "Internal topics" }
         };
         let hint = html! { "There are no topics yet. Create one " @if may_write { "above." } @else { "with " code { "klamm topic create" } "." } };
         html! {
-            div.toolbar { (name_filter(address, "topics", internal)) @if may_write { (create_form(visit)) } }
+            div.toolbar { (name_filter(address, "topics", internal)) @if may_write { (create_form(request)) } }
             (live("list", html! {
                 @if rows.is_empty() { (empty(address, "topic name", hint)) } @else {
                     (sorted_table("Topics", &COLUMNS, Some(Sort::new(address, "name")), html! { @for row in rows { (row.render()) } }))
@@ -192,8 +192,8 @@ impl Page for Topics {
     }
 }
 
-fn create_form(visit: &Visit) -> Markup {
-    let form = Form::new(visit, "create");
+fn create_form(request: &PageRequest) -> Markup {
+    let form = Form::new(request, "create");
     let fields = html! {
         (form.field("name", "Name").class("wide").required().text())
         (form.field("partitions", "Partitions").hint("broker's default").text())

@@ -1,7 +1,7 @@
 //! What every page of a topic starts with: the topic, if the viewer may see it, and the head with its tabs.
 
 use crate::http::console::html::layout::{Head, Section};
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
@@ -9,23 +9,27 @@ use crate::types::is_internal;
 use std::sync::Arc;
 
 /// A topic on which the viewer has a permission. Without it, the error does not reveal whether the topic exists.
-pub(in crate::http::console) fn find(visit: &Visit, name: &str, operation: Operation) -> Result<Arc<Topic>, HttpError> {
-    visit.authorize(operation, Resource::Topic(name))?;
-    visit.services().image().topic(name).cloned().ok_or_else(|| HttpError::not_found(&format!("topic {name}")))
+pub(in crate::http::console) fn find(
+    request: &PageRequest,
+    name: &str,
+    operation: Operation,
+) -> Result<Arc<Topic>, HttpError> {
+    request.authorize(operation, Resource::Topic(name))?;
+    request.services().image().topic(name).cloned().ok_or_else(|| HttpError::not_found(&format!("topic {name}")))
 }
 
 /// The head of a topic's pages, with the tabs that the viewer may open.
-pub(in crate::http::console) fn head(visit: &Visit, name: &str, current: &'static str) -> Head {
+pub(in crate::http::console) fn head(request: &PageRequest, name: &str, current: &'static str) -> Head {
     let topic = Resource::Topic(name);
-    let image = visit.services().image();
+    let image = request.services().image();
     let setting = image.topic(name).and_then(|topic| topic.configs.get("errors.deadletterqueue.group.enable"));
     let takes_dead_letters = setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     let tabs = [
-        ("", "Overview", visit.sees(topic)),
-        ("/messages", "Records", visit.allows(Operation::Read, topic)),
-        ("/settings", "Settings", visit.allows(Operation::DescribeConfigs, topic)),
-        ("/send", "Send a record", !is_internal(name) && visit.may_change(Operation::Write, topic)),
-        ("/redrive", "Redrive", takes_dead_letters && visit.may_change(Operation::Read, topic)),
+        ("", "Overview", request.may_describe(topic)),
+        ("/messages", "Records", request.allows(Operation::Read, topic)),
+        ("/settings", "Settings", request.allows(Operation::DescribeConfigs, topic)),
+        ("/send", "Send a record", !is_internal(name) && request.may_change(Operation::Write, topic)),
+        ("/redrive", "Redrive", takes_dead_letters && request.may_change(Operation::Read, topic)),
     ];
     let tabs = tabs.into_iter().filter(|tab| tab.2).map(|(path, title, _)| (format!("topics/{name}{path}"), title));
     Head::new(Section::Topics, name).with_tabs(tabs.collect(), current)

@@ -7,8 +7,8 @@ use crate::http::console::html::layout::Head;
 use crate::http::console::html::table::table;
 use crate::http::console::html::text::counted;
 use crate::http::console::page::Page;
+use crate::http::console::request::PageRequest;
 use crate::http::console::settings::{COLUMNS, Setting, Source};
-use crate::http::console::visit::Visit;
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
@@ -32,9 +32,9 @@ pub(super) struct TopicSettings {
     settings: Vec<Setting>,
 }
 
-pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicSettings, HttpError> {
-    let topic = find(visit, name, Operation::DescribeConfigs)?;
-    let entries = topic_entries(&topic.configs, &visit.services().partitions.config());
+pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicSettings, HttpError> {
+    let topic = find(request, name, Operation::DescribeConfigs)?;
+    let entries = topic_entries(&topic.configs, &request.services().partitions.config());
     Ok(TopicSettings {
         topic: name.into(),
         partitions: topic.partitions.len(),
@@ -47,11 +47,11 @@ fn definition(setting: &Setting) -> Option<&'static crate::config::Setting> {
 }
 
 impl Page for TopicSettings {
-    fn head(&self, visit: &Visit) -> Head {
-        head(visit, &self.topic, "Settings")
+    fn head(&self, request: &PageRequest) -> Head {
+        head(request, &self.topic, "Settings")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         let has_effect = |setting: &&Setting| {
             let disposition = definition(setting).map(|known| known.disposition);
             setting.source == Source::Own || matches!(disposition, Some(Disposition::Served | Disposition::InCluster))
@@ -63,17 +63,17 @@ impl Page for TopicSettings {
                 .position(|name| *name == setting.name)
                 .unwrap_or(COMMON.len() + usize::from(setting.source != Source::Own))
         });
-        let may_change = visit.may_change(Operation::AlterConfigs, Resource::Topic(&self.topic));
+        let may_change = request.may_change(Operation::AlterConfigs, Resource::Topic(&self.topic));
         html! {
             @if may_change { p.note { "Times and sizes may have units, such as 7d or 10GiB. Changes take effect at once." } }
             (table("Settings", &COLUMNS, html! { @for setting in effective {
-                (setting.row(if may_change { self.setting_form(visit, setting) } else { setting.render_value() }))
+                (setting.row(if may_change { self.setting_form(request, setting) } else { setting.render_value() }))
             } }))
             details.panel {
                 summary { (counted(others.len(), "setting")) " of Apache Kafka without effect" }
                 (table("Settings without effect", &COLUMNS, html! { @for setting in &others { (setting.row(setting.render_value())) } }))
             }
-            (self.change_forms(visit))
+            (self.change_forms(request))
         }
     }
 }
@@ -83,8 +83,8 @@ impl TopicSettings {
         format!("topics/{}/change", self.topic)
     }
 
-    fn setting_form(&self, visit: &Visit, setting: &Setting) -> Markup {
-        let form = Form::new(visit, setting.name);
+    fn setting_form(&self, request: &PageRequest, setting: &Setting) -> Markup {
+        let form = Form::new(request, setting.name);
         let field = form
             .field("value", setting.name)
             .value(setting.value.as_deref().unwrap_or_default())
@@ -103,17 +103,17 @@ impl TopicSettings {
                 button.plain name="reset" value="1" aria-label=(format!("Reset {}", setting.name)) title="Use the broker's value" { "Reset" }
             }
             @if !form.is_rejected() && let Some(readable) = setting.readable() { span.note { (readable) } }
-            @if visit.param("saved") == setting.name { span.saved role="status" { "Saved" } }
+            @if request.param("saved") == setting.name { span.saved role="status" { "Saved" } }
         })
     }
 
-    fn change_forms(&self, visit: &Visit) -> Markup {
+    fn change_forms(&self, request: &PageRequest) -> Markup {
         if is_internal(&self.topic) {
             return html! {};
         }
         let (topic, partitions) = (Resource::Topic(&self.topic), self.partitions.to_string());
         let confirmed = |what: &str, title: &str, warning: String| {
-            let form = Form::new(visit, what);
+            let form = Form::new(request, what);
             let fields = html! {
                 (hidden("what", what))
                 p.whole { (warning) " This cannot be undone." }
@@ -122,9 +122,9 @@ impl TopicSettings {
             };
             form.panel(title, form.post(&self.action(), fields))
         };
-        let form = Form::new(visit, "grow");
+        let form = Form::new(request, "grow");
         html! {
-            @if visit.may_change(Operation::Alter, topic) {
+            @if request.may_change(Operation::Alter, topic) {
                 (form.panel("Add partitions", form.post(&self.action(), html! {
                     (hidden("what", "grow"))
                     p.whole { "New records of a key may go to another partition than its old ones. Partitions cannot be removed." }
@@ -132,7 +132,7 @@ impl TopicSettings {
                     button { "Add partitions" }
                 })))
             }
-            @if visit.may_change(Operation::Delete, topic) {
+            @if request.may_change(Operation::Delete, topic) {
                 (confirmed("empty", "Delete all records", format!("This deletes all records of {}, and keeps the topic.", self.topic)))
                 (confirmed("delete", "Delete topic", format!("This deletes {} with {}.", self.topic, counted(self.partitions, "partition"))))
             }

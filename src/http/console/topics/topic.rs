@@ -10,7 +10,7 @@ use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{bytes, count, list, name};
 use crate::http::console::page::Page;
 use crate::http::console::partition::AnyPartition;
-use crate::http::console::visit::Visit;
+use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::http::history::TopicRates;
 use crate::metadata::Topic;
@@ -57,21 +57,21 @@ struct PartitionRow {
     size_bytes: Option<u64>,
 }
 
-pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, HttpError> {
-    let topic = find(visit, name, Operation::Describe)?;
-    let Groups { consumers, shared } = groups::of_topic(visit, &topic.name);
-    let mut groups = groups::rows(visit, &consumers);
-    groups.extend(groups::share_rows(visit, &shared));
+pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, HttpError> {
+    let topic = find(request, name, Operation::Describe)?;
+    let Groups { consumers, shared } = groups::of_topic(request, &topic.name);
+    let mut groups = groups::rows(request, &consumers);
+    groups.extend(groups::share_rows(request, &shared));
     groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
     let (mut row, rates, end) = {
-        let history = visit.running.history.lock();
+        let history = request.running.history.lock();
         (
-            TopicRow::new(&topic, &visit.services().partitions.hosted(), &history),
+            TopicRow::new(&topic, &request.services().partitions.hosted(), &history),
             history.rates_of(&topic.name),
             history.sampled_at(),
         )
     };
-    add_remote_records(visit, std::slice::from_mut(&mut row));
+    add_remote_records(request, std::slice::from_mut(&mut row));
     let chart =
         |name, unit, value: fn(&TopicRates) -> f32| Chart::new(name, unit, end, rates.iter().map(value).map(f64::from));
     Ok(TopicPage {
@@ -84,15 +84,15 @@ pub(super) fn build(visit: &Visit, name: &str) -> Result<TopicPage, HttpError> {
             chart("Bytes read by consumers", Unit::BytesPerSecond, |rates| rates.sent_bytes),
         ],
         groups,
-        clients: visit.sees(Resource::Cluster).then(|| clients(visit, &topic)),
-        partitions: partitions(visit, &topic),
+        clients: request.may_describe(Resource::Cluster).then(|| clients(request, &topic)),
+        partitions: partitions(request, &topic),
     })
 }
 
 /// The busiest first.
-fn clients(visit: &Visit, topic: &Topic) -> Vec<ClientRow> {
+fn clients(request: &PageRequest, topic: &Topic) -> Vec<ClientRow> {
     let mut rows = Vec::new();
-    for client in visit.running.parts.server.clients() {
+    for client in request.running.parts.server.clients() {
         let seen = client.activity.recent().into_iter().filter(|seen| seen.topic == topic.name);
         rows.extend(seen.map(|seen| ClientRow {
             role: match seen.access {
@@ -109,11 +109,11 @@ fn clients(visit: &Visit, topic: &Topic) -> Vec<ClientRow> {
     rows
 }
 
-fn partitions(visit: &Visit, topic: &Topic) -> Vec<PartitionRow> {
+fn partitions(request: &PageRequest, topic: &Topic) -> Vec<PartitionRow> {
     let offsets: HashMap<i32, _> =
-        AnyPartition::of_topic(visit, topic).iter().map(|of| (of.index(), of.offsets())).collect();
+        AnyPartition::of_topic(request, topic).iter().map(|of| (of.index(), of.offsets())).collect();
     let rows = (0..).zip(&topic.partitions).map(|(index, registration)| {
-        let found = visit.services().partitions.find(topic.name.as_str(), PartitionIndex(index));
+        let found = request.services().partitions.find(topic.name.as_str(), PartitionIndex(index));
         PartitionRow {
             partition: index,
             leader: registration.leader.map(|id| id.0),
@@ -129,11 +129,11 @@ fn partitions(visit: &Visit, topic: &Topic) -> Vec<PartitionRow> {
 }
 
 impl Page for TopicPage {
-    fn head(&self, visit: &Visit) -> Head {
-        head(visit, &self.topic.name, "Overview")
+    fn head(&self, request: &PageRequest) -> Head {
+        head(request, &self.topic.name, "Overview")
     }
 
-    fn render(&self, visit: &Visit) -> Markup {
+    fn render(&self, request: &PageRequest) -> Markup {
         html! {
             (live("figures", html! {
                 dl.tiles {
@@ -147,7 +147,7 @@ impl Page for TopicPage {
                     p.note { "Size and traffic count only the partitions on this broker." }
                 }
             }))
-            (live("charts", charts(&visit.address, "Traffic", &self.charts)))
+            (live("charts", charts(&request.address, "Traffic", &self.charts)))
             (live("groups", html! {
                 h2 { "Groups" }
                 @if self.groups.is_empty() { p.empty { "No group has committed an offset for this topic." } } @else {
@@ -156,7 +156,7 @@ impl Page for TopicPage {
                 }
             }))
             @if let Some(clients) = &self.clients { (live("clients", render_clients(clients))) }
-            (live("partitions", self.render_partitions(visit)))
+            (live("partitions", self.render_partitions(request)))
         }
     }
 }
@@ -186,7 +186,7 @@ fn render_clients(clients: &[ClientRow]) -> Markup {
 }
 
 impl TopicPage {
-    fn render_partitions(&self, visit: &Visit) -> Markup {
+    fn render_partitions(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 7] = [
             Column::text("Partition"),
             Column::text("State"),
@@ -196,8 +196,8 @@ impl TopicPage {
             Column::number("End offset"),
             Column::number("Size"),
         ];
-        let (rows, links) = paged(&visit.address, &self.partitions);
-        let may_read = visit.allows(Operation::Read, Resource::Topic(&self.topic.name));
+        let (rows, links) = paged(&request.address, &self.partitions);
+        let may_read = request.allows(Operation::Read, Resource::Topic(&self.topic.name));
         html! {
             h2 { "Partitions" }
             (table("Partitions", &COLUMNS, html! { @for row in rows { tr {

@@ -36,7 +36,7 @@ impl Format {
     }
 }
 
-/// A form that was submitted in vain. Its page is shown again, with the input and the error.
+/// A submitted form that was rejected. Its page is shown again, with the input and the error.
 #[derive(Debug)]
 pub(super) struct Rejection {
     /// The id of the form.
@@ -49,7 +49,7 @@ pub(super) struct Rejection {
 
 /// A request to a running broker from a viewer who has access.
 #[derive(Clone)]
-pub(super) struct Visit {
+pub(super) struct PageRequest {
     pub(super) state: Arc<AdminState>,
     pub(super) running: Arc<RunningBroker>,
     pub(super) viewer: Viewer,
@@ -64,13 +64,13 @@ pub(super) struct Visit {
     pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, HttpError>>>,
 }
 
-impl FromRequestParts<Arc<AdminState>> for Visit {
+impl FromRequestParts<Arc<AdminState>> for PageRequest {
     type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<AdminState>) -> Result<Visit, HttpError> {
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AdminState>) -> Result<PageRequest, HttpError> {
         let address = Address::of(&parts.uri);
         let running = state.running.get().cloned().ok_or_else(HttpError::starting)?;
-        Ok(Visit {
+        Ok(PageRequest {
             state: state.clone(),
             admin: running.admin_client(),
             running,
@@ -84,7 +84,7 @@ impl FromRequestParts<Arc<AdminState>> for Visit {
     }
 }
 
-impl Visit {
+impl PageRequest {
     pub(super) fn services(&self) -> &Arc<Services> {
         &self.running.parts.services
     }
@@ -110,7 +110,7 @@ impl Visit {
     }
 
     /// Whether the viewer may see that a resource exists.
-    pub(super) fn sees(&self, resource: Resource<'_>) -> bool {
+    pub(super) fn may_describe(&self, resource: Resource<'_>) -> bool {
         self.allows(Operation::Describe, resource)
     }
 
@@ -136,10 +136,10 @@ impl Visit {
         )))
     }
 
-    /// The same visit, in which the form with this id shows an error.
-    pub(super) fn rejected(self, form: &str, fields: Fields, error: HttpError) -> Visit {
+    /// The same request, in which the form with this id shows an error.
+    pub(super) fn rejected(self, form: &str, fields: Fields, error: HttpError) -> PageRequest {
         let rejection = Rejection { form: form.to_owned(), fields, error, is_shown: AtomicBool::new(false) };
-        Visit { rejection: Some(Arc::new(rejection)), ..self }
+        PageRequest { rejection: Some(Arc::new(rejection)), ..self }
     }
 
     /// Blocks the calling thread until `work` is complete.
@@ -148,10 +148,10 @@ impl Visit {
     }
 
     /// Runs `work` on a thread that may block.
-    pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Visit) -> T + Send + 'static) -> T {
-        let visit = self.clone();
+    pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&PageRequest) -> T + Send + 'static) -> T {
+        let request = self.clone();
         // With a box, tokio's code for tasks is compiled once for each type of result, and not for each caller.
-        let work: Box<dyn FnOnce() -> T + Send> = Box::new(move || work(&visit));
+        let work: Box<dyn FnOnce() -> T + Send> = Box::new(move || work(&request));
         let done = tokio::task::spawn_blocking(work).await;
         done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
     }

@@ -5,7 +5,7 @@
 use super::address::{Address, Fields};
 use super::error::HttpError;
 use super::page::{Page, show};
-use super::visit::{Format, Visit};
+use super::request::{Format, PageRequest};
 use crate::http::AdminState;
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
@@ -16,36 +16,36 @@ use std::sync::Arc;
 use subtle::ConstantTimeEq;
 
 /// A form with a valid token. Its handler must still check the viewer's permissions.
-pub(super) struct Posted {
-    pub(super) visit: Visit,
+pub(super) struct Submission {
+    pub(super) request: PageRequest,
     pub(super) fields: Fields,
 }
 
-impl FromRequest<Arc<AdminState>> for Posted {
+impl FromRequest<Arc<AdminState>> for Submission {
     type Rejection = HttpError;
 
-    async fn from_request(request: Request, state: &Arc<AdminState>) -> Result<Posted, HttpError> {
-        let (mut parts, body) = request.into_parts();
-        let visit = Visit::from_request_parts(&mut parts, state).await?;
+    async fn from_request(http: Request, state: &Arc<AdminState>) -> Result<Submission, HttpError> {
+        let (mut parts, body) = http.into_parts();
+        let request = PageRequest::from_request_parts(&mut parts, state).await?;
         let body = Bytes::from_request(Request::from_parts(parts, body), state)
             .await
             .map_err(|error| HttpError::new(error.status(), "Could not read the form. It may be larger than 2 MiB."))?;
         let fields = Fields::parse(&body);
-        if !visit.services().config.admin.may_write {
+        if !request.services().config.admin.may_write {
             return Err(HttpError::forbidden(
                 "The console is read-only. To allow changes, set write = true under [admin] in the configuration.",
             ));
         }
-        if !bool::from(state.access.token(&visit.viewer).as_bytes().ct_eq(fields.get("token").as_bytes())) {
+        if !bool::from(state.access.token(&request.viewer).as_bytes().ct_eq(fields.get("token").as_bytes())) {
             return Err(HttpError::forbidden(
                 "This form was loaded before the broker restarted. Go back, reload the page and submit the form again.",
             ));
         }
-        Ok(Posted { visit, fields })
+        Ok(Submission { request, fields })
     }
 }
 
-impl Posted {
+impl Submission {
     /// A field without the spaces around it.
     pub(super) fn text(&self, name: &str) -> &str {
         self.fields.get(name).trim()
@@ -67,24 +67,24 @@ impl Posted {
     }
 
     /// Runs `work` on a thread that may block.
-    pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Posted) -> T + Send + 'static) -> T {
+    pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Submission) -> T + Send + 'static) -> T {
         let fields = self.fields.clone();
-        self.visit.blocking(move |visit| work(&Posted { visit: visit.clone(), fields })).await
+        self.request.blocking(move |request| work(&Submission { request: request.clone(), fields })).await
     }
 
     /// After a change, redirects to the address in `changed`. After an error, shows the page with the form again: it has the address `page`.
-    pub(super) async fn answer<P: Page>(
+    pub(super) async fn respond<P: Page>(
         self,
         changed: Result<String, HttpError>,
         page: Address,
-        build: impl FnOnce(&Visit) -> Result<P, HttpError> + Send + 'static,
+        build: impl FnOnce(&PageRequest) -> Result<P, HttpError> + Send + 'static,
     ) -> Response {
         match changed {
-            Ok(address) => (StatusCode::SEE_OTHER, [(LOCATION, self.visit.root + &address)]).into_response(),
-            Err(error) if self.visit.format == Format::Json => error.into_response(),
+            Ok(address) => (StatusCode::SEE_OTHER, [(LOCATION, self.request.root + &address)]).into_response(),
+            Err(error) if self.request.format == Format::Json => error.into_response(),
             Err(error) => {
                 let form = self.fields.get("form").to_owned();
-                show(Visit { address: page, ..self.visit }.rejected(&form, self.fields, error), build).await
+                show(PageRequest { address: page, ..self.request }.rejected(&form, self.fields, error), build).await
             }
         }
     }

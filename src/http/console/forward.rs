@@ -4,7 +4,7 @@
 //! the viewer's principal.
 
 use super::error::HttpError;
-use super::visit::Visit;
+use super::request::PageRequest;
 use crate::client::Destination;
 use crate::security::Authorizer;
 use crate::server::api::Client;
@@ -24,24 +24,28 @@ pub(super) const TIMEOUT_MS: i32 = 30_000;
 const APPLIED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The viewer as a client of this broker.
-pub(super) fn client(visit: &Visit) -> Client {
+pub(super) fn client(request: &PageRequest) -> Client {
     let authorizer =
-        if visit.viewer.is_limited() { visit.services().authorizer.clone() } else { Arc::new(Authorizer::off()) };
-    Client { principal: visit.viewer.principal(), ..Client::new("console", visit.viewer.peer, authorizer) }
+        if request.viewer.is_limited() { request.services().authorizer.clone() } else { Arc::new(Authorizer::off()) };
+    Client { principal: request.viewer.principal(), ..Client::new("console", request.viewer.peer, authorizer) }
 }
 
 /// Handles a request that may change metadata, and returns the response as soon as pages show the change.
-pub(super) async fn send<R: Request + Send>(visit: &Visit, version: i16, request: R) -> Result<R::Response, HttpError> {
+pub(super) async fn send<R: Request + Send>(
+    request: &PageRequest,
+    version: i16,
+    change: R,
+) -> Result<R::Response, HttpError> {
     // The handlers have their own deadlines.
-    let router = visit.services().router_for(client(visit), CLIENT_ID).with_timeout(Duration::MAX);
-    let response = router.ask_in_version(Destination::Controller, version, request).await;
+    let router = request.services().router_for(client(request), CLIENT_ID).with_timeout(Duration::MAX);
+    let response = router.ask_in_version(Destination::Controller, version, change).await;
     let response = response.map_err(|error| HttpError::conflict(format!("Could not make the change: {error}.")))?;
-    wait_until_applied(visit).await;
+    wait_until_applied(request).await;
     Ok(response)
 }
 
-async fn wait_until_applied(visit: &Visit) {
-    let services = visit.services();
+async fn wait_until_applied(request: &PageRequest) {
+    let services = request.services();
     if let Some(quorum) = services.membership.describe_quorum(APPLIED_WITHIN).await {
         // The change is made. If this broker lags, the next refresh of the page shows it.
         let _ = timeout(APPLIED_WITHIN, services.partitions.wait_applied(Offset(quorum.high_watermark))).await;
@@ -49,10 +53,10 @@ async fn wait_until_applied(visit: &Visit) {
 }
 
 /// Turns an error in a response into one of the console.
-pub(super) fn check(visit: &Visit, code: i16, message: Option<&str>) -> Result<(), HttpError> {
+pub(super) fn check(request: &PageRequest, code: i16, message: Option<&str>) -> Result<(), HttpError> {
     let denials = [ErrorCode::TopicAuthorizationFailed, ErrorCode::ClusterAuthorizationFailed];
     if denials.iter().any(|denial| denial.code() == code) {
-        let principal = visit.viewer.principal();
+        let principal = request.viewer.principal();
         let sentence = format!("The ACLs do not allow {principal} to make this change. Log in as a user who may.");
         return Err(HttpError::new(StatusCode::FORBIDDEN, sentence));
     }
