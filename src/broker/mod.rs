@@ -35,7 +35,7 @@ mod threads;
 mod users;
 
 use crate::config::{self, ClusterConfig};
-use crate::http::{Admin, Parts};
+use crate::http::{Admin, AdminContext};
 use crate::kraft::controller::{ConfigRules, Controller, Defaults, NewTopic};
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::kraft::quorum::{self, Quorum};
@@ -224,7 +224,7 @@ impl Broker {
             broker.server.serve(opened.socket, opened.security);
         }
         if let Some(admin) = &broker.admin {
-            admin.open(Parts {
+            admin.open(AdminContext {
                 services: broker.services.clone(),
                 controller: broker.controller().cloned(),
                 maintenance: broker.maintenance.clone(),

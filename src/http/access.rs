@@ -80,7 +80,7 @@ impl Access {
                 "Log in with the console's password and any user name.",
             ));
         }
-        let image = state.running.get().ok_or_else(HttpError::starting)?.parts.services.image();
+        let image = state.running.get().ok_or_else(HttpError::starting)?.context.services.image();
         let (user, given) = (String::from_utf8_lossy(&user).into_owned(), String::from_utf8_lossy(&given).into_owned());
         if !user.is_empty() && self.is_password(image, user.clone(), given).await {
             if self.config.users.contains(&user) {
@@ -159,12 +159,12 @@ pub(super) async fn guard(
             response.extensions_mut().insert(viewer);
             response
         }
-        Err(refusal) => {
-            if refusal.status == StatusCode::UNAUTHORIZED && request.headers().contains_key(AUTHORIZATION) {
+        Err(error) => {
+            if error.status == StatusCode::UNAUTHORIZED && request.headers().contains_key(AUTHORIZATION) {
                 state.access.log_failed_login(request.headers(), peer);
                 tokio::time::sleep(PAUSE).await;
             }
-            refusal.into_response()
+            error.into_response()
         }
     }
 }

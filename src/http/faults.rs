@@ -31,7 +31,7 @@ pub(super) async fn fail_next(
     if !headers.contains_key("x-requested-by") {
         return refuse(StatusCode::FORBIDDEN, "send the header X-Requested-By with any value");
     }
-    let services = &running.parts.services;
+    let services = &running.context.services;
     if services.first_topics.get().is_none() {
         return refuse(StatusCode::CONFLICT, "only an ephemeral broker accepts faults; start one with `klamm dev`");
     }

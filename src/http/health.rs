@@ -1,7 +1,7 @@
 //! The health of a broker, for load balancers, orchestrators and people.
 
 use super::snapshot::partitions;
-use super::{AdminState, Parts, RunningBroker, with_broker};
+use super::{AdminContext, AdminState, RunningBroker, with_broker};
 use crate::wire::api::NodeRole;
 use serde::Serialize;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ struct Details {
     lacks_leader: bool,
 }
 
-pub(super) async fn of(state: Arc<AdminState>) -> Health {
+pub(super) async fn check(state: Arc<AdminState>) -> Health {
     let is_stopping = state.stop.is_cancelled();
     let details = with_broker(state, details).await;
     let status = match &details {
@@ -77,28 +77,28 @@ pub(super) async fn of(state: Arc<AdminState>) -> Health {
     Health { status, version: env!("CARGO_PKG_VERSION"), details }
 }
 
-fn roles(parts: &Parts) -> &'static [&'static str] {
-    match parts.services.role {
+fn roles(context: &AdminContext) -> &'static [&'static str] {
+    match context.services.role {
         NodeRole::Controller => &[CONTROLLER],
-        NodeRole::Broker if parts.controller.is_none() => &[BROKER],
+        NodeRole::Broker if context.controller.is_none() => &[BROKER],
         NodeRole::Broker => &[BROKER, CONTROLLER],
     }
 }
 
 fn details(running: &Arc<RunningBroker>) -> Details {
-    let parts = &running.parts;
-    let (partitions, offline) = partitions(parts);
+    let context = &running.context;
+    let (partitions, offline) = partitions(context);
     Details {
-        node_id: parts.services.config.node_id.0,
-        roles: roles(parts),
-        cluster_id: parts.services.image().cluster_id.to_string(),
+        node_id: context.services.config.node_id.0,
+        roles: roles(context),
+        cluster_id: context.services.image().cluster_id.to_string(),
         partitions: partitions.len(),
         offline_partitions: offline.iter().map(ToString::to_string).collect(),
-        free_bytes: parts.services.partitions.space().ok().map(|space| space.free_bytes),
-        is_fenced: parts.is_fenced(),
-        is_full: parts.services.partitions.is_disk_full() && parts.services.image().brokers.len() > 1,
-        is_outdated: parts.services.newer_leaders().is_some(),
-        lacks_leader: roles(parts) == [CONTROLLER] && parts.quorum_state().leader.is_none(),
+        free_bytes: context.services.partitions.space().ok().map(|space| space.free_bytes),
+        is_fenced: context.is_fenced(),
+        is_full: context.services.partitions.is_disk_full() && context.services.image().brokers.len() > 1,
+        is_outdated: context.services.newer_leaders().is_some(),
+        lacks_leader: roles(context) == [CONTROLLER] && context.quorum_state().leader.is_none(),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Invariant: memory is bounded by an hour of samples for each group and topic.
 
-use super::Parts;
+use super::AdminContext;
 use super::lag::Lags;
 use super::snapshot::{PartitionState, partitions};
 use super::traffic::{Traffic, Volume};
@@ -79,7 +79,7 @@ pub(super) struct History {
     topic_rates: HashMap<TopicName, VecDeque<TopicRates>>,
     /// The lag of each group in records.
     group_lags: HashMap<GroupId, VecDeque<i64>>,
-    /// Failed logins on each listener, in the order of `Parts::listener_security`.
+    /// Failed logins on each listener, in the order of `AdminContext::listener_security`.
     refused: VecDeque<Vec<u64>>,
     /// Request latencies of the last five minutes.
     times: VecDeque<Vec<RequestStatistics>>,
@@ -92,18 +92,18 @@ pub(super) struct History {
 
 impl History {
     /// Starts a history with the current counters.
-    pub(super) fn begin(parts: &Parts) -> History {
-        let traffic = Traffic::since_now(&partitions(parts).0);
-        let last = Counters::now(&traffic, parts.server.requests());
-        let metadata_end = parts.quorum_state().log_end.0;
+    pub(super) fn begin(context: &AdminContext) -> History {
+        let traffic = Traffic::since_now(&partitions(context).0);
+        let last = Counters::now(&traffic, context.server.requests());
+        let metadata_end = context.quorum_state().log_end.0;
         History {
             traffic,
             lags: Lags::default(),
             samples: VecDeque::from([Sample { metadata_end, ..Sample::default() }]),
-            sampled_at: parts.services.clock.now(),
+            sampled_at: context.services.clock.now(),
             topic_rates: HashMap::new(),
             group_lags: HashMap::new(),
-            refused: VecDeque::from([refused(parts)]),
+            refused: VecDeque::from([refused(context)]),
             times: VecDeque::new(),
             sample_count: 0,
             last,
@@ -113,37 +113,37 @@ impl History {
     }
 
     /// Takes a sample. `groups` are those that this broker coordinates.
-    pub(super) fn sample(&mut self, parts: &Parts, groups: &[GroupLag]) {
-        self.traffic.update::<PartitionState>(&partitions(parts).0);
-        let now = Counters::now(&self.traffic, parts.server.requests());
+    pub(super) fn sample(&mut self, context: &AdminContext, groups: &[GroupLag]) {
+        self.traffic.update::<PartitionState>(&partitions(context).0);
+        let now = Counters::now(&self.traffic, context.server.requests());
         let time = now.at - self.last.at;
         let requests = since(&now.requests, Some(&self.last.requests));
-        let time_of = |api| requests.iter().find(|requests| requests.api == api)?.local_time.quantile(0.99);
+        let p99 = |api| requests.iter().find(|requests| requests.api == api)?.local_time.quantile(0.99);
         let workers = Handle::current().metrics().num_workers() as f64;
         let sample = Sample {
             rate: now.sum.rate_since(&self.last.sum, time),
-            produce_time: time_of(ApiKey::Produce),
-            fetch_time: time_of(ApiKey::Fetch),
+            produce_time: p99(ApiKey::Produce),
+            fetch_time: p99(ApiKey::Fetch),
             busy: ((now.busy_time.saturating_sub(self.last.busy_time)).as_secs_f64() / time.as_secs_f64() / workers)
                 .min(1.0),
-            metadata_end: parts.quorum_state().log_end.0,
+            metadata_end: context.quorum_state().log_end.0,
         };
         push(&mut self.samples, sample);
-        self.sampled_at = parts.services.clock.now();
+        self.sampled_at = context.services.clock.now();
         self.record_rates(&now);
         self.record_lags(groups);
-        push(&mut self.refused, refused(parts));
+        push(&mut self.refused, refused(context));
         if self.sample_count.is_multiple_of(TIMES_EVERY) {
             self.times.push_back(now.requests.clone());
             self.times.drain(..self.times.len().saturating_sub(RECENT / TIMES_EVERY));
         }
-        let set_aside = parts.services.partitions.set_aside_count();
+        let set_aside = context.services.partitions.set_aside_count();
         let has_set_aside = std::mem::replace(&mut self.set_aside, set_aside) != set_aside;
         // An alert lasts until the operator has removed the folders.
         let is_alerting = self.leftovers.truncated > 0 && self.sample_count.is_multiple_of(TIMES_EVERY);
         if self.sample_count.is_multiple_of(SAMPLES_MAX) || has_set_aside || is_alerting {
             // Once an hour is enough, because leftovers usually appear at startup. Health checks report an unreadable directory.
-            self.leftovers = Leftovers::of(&parts.services.config.data_dir).unwrap_or_default();
+            self.leftovers = Leftovers::of(&context.services.config.data_dir).unwrap_or_default();
         }
         self.sample_count += 1;
         self.last = now;
@@ -154,7 +154,7 @@ impl History {
         let seconds = (now.at - self.last.at).as_secs_f32().max(0.001);
         for (name, volume) in &now.by_topic {
             let last = self.last.by_topic.get(name).copied().unwrap_or_default();
-            let rate = |of: fn(&Volume) -> u64| of(volume).saturating_sub(of(&last)) as f32 / seconds;
+            let rate = |field: fn(&Volume) -> u64| field(volume).saturating_sub(field(&last)) as f32 / seconds;
             let (records, written_bytes) = (rate(Volume::records), rate(Volume::written_bytes));
             let current = TopicRates { records, written_bytes, sent_bytes: rate(Volume::sent_bytes) };
             let mut rates = before.remove(name).unwrap_or_default();
@@ -180,25 +180,25 @@ impl History {
     }
 
     /// The lag of a group in records over the last hour, oldest first.
-    pub(super) fn lags_of(&self, group: &GroupId) -> Option<&VecDeque<i64>> {
+    pub(super) fn group_lags(&self, group: &GroupId) -> Option<&VecDeque<i64>> {
         self.group_lags.get(group)
     }
 
     /// The listeners on which logins failed in the last hour, and how many.
-    pub(super) fn refused_by_listener<'a>(&self, parts: &'a Parts) -> Vec<(&'a str, u64)> {
+    pub(super) fn refused_by_listener<'a>(&self, context: &'a AdminContext) -> Vec<(&'a str, u64)> {
         let before = self.refused.front().into_iter().flatten();
-        let since = parts.listener_security.iter().zip(refused(parts)).zip(before);
+        let since = context.listener_security.iter().zip(refused(context)).zip(before);
         let since = since.map(|((security, now), before)| (security.name.as_str(), now - before));
         since.filter(|(_, count)| *count > 0).collect()
     }
 
     /// The current rates of a topic.
-    pub(super) fn rate_of(&self, topic: &TopicName) -> TopicRates {
+    pub(super) fn topic_rate(&self, topic: &TopicName) -> TopicRates {
         self.topic_rates.get(topic).and_then(VecDeque::back).copied().unwrap_or_default()
     }
 
     /// The rates of a topic in each sample, oldest first.
-    pub(super) fn rates_of(&self, topic: &TopicName) -> Vec<TopicRates> {
+    pub(super) fn topic_rates(&self, topic: &TopicName) -> Vec<TopicRates> {
         let active = self.topic_rates.get(topic);
         let idle = self.samples.len().saturating_sub(active.map_or(0, VecDeque::len));
         std::iter::repeat_n(TopicRates::default(), idle).chain(active.into_iter().flatten().copied()).collect()
@@ -228,8 +228,8 @@ impl History {
 }
 
 /// Failed logins on each listener since startup.
-fn refused(parts: &Parts) -> Vec<u64> {
-    parts.listener_security.iter().map(|security| security.entries.1.load(Ordering::Relaxed)).collect()
+fn refused(context: &AdminContext) -> Vec<u64> {
+    context.listener_security.iter().map(|security| security.entries.1.load(Ordering::Relaxed)).collect()
 }
 
 /// Whether the lag of a group is growing: in the last five minutes, all later values exceed all earlier ones.
@@ -250,8 +250,8 @@ fn push<T>(samples: &mut VecDeque<T>, sample: T) {
 fn since(now: &[RequestStatistics], before: Option<&Vec<RequestStatistics>>) -> Vec<RequestStatistics> {
     let since = |requests: &RequestStatistics| {
         let before = before.and_then(|before| before.iter().find(|before| before.api == requests.api));
-        let since = |now: &Distribution, of: fn(&RequestStatistics) -> &Distribution| {
-            before.map_or_else(|| now.clone(), |before| now.since(of(before)))
+        let since = |now: &Distribution, field: fn(&RequestStatistics) -> &Distribution| {
+            before.map_or_else(|| now.clone(), |before| now.since(field(before)))
         };
         RequestStatistics {
             total: since(&requests.total, |before| &before.total),

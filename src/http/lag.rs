@@ -36,7 +36,7 @@ impl Lags {
         let mut listed = groups.list().unwrap_or_default();
         listed.sort_unstable_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
         let lag = |listed: ListedGroup| {
-            let (members, offsets) = offsets_of(&listed.id, groups)?;
+            let (members, offsets) = group_offsets(&listed.id, groups)?;
             let partitions = lags(offsets, &last.remove(&listed.id).unwrap_or_default(), hosted, broker);
             self.last.insert(listed.id.clone(), partitions.clone());
             Some(GroupLag { id: listed.id, kind: listed.kind, state: listed.state.into(), members, partitions })
@@ -49,7 +49,7 @@ impl Lags {
 type Offsets = BTreeMap<TopicPartition, Option<Offset>>;
 
 /// The number of members of a group, and its offsets.
-fn offsets_of(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offsets)> {
+fn group_offsets(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offsets)> {
     let (members, committed) = groups.summary(id).ok()?;
     let mut offsets = Offsets::new();
     for (topic, partitions) in &committed {
@@ -83,7 +83,8 @@ fn lags(offsets: Offsets, last: &[PartitionLag], hosted: &HostedTopics, broker: 
         if let (Some(found), Some(unread)) = (found, lag.unread()) {
             let known =
                 known.filter(|known| known.position() == Some(unread.start)).and_then(|known| known.unread_since);
-            lag.unread_since = known.filter(|since| *since != ONLY_MARKERS).or_else(|| time_of(found, unread.start));
+            lag.unread_since =
+                known.filter(|since| *since != ONLY_MARKERS).or_else(|| unread_since(found, unread.start));
         }
         lags.push(lag);
     }
@@ -115,7 +116,7 @@ pub(super) fn hides_records(replica: &Partition) -> bool {
 }
 
 /// [`first_unread_time`] in a partition on this broker.
-pub(super) fn time_of(partition: &Partition, committed: Offset) -> Option<TimestampMs> {
+pub(super) fn unread_since(partition: &Partition, committed: Offset) -> Option<TimestampMs> {
     first_unread_time(committed..partition.positions().high_watermark.offset, |offset| header_at(partition, offset))
 }
 

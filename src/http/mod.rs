@@ -68,7 +68,7 @@ const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_millis(500);
 const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The parts of a broker that the console and metrics read.
-pub struct Parts {
+pub struct AdminContext {
     /// The request handlers' services.
     pub services: Arc<Services>,
     /// The controller in this process.
@@ -81,7 +81,7 @@ pub struct Parts {
     pub listener_security: Arc<[Arc<ListenerSecurity>]>,
 }
 
-impl Parts {
+impl AdminContext {
     /// Whether the controllers of the cluster do not let this broker lead partitions.
     fn is_fenced(&self) -> bool {
         self.services.membership.state() != BrokerState::Serving
@@ -98,7 +98,7 @@ impl Parts {
 
 /// A broker that has started, with its history and running searches.
 struct RunningBroker {
-    parts: Parts,
+    context: AdminContext,
     history: Mutex<History>,
     #[cfg(feature = "console")]
     searches: Arc<Searches>,
@@ -113,7 +113,7 @@ struct RunningBroker {
 impl RunningBroker {
     /// An admin client for one page or sample. It reads from this broker without ACLs.
     fn admin_client(&self) -> client::admin::Admin {
-        client::admin::Admin::new(self.parts.services.router.with_timeout(BROKER_TIMEOUT))
+        client::admin::Admin::new(self.context.services.router.with_timeout(BROKER_TIMEOUT))
     }
 }
 
@@ -155,10 +155,10 @@ impl Admin {
             .merge(console::routes())
             .layer(from_fn_with_state(state.clone(), guard))
             .layer(from_fn_with_state(state.clone(), console::finish))
-            .route("/metrics", get(answer_metrics))
+            .route("/metrics", get(serve_metrics))
             .route("/livez", get(async || "the process answers\n"))
-            .route("/readyz", get(answer_ready))
-            .route("/healthz", get(answer_health))
+            .route("/readyz", get(serve_ready))
+            .route("/healthz", get(serve_health))
             .layer(from_fn(connections::track))
             .with_state(state.clone())
             .into_make_service_with_connect_info::<Peer>();
@@ -181,17 +181,17 @@ impl Admin {
     }
 
     /// Makes a started broker available to the handlers, and starts to sample its history.
-    pub fn open(&self, parts: Parts) {
-        let history = Mutex::new(History::begin(&parts));
+    pub fn open(&self, context: AdminContext) {
+        let history = Mutex::new(History::begin(&context));
         #[cfg(feature = "console")]
-        let registry = parts.services.config.admin.schema_registry.as_ref().map(|url| {
+        let registry = context.services.config.admin.schema_registry.as_ref().map(|url| {
             let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
             Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });
         let running = Arc::new(RunningBroker {
             #[cfg(feature = "console")]
             registry,
-            parts,
+            context,
             history,
             #[cfg(feature = "console")]
             searches: Arc::default(),
@@ -209,7 +209,7 @@ async fn sample_history(running: Arc<RunningBroker>, stop: CancellationToken) {
         let mut groups = blocking(running.clone(), |running| snapshot::groups(running)).await;
         // Without a replica on this broker, the lag in a partition stays unknown if its leader does not respond.
         let _ = stop.run_until_cancelled(running.admin_client().add_ends(&mut groups)).await;
-        blocking(running.clone(), move |running| running.history.lock().sample(&running.parts, &groups)).await;
+        blocking(running.clone(), move |running| running.history.lock().sample(&running.context, &groups)).await;
     }
 }
 
@@ -232,7 +232,7 @@ async fn with_broker<T: Send + 'static>(
     Some(blocking(state.running.get()?.clone(), work).await)
 }
 
-async fn answer_metrics(axum::extract::State(state): State, headers: HeaderMap) -> Response {
+async fn serve_metrics(axum::extract::State(state): State, headers: HeaderMap) -> Response {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let format = metrics::Format::accepted(accepted);
     match with_broker(state, move |running| metrics::render(running, format)).await {
@@ -242,14 +242,14 @@ async fn answer_metrics(axum::extract::State(state): State, headers: HeaderMap) 
     }
 }
 
-async fn answer_ready(axum::extract::State(state): State) -> Response {
-    let health = health::of(state).await;
+async fn serve_ready(axum::extract::State(state): State) -> Response {
+    let health = health::check(state).await;
     let code = if health.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (code, format!("{}\n", health.sentence())).into_response()
 }
 
-async fn answer_health(axum::extract::State(state): State) -> Response {
-    let health = health::of(state).await;
+async fn serve_health(axum::extract::State(state): State) -> Response {
+    let health = health::check(state).await;
     let code = if health.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let json = serde_json::to_string(&health).expect("numbers and text can be written as JSON");
     (code, [(CONTENT_TYPE, HeaderValue::from_static("application/json"))], json + "\n").into_response()

@@ -18,7 +18,7 @@ pub(super) async fn reset(axum::extract::State(state): State, headers: HeaderMap
         return (StatusCode::FORBIDDEN, "could not reset the broker: send the header X-Requested-By with any value\n")
             .into_response();
     }
-    match running.parts.services.reset().await {
+    match running.context.services.reset().await {
         Ok(()) => {
             info!("reset the broker; all topics and groups were deleted");
             StatusCode::NO_CONTENT.into_response()

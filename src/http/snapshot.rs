@@ -1,6 +1,6 @@
 //! The state of a broker at one moment, from which metrics and pages of the console are rendered.
 
-use super::{Parts, RunningBroker};
+use super::{AdminContext, RunningBroker};
 use crate::client::admin::GroupLag;
 use crate::kraft::controller::QuorumState;
 use crate::metadata::{self, ClusterImage};
@@ -52,9 +52,9 @@ impl PartitionState {
 }
 
 /// The partitions of this broker: those that are online, and the names of those that are offline. Both are ordered by name.
-pub(super) fn partitions(parts: &Parts) -> (Vec<PartitionState>, Vec<TopicPartition>) {
+pub(super) fn partitions(context: &AdminContext) -> (Vec<PartitionState>, Vec<TopicPartition>) {
     let (mut served, mut offline) = (Vec::new(), Vec::new());
-    let hosted = parts.services.partitions.hosted();
+    let hosted = context.services.partitions.hosted();
     let mut topics: Vec<_> = hosted.topics().collect();
     topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     for topic in topics {
@@ -73,7 +73,7 @@ pub(super) fn partitions(parts: &Parts) -> (Vec<PartitionState>, Vec<TopicPartit
 
 /// All groups with their lag, ordered by name.
 pub(super) fn groups(running: &RunningBroker) -> Vec<GroupLag> {
-    let services = &running.parts.services;
+    let services = &running.context.services;
     running.history.lock().lags.update(&services.groups, &services.partitions.hosted(), services.config.node_id)
 }
 
@@ -91,33 +91,39 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    pub(super) fn of(running: &RunningBroker) -> Snapshot {
-        let parts = &running.parts;
-        let (partitions, offline) = partitions(parts);
+    pub(super) fn take(running: &RunningBroker) -> Snapshot {
+        let context = &running.context;
+        let (partitions, offline) = partitions(context);
         Snapshot {
-            node_id: parts.services.config.node_id,
-            image: parts.services.image(),
-            quorum_state: parts.quorum_state(),
+            node_id: context.services.config.node_id,
+            image: context.services.image(),
+            quorum_state: context.quorum_state(),
             partitions,
             offline,
             groups: groups(running),
-            space: parts.services.partitions.space().ok(),
+            space: context.services.partitions.space().ok(),
         }
     }
 
     /// Partitions in the cluster without a leader. If a log failed here, the metadata may still name this broker as its leader.
     pub(super) fn leaderless(&self) -> usize {
-        let in_metadata =
-            self.image.topics().flat_map(|topic| &topic.partitions).filter(|of| of.leader.is_none()).count();
+        let in_metadata = self
+            .image
+            .topics()
+            .flat_map(|topic| &topic.partitions)
+            .filter(|partition| partition.leader.is_none())
+            .count();
         let is_led_here = |name: &&TopicPartition| {
             let topic = self.image.topic(name.topic.as_str());
-            topic.and_then(|topic| topic.partition(name.partition)).is_some_and(|of| of.leader == Some(self.node_id))
+            topic
+                .and_then(|topic| topic.partition(name.partition))
+                .is_some_and(|partition| partition.leader == Some(self.node_id))
         };
         in_metadata + self.offline.iter().filter(is_led_here).count()
     }
 
     /// The metadata of a partition of this broker.
-    pub(super) fn metadata_of(&self, state: &PartitionState) -> Option<&metadata::PartitionRegistration> {
+    pub(super) fn registration(&self, state: &PartitionState) -> Option<&metadata::PartitionRegistration> {
         let TopicPartition { topic, partition } = state.name();
         self.image.topic(topic.as_str())?.partition(*partition)
     }

@@ -31,7 +31,7 @@ pub(super) struct Volume([u64; COUNTED.len()]);
 
 impl Volume {
     /// The counters of a partition. Those from its log include earlier runs of the broker.
-    fn of(partition: &Partition) -> Volume {
+    fn read(partition: &Partition) -> Volume {
         let end = partition.positions().log_end;
         Volume([
             u64::try_from(end.offset.0).unwrap_or(0),
@@ -108,7 +108,7 @@ impl Traffic {
     pub(super) fn update<P: AsRef<Partition>>(&mut self, partitions: &[P]) {
         let mut seen = HashSet::new();
         for partition in partitions.iter().map(AsRef::as_ref) {
-            let (name, now) = (partition.topic_partition(), Volume::of(partition));
+            let (name, now) = (partition.topic_partition(), Volume::read(partition));
             seen.insert(partition.topic_id());
             let new = || Topic { name: name.topic.clone(), sum: Volume::default(), last: HashMap::new() };
             let topic = self.topics.entry(partition.topic_id()).or_insert_with(new);

@@ -44,7 +44,7 @@ impl Address {
     }
 
     /// The address that a request asks for.
-    pub(super) fn of(uri: &Uri) -> Address {
+    pub(super) fn from_uri(uri: &Uri) -> Address {
         let path = uri.path().strip_prefix('/').unwrap_or_default().to_owned();
         Address { path, query: Fields::parse(uri.query().unwrap_or_default().as_bytes()) }
     }
@@ -97,7 +97,7 @@ pub(super) fn encoded(text: &str) -> String {
 }
 
 /// The address of a group's page. The name is not a part of the path, because it may be empty or `..`.
-pub(super) fn of_group(id: &str) -> String {
+pub(super) fn group_address(id: &str) -> String {
     format!("group?id={}", encoded(id))
 }
 
@@ -107,11 +107,14 @@ mod tests {
 
     #[test]
     fn addresses_are_relative_to_the_start_page() {
-        let of = |uri: &'static str| Address::of(&Uri::from_static(uri));
-        assert_eq!(of("/topics/t/messages?a=1&b=%26").with("a", "x y").to_string(), "topics/t/messages?b=%26&a=x%20y");
-        assert_eq!((of("/topics/t/messages?a=/").root(), of("/topics").root()), ("../../".into(), "./".into()));
-        assert_eq!(of("/?span=1h").with("span", "").to_string(), "./");
-        assert_eq!(of("///example.org/").to_string(), ".///example.org/");
-        assert_eq!(of("/javascript:x").to_string(), "./javascript:x");
+        let parse = |uri: &'static str| Address::from_uri(&Uri::from_static(uri));
+        assert_eq!(
+            parse("/topics/t/messages?a=1&b=%26").with("a", "x y").to_string(),
+            "topics/t/messages?b=%26&a=x%20y"
+        );
+        assert_eq!((parse("/topics/t/messages?a=/").root(), parse("/topics").root()), ("../../".into(), "./".into()));
+        assert_eq!(parse("/?span=1h").with("span", "").to_string(), "./");
+        assert_eq!(parse("///example.org/").to_string(), ".///example.org/");
+        assert_eq!(parse("/javascript:x").to_string(), "./javascript:x");
     }
 }

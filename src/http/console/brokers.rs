@@ -53,9 +53,9 @@ pub(super) fn ask_coordinators<T>(
 }
 
 /// Makes the page say that some of its `items` may be missing, if partitions of their internal topic have no leader.
-pub(super) fn note_missing_coordinators(request: &PageRequest, topic: &str, items: &str) {
+pub(super) fn report_missing_coordinators(request: &PageRequest, topic: &str, items: &str) {
     let image = request.services().image();
-    if image.topic(topic).is_some_and(|found| found.partitions.iter().any(|of| of.leader.is_none())) {
+    if image.topic(topic).is_some_and(|found| found.partitions.iter().any(|partition| partition.leader.is_none())) {
         let sentence = format!("{items} may be missing, because partitions of {topic} have no leader.");
         request.failed_brokers.lock().insert(NO_BROKER, HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
     }

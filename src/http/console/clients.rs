@@ -40,7 +40,7 @@ pub(super) fn software(client: &Client) -> Option<String> {
 pub(super) fn build(request: &PageRequest) -> Result<Clients, HttpError> {
     request.authorize(Operation::Describe, Resource::Cluster)?;
     let (is_wanted, mut connections) = (request.name_filter(), BTreeMap::<Origin, usize>::new());
-    for client in request.running.parts.server.clients() {
+    for client in request.running.context.server.clients() {
         let (address, user) = (client.host().to_string(), client.user().map(str::to_owned));
         let origin = Origin { address, user, software: software(&client), listener: client.listener.clone() };
         if [&origin.address, &origin.listener]

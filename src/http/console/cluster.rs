@@ -81,8 +81,8 @@ pub(super) async fn show(request: PageRequest) -> Result<Response, HttpError> {
 
 /// The metadata, and the sizes of this broker's replicas.
 fn local_overview(request: &PageRequest) -> Overview {
-    let parts = &request.running.parts;
-    let (image, hosted, mut overview) = (parts.services.image(), &parts.services.partitions, Overview::default());
+    let context = &request.running.context;
+    let (image, hosted, mut overview) = (context.services.image(), &context.services.partitions, Overview::default());
     let config = hosted.config();
     for broker in image.brokers.values().filter(|broker| !broker.fenced) {
         let space = (broker.id == config.node_id).then(|| hosted.space().ok()).flatten();
@@ -128,8 +128,8 @@ impl Cluster {
                 free_bytes,
             } = summary;
             let (broker, controller) = (image.brokers.get(&BrokerId(id)), image.controllers.get(&BrokerId(id)));
-            let of_controller = controller.iter().flat_map(|controller| &controller.endpoints);
-            let endpoints = broker.iter().flat_map(|broker| &broker.endpoints).chain(of_controller);
+            let controller_endpoints = controller.iter().flat_map(|controller| &controller.endpoints);
+            let endpoints = broker.iter().flat_map(|broker| &broker.endpoints).chain(controller_endpoints);
             let listeners = endpoints.map(|at| format!("{}://{}:{}", at.name, at.host, at.port)).collect();
             let rack = broker.and_then(|broker| broker.rack.clone());
             let restart_obstacle = match is_alone && broker.is_some() {

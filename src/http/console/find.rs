@@ -1,6 +1,6 @@
 //! The search in the navigation bar: topics, groups, users and settings by a part of their name.
 
-use super::address::{encoded, of_group};
+use super::address::{encoded, group_address};
 use super::error::HttpError;
 use super::groups;
 use super::html::layout::{Head, Section};
@@ -45,7 +45,7 @@ pub(super) fn build(request: &PageRequest) -> Result<Results, HttpError> {
         image.topics().map(|topic| topic.name.as_str()).filter(|name| request.may_describe(Resource::Topic(name)));
     add("topic", topics.collect(), |name| format!("topics/{name}"));
     let groups = groups.iter().map(|id| id.as_str()).filter(|id| request.may_describe(Resource::Group(id)));
-    add("group", groups.collect(), of_group);
+    add("group", groups.collect(), group_address);
     if request.may_describe(Resource::Cluster) {
         add("user", image.scram_users.keys().map(String::as_str).collect(), |name| {
             format!("users?q={}", encoded(name))

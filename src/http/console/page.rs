@@ -57,7 +57,9 @@ pub(super) fn page<P: Page>(build: fn(&PageRequest) -> Result<P, HttpError>) -> 
 }
 
 /// The route of a page with a name in its path.
-pub(super) fn page_of<P: Page>(build: fn(&PageRequest, &str) -> Result<P, HttpError>) -> MethodRouter<Arc<AdminState>> {
+pub(super) fn named_page<P: Page>(
+    build: fn(&PageRequest, &str) -> Result<P, HttpError>,
+) -> MethodRouter<Arc<AdminState>> {
     get(move |request: PageRequest, Path(name): Path<String>| show(request, move |request| build(request, &name)))
 }
 
@@ -73,7 +75,9 @@ pub(super) async fn show<P: Page>(
         }
         (Ok(page), Format::Json) => json(&Partial { page, errors: errors(request) }),
         // If the page of a rejected form is not available, the form's error is the more useful one.
-        (Err(error), _) => request.rejection.as_ref().map_or(error, |of| of.error.clone()).into_response(),
+        (Err(error), _) => {
+            request.rejection.as_ref().map_or(error, |rejection| rejection.error.clone()).into_response()
+        }
     };
     request.blocking(respond).await
 }
@@ -108,7 +112,7 @@ fn json(value: &impl Serialize) -> Response {
 
 /// Middleware that renders a [`HttpError`] and adds the headers of all responses.
 pub(in crate::http) async fn finish(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
-    let (address, format) = (Address::of(request.uri()), Format::accepted(request.headers()));
+    let (address, format) = (Address::from_uri(request.uri()), Format::accepted(request.headers()));
     let mut response = next.run(request).await;
     if let Some(error) = response.extensions_mut().remove::<HttpError>() {
         let access = state.running.get().map(|running| &**running).zip(response.extensions().get::<Viewer>());

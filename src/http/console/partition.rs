@@ -57,7 +57,7 @@ impl AnyPartition {
     }
 
     /// The partitions of a topic that can be read.
-    pub(super) fn of_topic(request: &PageRequest, topic: &Topic) -> Vec<AnyPartition> {
+    pub(super) fn for_topic(request: &PageRequest, topic: &Topic) -> Vec<AnyPartition> {
         let name = |index| TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) };
         AnyPartition::available(request, (0..).take(topic.partitions.len()).map(name).collect())
     }
@@ -198,7 +198,7 @@ impl AnyPartition {
     }
 
     /// The timestamp of the record at an offset, approximated by its batch.
-    pub(super) fn time_of(&self, offset: Offset) -> Option<TimestampMs> {
+    pub(super) fn timestamp_at(&self, offset: Offset) -> Option<TimestampMs> {
         self.header_at(offset).as_ref().map(lag::first_time)
     }
 

@@ -68,7 +68,7 @@ impl FromRequestParts<Arc<AdminState>> for PageRequest {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, state: &Arc<AdminState>) -> Result<PageRequest, HttpError> {
-        let address = Address::of(&parts.uri);
+        let address = Address::from_uri(&parts.uri);
         let running = state.running.get().cloned().ok_or_else(HttpError::starting)?;
         Ok(PageRequest {
             state: state.clone(),
@@ -86,7 +86,7 @@ impl FromRequestParts<Arc<AdminState>> for PageRequest {
 
 impl PageRequest {
     pub(super) fn services(&self) -> &Arc<Services> {
-        &self.running.parts.services
+        &self.running.context.services
     }
 
     pub(super) fn now(&self) -> TimestampMs {

@@ -20,7 +20,7 @@ pub(super) struct Setting {
     pub(super) name: &'static str,
     /// `None` if it has no value, or a secret one.
     pub(super) value: Option<String>,
-    pub(super) source: Source,
+    pub(super) source: SettingSource,
     /// The name under which the value was set, if that is another one.
     set_as: Option<&'static str>,
     is_secret: bool,
@@ -30,7 +30,7 @@ pub(super) struct Setting {
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Source {
+pub(super) enum SettingSource {
     /// The topic or other resource itself.
     #[serde(rename = "topic")]
     Own,
@@ -43,18 +43,18 @@ pub(super) enum Source {
 impl Setting {
     pub(super) fn new(entry: ConfigEntry) -> Setting {
         let source = match entry.source {
-            ConfigSource::DynamicTopic | ConfigSource::ClientMetrics | ConfigSource::Group => Source::Own,
-            ConfigSource::DynamicBroker => Source::Broker,
-            ConfigSource::DynamicDefaultBroker => Source::Cluster,
-            ConfigSource::StaticBroker => Source::Startup,
-            ConfigSource::Default => Source::Default,
+            ConfigSource::DynamicTopic | ConfigSource::ClientMetrics | ConfigSource::Group => SettingSource::Own,
+            ConfigSource::DynamicBroker => SettingSource::Broker,
+            ConfigSource::DynamicDefaultBroker => SettingSource::Cluster,
+            ConfigSource::StaticBroker => SettingSource::Startup,
+            ConfigSource::Default => SettingSource::Default,
         };
         let set_as = entry.synonyms.first().map(|synonym| synonym.name);
         Setting {
             name: entry.name,
             value: entry.value,
             source,
-            set_as: set_as.filter(|name| *name != entry.name && source != Source::Default),
+            set_as: set_as.filter(|name| *name != entry.name && source != SettingSource::Default),
             is_secret: entry.sensitive,
             documentation: entry.documentation,
         }
@@ -94,11 +94,11 @@ impl Setting {
                 td.name { (value) }
                 td {
                     @match self.source {
-                        Source::Own => (badge(Tone::Good, "this topic")),
-                        Source::Broker => (badge(Tone::Neutral, "this broker")),
-                        Source::Cluster => (badge(Tone::Neutral, "all brokers")),
-                        Source::Startup => (badge(Tone::Neutral, "broker's configuration")),
-                        Source::Default => span.note { "default" },
+                        SettingSource::Own => (badge(Tone::Good, "this topic")),
+                        SettingSource::Broker => (badge(Tone::Neutral, "this broker")),
+                        SettingSource::Cluster => (badge(Tone::Neutral, "all brokers")),
+                        SettingSource::Startup => (badge(Tone::Neutral, "broker's configuration")),
+                        SettingSource::Default => span.note { "default" },
                     }
                     @if let Some(name) = self.set_as { small { (name) } }
                 }

@@ -63,7 +63,7 @@ pub(super) fn count_hanging(request: &PageRequest) -> usize {
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Transactions, HttpError> {
-    brokers::note_missing_coordinators(request, TRANSACTIONS_TOPIC, "Transactions");
+    brokers::report_missing_coordinators(request, TRANSACTIONS_TOPIC, "Transactions");
     let now = request.now();
     let is_wanted = request.name_filter();
     let row = |transaction: Transaction| {

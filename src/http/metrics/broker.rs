@@ -18,11 +18,11 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Sna
     load(page, running)?;
     listener_security(page, running)?;
     // Without /proc there are no process metrics.
-    process::Usage::now().map_or(Ok(()), |usage| of_process(page, &usage))
+    process::Usage::now().map_or(Ok(()), |usage| process_usage(page, &usage))
 }
 
 fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
-    let (image, node_id) = (&snapshot.image, running.parts.services.config.node_id);
+    let (image, node_id) = (&snapshot.image, running.context.services.config.node_id);
     let partitions = || image.topics().flat_map(|topic| &topic.partitions);
     let name = |name| format!("kafka_controller_kafkacontroller_{name}");
     let is_controller = snapshot.quorum_state.leader == Some(node_id);
@@ -42,7 +42,7 @@ fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
     page.gauge(&name("activebrokercount"), "Brokers that are not fenced", image.brokers.len() - fenced)?;
     page.gauge(&name("fencedbrokercount"), "Fenced brokers", fenced)?;
     // Other nodes do not know why a leader was elected.
-    if let Some(controller) = &running.parts.controller {
+    if let Some(controller) = &running.context.controller {
         let (metric, help) =
             ("kafka_controller_controllerstats_uncleanleaderelections", "Elections of leaders that were not in sync");
         page.counter(metric, help, controller.unclean_elections())?;
@@ -56,10 +56,10 @@ fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
 }
 
 fn quorum(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
-    let (quorum_state, node_id) = (&snapshot.quorum_state, running.parts.services.config.node_id);
+    let (quorum_state, node_id) = (&snapshot.quorum_state, running.context.services.config.node_id);
     let name = |name| format!("kafka_server_raftmetrics_{name}");
     let leader = quorum_state.leader.map_or(-1, |leader| leader.0);
-    let quorum = running.parts.controller.as_ref().map(|controller| controller.quorum());
+    let quorum = running.context.controller.as_ref().map(|controller| controller.quorum());
     let members = quorum.map(|quorum| quorum.members()).unwrap_or_default();
     let is_observer = !members.iter().any(|member| member.id == node_id && member.is_voter);
     let is_leader = quorum_state.leader == Some(node_id);
@@ -120,17 +120,17 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     page.gauge("klamm_disk_free_bytes", "Free bytes on the file system of the data directory", free)?;
     page.gauge("klamm_disk_size_bytes", "Size of the file system of the data directory", total)?;
     let data: u64 = snapshot.partitions.iter().map(|state| state.partition.size_bytes()).sum();
-    if running.parts.services.router.has_remote_nodes() {
+    if running.context.services.router.has_remote_nodes() {
         let labels = [("cluster_id", &*snapshot.image.cluster_id.0)];
         page.gauges("klamm_replica_bytes", "The size of all replicas on this broker of a cluster", [(labels, data)])?;
     }
-    let age = running.parts.maintenance.oldest_unsynced().map_or(0.0, |age| age.as_secs_f64());
+    let age = running.context.maintenance.oldest_unsynced().map_or(0.0, |age| age.as_secs_f64());
     page.gauge("klamm_oldest_unsynced_seconds", "The age of the oldest record that is not flushed to disk", age)?;
     let name = "kafka_log_logcleanermanager_uncleanable_partitions_count";
     let help = "Compacted logs that cannot be cleaned and keep growing";
     // OpenMetrics reserves the suffix `_count`, so this is not declared as a gauge.
     let mut family = page.0.encode_descriptor(name, help, None, MetricType::Unknown)?;
-    family.encode_gauge(&running.parts.maintenance.uncleanable_count())?;
+    family.encode_gauge(&running.context.maintenance.uncleanable_count())?;
     let held_up = snapshot.partitions.iter().filter(|state| state.partition.is_retention_blocked()).count();
     page.gauge(
         "klamm_retention_held_up",
@@ -151,7 +151,7 @@ fn load(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     let help = "The share of time in which worker threads were idle";
     page.gauge("kafka_network_socketserver_networkprocessoravgidle_percent", help, idle)?;
     page.gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", help, idle)?;
-    let state = match running.parts.services.membership.state() {
+    let state = match running.context.services.membership.state() {
         BrokerState::Serving | BrokerState::Alone => 3_u32,
         BrokerState::Unknown | BrokerState::CatchingUp | BrokerState::Fenced => 2,
         BrokerState::Free => 6,
@@ -161,7 +161,7 @@ fn load(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
 }
 
 fn listener_security(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
-    let listener_security = || running.parts.listener_security.iter().filter(|security| !security.is_open());
+    let listener_security = || running.context.listener_security.iter().filter(|security| !security.is_open());
     let name = |name| format!("kafka_server_socket_server_metrics_{name}_authentication");
     let let_in = listener_security().map(|security| (security, &security.entries.0));
     let refused = listener_security().map(|security| (security, &security.entries.1));
@@ -170,7 +170,7 @@ fn listener_security(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Resul
     };
     page.counters(&name("successful"), "Successful logins", let_in.map(labelled))?;
     page.counters(&name("failed"), "Failed logins", refused.map(labelled))?;
-    let ends = running.parts.listener_security.iter().filter_map(|security| {
+    let ends = running.context.listener_security.iter().filter_map(|security| {
         let end = security.tls.as_ref()?.expires_at().duration_since(SystemTime::UNIX_EPOCH).ok()?;
         Some(([("listener", security.name.clone())], end.as_secs()))
     });
@@ -181,7 +181,7 @@ fn listener_security(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Resul
     )
 }
 
-fn of_process(page: &mut Page<'_>, usage: &process::Usage) -> fmt::Result {
+fn process_usage(page: &mut Page<'_>, usage: &process::Usage) -> fmt::Result {
     let name = |name| format!("kafka_server_kafkaserver_linux_disk_{name}_bytes");
     page.gauge(&name("read"), "Bytes that the process read from disk", usage.disk_read_bytes)?;
     page.gauge(&name("write"), "Bytes that the process wrote to disk", usage.disk_written_bytes)?;

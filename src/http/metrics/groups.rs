@@ -13,7 +13,7 @@ pub(super) fn write(
     snapshot: &Snapshot,
     names_partitions: bool,
 ) -> fmt::Result {
-    let (groups, now) = (&snapshot.groups, running.parts.services.clock.now());
+    let (groups, now) = (&snapshot.groups, running.context.services.clock.now());
     let name = |name| format!("kafka_consumergroup_{name}");
     let offset_help = "The committed offset of a group";
     let lag_help = "The lag of a group in records";
@@ -30,8 +30,8 @@ pub(super) fn write(
         page.gauges(&name("current_offset"), offset_help, by_topic(groups, committed))?;
         page.gauges(&name("lag"), lag_help, by_topic(groups, |lag| lag.records().unwrap_or(0)))?;
         let lags = groups.iter().flat_map(|group| {
-            let time = |of_topic: &[PartitionLag]| of_topic.iter().filter_map(|lag| lag.time(now)).max();
-            let lag = |of_topic| Some((topic_labels("group", group, of_topic), time(of_topic)?.as_secs_f64()));
+            let time = |for_topic: &[PartitionLag]| for_topic.iter().filter_map(|lag| lag.time(now)).max();
+            let lag = |for_topic| Some((topic_labels("group", group, for_topic), time(for_topic)?.as_secs_f64()));
             topics(group).filter_map(lag).collect::<Vec<_>>()
         });
         page.gauges(&name("group_lag_seconds"), time_help, lags)?;
@@ -89,9 +89,9 @@ fn topics(group: &GroupLag) -> impl Iterator<Item = &[PartitionLag]> {
 fn topic_labels<'a>(
     group_label: &'static str,
     group: &'a GroupLag,
-    of_topic: &'a [PartitionLag],
+    for_topic: &'a [PartitionLag],
 ) -> [(&'static str, &'a str); 2] {
-    [(group_label, group.id.as_str()), ("topic", of_topic[0].partition.topic.as_str())]
+    [(group_label, group.id.as_str()), ("topic", for_topic[0].partition.topic.as_str())]
 }
 
 /// Samples for each topic: the sum of a value over its partitions. It saturates, because clients can commit any offset.
@@ -100,8 +100,8 @@ fn by_topic<'a>(
     value: impl Fn(&PartitionLag) -> i64 + 'a,
 ) -> impl Iterator<Item = ([(&'static str, &'a str); 2], i64)> + 'a {
     groups.iter().flat_map(move |group| {
-        let sum = |of_topic: &'a [PartitionLag]| {
-            (topic_labels("consumergroup", group, of_topic), of_topic.iter().map(&value).fold(0, i64::saturating_add))
+        let sum = |for_topic: &'a [PartitionLag]| {
+            (topic_labels("consumergroup", group, for_topic), for_topic.iter().map(&value).fold(0, i64::saturating_add))
         };
         topics(group).map(sum).collect::<Vec<_>>()
     })

@@ -50,7 +50,7 @@ impl Format {
 /// Renders all metrics with their current values.
 pub(super) fn render(running: &Arc<RunningBroker>, format: Format) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(Metrics { running: running.clone(), snapshot: Snapshot::of(running) }));
+    registry.register_collector(Box::new(Metrics { running: running.clone(), snapshot: Snapshot::take(running) }));
     let mut text = String::new();
     encode(&mut text, &registry)?;
     Ok(match format {
@@ -93,7 +93,7 @@ impl fmt::Debug for Metrics {
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let page = &mut Page(encoder);
-        let names_partitions = match self.running.parts.services.config.admin.partition_metrics {
+        let names_partitions = match self.running.context.services.config.admin.partition_metrics {
             PartitionMetrics::Always => true,
             PartitionMetrics::Never => false,
             PartitionMetrics::Auto => self.snapshot.partitions.len() <= NAMED_PARTITIONS_MAX,

@@ -42,14 +42,14 @@ fn replica_states(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
 fn set_aside(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     let help =
         "Records that followers on this broker have set aside, because they may be committed and the leader lacks them";
-    page.counter("klamm_set_aside_records", help, running.parts.services.partitions.set_aside_count())?;
+    page.counter("klamm_set_aside_records", help, running.context.services.partitions.set_aside_count())?;
     let folders = running.history.lock().leftovers().truncated;
     page.gauge("klamm_set_aside_folders", "Directories with records that followers have set aside", folders)
 }
 
 /// Replication between brokers. All values are 0 on a single broker.
 fn traffic(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
-    let services = &running.parts.services;
+    let services = &running.context.services;
     let (changes, traffic) = (services.partitions.isr_changes(), &services.replication);
     for (name, help, count) in [
         (
@@ -69,8 +69,9 @@ fn traffic(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
         page.counter(&format!("kafka_server_{name}"), help, count)?;
     }
     let is_moving = |state: &&PartitionState| {
-        let placement = snapshot.metadata_of(state).map(|known| &known.placement);
-        state.leadership.is_local && placement.is_some_and(|of| !of.adding.is_empty() || !of.removing.is_empty())
+        let placement = snapshot.registration(state).map(|known| &known.placement);
+        state.leadership.is_local
+            && placement.is_some_and(|placement| !placement.adding.is_empty() || !placement.removing.is_empty())
     };
     let help = "Partitions led by this broker that are being reassigned";
     page.gauge(

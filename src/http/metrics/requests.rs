@@ -21,8 +21,8 @@ const QUANTILES: [(&str, f64); 6] =
 const BOUNDS: [f64; 12] = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0];
 
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
-    let server = &running.parts.server;
-    let configured = &running.parts.services.config.listeners;
+    let server = &running.context.server;
+    let configured = &running.context.services.config.listeners;
     let mut listeners: BTreeMap<String, u64> = configured.iter().map(|listener| (listener.name.clone(), 0)).collect();
     let mut software = BTreeMap::<[String; 2], u64>::new();
     let mut rates = BTreeMap::<[String; 5], u64>::new();
@@ -63,7 +63,7 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result
     });
     let name = |name| format!("kafka_network_requestmetrics_{name}");
     page.counters(&name("requests"), "Requests since startup", by_version)?;
-    let errors = running.parts.services.failures.read();
+    let errors = running.context.services.failures.read();
     let errors = errors
         .into_iter()
         .map(|((api, code), count)| ([("request", api.name().to_owned()), ("error", name_of(code))], count));
@@ -105,10 +105,10 @@ fn quantiles(
     name: &str,
     help: &str,
     recent: &[RequestStatistics],
-    of: fn(&RequestStatistics) -> &crate::runtime::metrics::Distribution,
+    field: fn(&RequestStatistics) -> &crate::runtime::metrics::Distribution,
 ) -> fmt::Result {
     let samples = recent.iter().flat_map(|requests| {
-        let time = |share| of(requests).quantile(share).map(|time| time.as_secs_f64() * 1000.0);
+        let time = |share| field(requests).quantile(share).map(|time| time.as_secs_f64() * 1000.0);
         QUANTILES.iter().filter_map(move |(text, share)| {
             Some(([("request", requests.api.name()), ("quantile", *text)], time(*share)?))
         })

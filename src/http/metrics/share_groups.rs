@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of a metric, its help, and its value for one partition.
-type Row<Of, Value> = (&'static str, &'static str, fn(&Of) -> Value);
+type Row<Item, Value> = (&'static str, &'static str, fn(&Item) -> Value);
 
 const GAUGES: [Row<ShareStatus, i64>; 4] = [
     ("lag", "Records that a share group has not finished", |status| status.lag),
@@ -33,7 +33,7 @@ const COUNTERS: [Row<ShareTotals, u64>; 10] = [
 ];
 
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
-    let shares = &running.parts.services.shares;
+    let shares = &running.context.services.shares;
     page.gauge("klamm_share_sessions", "Share consumers that fetch from this broker", shares.session_count())?;
     page.gauge(
         "klamm_share_waiting_bytes",

@@ -37,9 +37,9 @@ const SIZE: (&str, &str) = ("kafka_log_log_size", "The size of a log in bytes");
 /// Sizes per topic, used when there are too many partitions for one series each.
 pub(super) fn write_sizes(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
     let topics = snapshot.partitions.chunk_by(|a, b| a.name().topic == b.name().topic);
-    let sizes = topics.map(|of_topic| {
-        let size = of_topic.iter().map(|state| state.partition.size_bytes()).sum::<u64>();
-        ([("topic", of_topic[0].name().topic.as_str())], size)
+    let sizes = topics.map(|for_topic| {
+        let size = for_topic.iter().map(|state| state.partition.size_bytes()).sum::<u64>();
+        ([("topic", for_topic[0].name().topic.as_str())], size)
     });
     page.gauges(SIZE.0, SIZE.1, sizes)
 }
@@ -71,7 +71,7 @@ pub(super) fn write_partitions(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt:
     let leader = |state: &PartitionState| state.leadership.leader.map_or(-1, |leader| i64::from(leader.0));
     led.write(page, &name("leader"), "The broker that leads a partition", leader)?;
     let is_preferred = |state: &PartitionState| {
-        let known = snapshot.metadata_of(state);
+        let known = snapshot.registration(state);
         i64::from(known.is_some_and(|known| known.replicas.first().copied() == state.leadership.leader))
     };
     led.write(page, &name("leader_is_preferred"), "1 if the preferred replica is the leader", is_preferred)?;

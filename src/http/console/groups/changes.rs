@@ -6,7 +6,7 @@ use super::lookup::find;
 use super::{commit, group};
 use crate::client::admin::{Commits, Position, partition_key};
 use crate::client::{Destination, Isolation, OffsetSpec, Partition};
-use crate::http::console::address::{Address, of_group};
+use crate::http::console::address::{Address, group_address};
 use crate::http::console::brokers;
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Section};
@@ -143,20 +143,20 @@ impl Page for Preview {
                 (form.field("plan", "New offsets, one TOPIC,PARTITION,OFFSET per line. Edit them if needed.")
                     .value(&plan).class("whole code").area(self.offsets.len().clamp(3, 20)))
                 button { "Reset offsets" }
-                a.cancel href=(of_group(&self.group)) { "Cancel" }
+                a.cancel href=(group_address(&self.group)) { "Cancel" }
             }))
         }
     }
 }
 
 /// The address of the group's page, with the query that its other pages need, too.
-fn group_address(submission: &Submission) -> Address {
-    let uri = format!("/{}", of_group(submission.fields.get("id")));
-    uri.parse().map_or_else(|_| Address::new("group"), |uri| Address::of(&uri))
+fn submitted_group_address(submission: &Submission) -> Address {
+    let uri = format!("/{}", group_address(submission.fields.get("id")));
+    uri.parse().map_or_else(|_| Address::new("group"), |uri| Address::from_uri(&uri))
 }
 
 pub(super) async fn reset(submission: Submission) -> Response {
-    let (changed, page) = (submission.blocking(try_reset).await, group_address(&submission));
+    let (changed, page) = (submission.blocking(try_reset).await, submitted_group_address(&submission));
     submission.respond(changed, page, |request| build_preview(request, Position::Committed(0))).await
 }
 
@@ -176,7 +176,7 @@ fn try_reset(submission: &Submission) -> Result<String, HttpError> {
         ))
     })?;
     info!(group = %id, user = request.viewer.user(), "offsets reset from the console");
-    Ok(of_group(id))
+    Ok(group_address(id))
 }
 
 /// Parses and checks a line of the plan.
@@ -207,7 +207,7 @@ fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
 }
 
 pub(super) async fn delete(submission: Submission) -> Response {
-    let (deleted, page) = (submission.blocking(try_delete).await, group_address(&submission));
+    let (deleted, page) = (submission.blocking(try_delete).await, submitted_group_address(&submission));
     submission.respond(deleted, page, group::build).await
 }
 

@@ -107,7 +107,7 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
     let id = &lag.id;
     let (course, end): (Vec<i64>, _) = {
         let history = request.running.history.lock();
-        (history.lags_of(id).into_iter().flatten().copied().collect(), history.sampled_at())
+        (history.group_lags(id).into_iter().flatten().copied().collect(), history.sampled_at())
     };
     let is_sampled = coordinator == request.services().config.node_id.0;
     let chart = || Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64));
@@ -205,7 +205,7 @@ fn owners(members: &[Member]) -> HashMap<&TopicPartition, &Member> {
 fn members(request: &PageRequest, members: &[Member]) -> Vec<MemberRow> {
     // A member has no link to its connection, so its software is only known if all clients at its address use the same.
     let mut used = HashMap::<String, BTreeSet<String>>::new();
-    for client in request.running.parts.server.clients() {
+    for client in request.running.context.server.clients() {
         used.entry(client.host().to_string()).or_default().extend(software(&client));
     }
     let row = |member: &Member| MemberRow {

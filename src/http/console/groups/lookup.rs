@@ -10,7 +10,7 @@ use crate::http::console::brokers;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
-use crate::http::lag::{add_offsets, first_unread_time, time_of};
+use crate::http::lag::{add_offsets, first_unread_time, unread_since};
 use crate::http::snapshot;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, GroupKind, TopicName, TopicPartition};
@@ -56,7 +56,7 @@ pub(in crate::http::console) fn all(
 }
 
 /// The groups with offsets in a topic, without their other topics.
-pub(in crate::http::console) fn of_topic(request: &PageRequest, topic: &TopicName) -> Groups {
+pub(in crate::http::console) fn for_topic(request: &PageRequest, topic: &TopicName) -> Groups {
     let mut groups = collect(request, snapshot::groups(&request.running), |_| true);
     groups.retain_mut(|group| {
         group.partitions.retain(|lag| lag.partition.topic == *topic);
@@ -99,7 +99,7 @@ pub(super) fn find(request: &PageRequest) -> Result<FoundGroup, HttpError> {
 
 /// The wanted groups that the viewer may see, without the lag in partitions on other brokers.
 fn collect(request: &PageRequest, mut groups: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Vec<GroupLag> {
-    brokers::note_missing_coordinators(request, OFFSETS_TOPIC, "Groups");
+    brokers::report_missing_coordinators(request, OFFSETS_TOPIC, "Groups");
     let is_wanted = |id: &str| is_wanted(id) && request.may_describe(Resource::Group(id));
     groups.retain(|group| group.kind != GroupKind::Share && is_wanted(group.id.as_str()));
     let known: BTreeSet<&str> = groups.iter().map(|group| group.id.as_str()).collect();
@@ -127,7 +127,7 @@ fn add_local_state(request: &PageRequest, group: &mut GroupLag) {
                 let found = request.services().partitions.find(lag.partition.topic.as_str(), lag.partition.partition);
                 let Ok(replica) = found else { continue };
                 add_offsets(lag, &replica, request.services().config.node_id);
-                lag.unread_since = lag.unread().and_then(|unread| time_of(&replica, unread.start));
+                lag.unread_since = lag.unread().and_then(|unread| unread_since(&replica, unread.start));
             }
         }
         // If a share coordinator is down, the positions are missing. The lag is then unknown, and not 0.

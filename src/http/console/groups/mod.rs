@@ -12,7 +12,7 @@ use super::page::page;
 use crate::http::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
-pub(super) use lookup::{Groups, all, names, of_topic};
+pub(super) use lookup::{Groups, all, for_topic, names};
 pub(super) use offsets::{commit, committed};
 pub(super) use row::{GroupRow, rows, table};
 pub(super) use share_group::rows as share_rows;

@@ -1,7 +1,7 @@
 //! A group's row in a table.
 
 use crate::client::admin::GroupLag;
-use crate::http::console::address::of_group;
+use crate::http::console::address::group_address;
 use crate::http::console::html::layout::{Tone, badge};
 use crate::http::console::html::table::{Column, Sort, sorted_table};
 use crate::http::console::html::text::{count, duration, name};
@@ -51,7 +51,7 @@ pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag])
         lag: group.records(None),
         unknown_partitions: group.unknown_partitions(),
         lag_seconds: group.time(now).map(|time| time.as_secs_f64()),
-        is_growing: history.lags_of(&group.id).is_some_and(grows),
+        is_growing: history.group_lags(&group.id).is_some_and(grows),
     };
     groups.iter().map(row).collect()
 }
@@ -69,7 +69,7 @@ pub(in crate::http::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>
         &COLUMNS,
         sort,
         html! { @for group in groups { tr {
-            th scope="row" { a href=(of_group(&group.id)) { (name(&group.id)) } @if group.kind == GroupKind::Share.name() { " " (badge(Tone::Neutral, "share group")) } }
+            th scope="row" { a href=(group_address(&group.id)) { (name(&group.id)) } @if group.kind == GroupKind::Share.name() { " " (badge(Tone::Neutral, "share group")) } }
             td { (state(&group.state)) }
             td.number { (count(group.members)) }
             td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }

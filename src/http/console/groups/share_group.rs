@@ -157,8 +157,8 @@ impl Page for SharePage {
     }
 
     fn render(&self, request: &PageRequest) -> Markup {
-        let sum = |of: fn(&PartitionRow) -> Option<i64>| {
-            self.partitions.iter().filter_map(of).reduce(|a, b| a + b).map_or("–".into(), count)
+        let sum = |field: fn(&PartitionRow) -> Option<i64>| {
+            self.partitions.iter().filter_map(field).reduce(|a, b| a + b).map_or("–".into(), count)
         };
         html! {
             (live("figures", html! {

@@ -67,7 +67,7 @@ impl Frame<'_> {
     pub(in crate::http::console) fn render(&self, head: &Head, content: &Markup) -> Markup {
         let (tabs, current) = &head.tabs;
         let node = self.access.map(|(running, _)| {
-            (running.parts.services.config.node_id, running.parts.services.image().cluster_id.to_string())
+            (running.context.services.config.node_id, running.context.services.image().cluster_id.to_string())
         });
         html! {
             (DOCTYPE)
@@ -136,7 +136,7 @@ impl Frame<'_> {
     fn navigation(&self, current: Section) -> Markup {
         let allows = |operation| {
             self.access.is_none_or(|(running, viewer)| {
-                viewer.allows(&running.parts.services.authorizer, operation, Resource::Cluster)
+                viewer.allows(&running.context.services.authorizer, operation, Resource::Cluster)
             })
         };
         html! {

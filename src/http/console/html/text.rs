@@ -84,7 +84,7 @@ pub(in crate::http::console) enum FormattedBytes {
 }
 
 impl FormattedBytes {
-    pub(in crate::http::console) fn of(bytes: &[u8]) -> FormattedBytes {
+    pub(in crate::http::console) fn new(bytes: &[u8]) -> FormattedBytes {
         match std::str::from_utf8(bytes) {
             Ok(json) if json.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(json).is_ok() => {
                 FormattedBytes::Json(visible(&indented(json)))
@@ -222,10 +222,10 @@ mod tests {
     fn bytes_are_formatted_by_their_content() {
         let json = br#"{"b" :[1.10, {} ,[ ]], "a": "x,\"{y"}"#;
         let shown = "{\n  \"b\": [\n    1.10,\n    {},\n    []\n  ],\n  \"a\": \"x,\\\"{y\"\n}";
-        assert_eq!(FormattedBytes::of(json), FormattedBytes::Json(shown.into()));
-        assert_eq!(FormattedBytes::of(b"[1"), FormattedBytes::Text("[1".into()));
-        assert_eq!(FormattedBytes::of("a\u{202e}b\0".as_bytes()), FormattedBytes::Text("a\\u{202e}b\\u{0}".into()));
-        assert!(matches!(FormattedBytes::of(&[0xff, b'a']), FormattedBytes::Binary(text) if text.ends_with(".a")));
+        assert_eq!(FormattedBytes::new(json), FormattedBytes::Json(shown.into()));
+        assert_eq!(FormattedBytes::new(b"[1"), FormattedBytes::Text("[1".into()));
+        assert_eq!(FormattedBytes::new("a\u{202e}b\0".as_bytes()), FormattedBytes::Text("a\\u{202e}b\\u{0}".into()));
+        assert!(matches!(FormattedBytes::new(&[0xff, b'a']), FormattedBytes::Binary(text) if text.ends_with(".a")));
         assert_eq!(line(b"a\nb", 9), "a b");
         assert_eq!(line("äöü".as_bytes(), 2), "äö…");
     }

@@ -20,7 +20,8 @@ pub(super) fn check_nodes(request: &PageRequest, snapshot: &Snapshot) -> Vec<Fin
         findings.push(Harm::Outage.finding("no_controller", problem, "Start a majority of the controllers."));
     }
     // A broker that was removed permanently stays registered, but has no replicas.
-    let replicas = snapshot.image.topics().flat_map(|topic| &topic.partitions).flat_map(|of| of.replicas.iter());
+    let replicas =
+        snapshot.image.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| partition.replicas.iter());
     let is_down = |id| snapshot.image.brokers.get(id).is_none_or(|broker| broker.fenced);
     let down: BTreeSet<i32> = replicas.filter(|id| **id != snapshot.node_id && is_down(*id)).map(|id| id.0).collect();
     if !down.is_empty() {
@@ -48,9 +49,11 @@ pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Ve
     }
     let (mut too_few, mut enough) = (Vec::new(), Vec::new());
     for topic in snapshot.image.topics() {
-        let led = (0..).zip(&topic.partitions).filter(|(_, of)| of.leader.is_some());
-        for (index, of) in led.filter(|(_, of)| of.isr.len() + of.placement.adding.len() < of.replicas.len()) {
-            let found = if of.isr.len() < min_isr(request, topic) { &mut too_few } else { &mut enough };
+        let led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader.is_some());
+        for (index, partition) in led
+            .filter(|(_, partition)| partition.isr.len() + partition.placement.adding.len() < partition.replicas.len())
+        {
+            let found = if partition.isr.len() < min_isr(request, topic) { &mut too_few } else { &mut enough };
             found.push(TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) });
         }
     }

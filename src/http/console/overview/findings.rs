@@ -6,7 +6,7 @@ use super::cluster_findings::{check_nodes, check_partitions};
 use super::finding::{Finding, Harm};
 use crate::client::Destination;
 use crate::client::admin::GroupLag;
-use crate::http::console::address::of_group;
+use crate::http::console::address::group_address;
 use crate::http::console::html::text::{bytes, count, counted, duration, name};
 use crate::http::console::request::PageRequest;
 use crate::http::console::transactions;
@@ -44,9 +44,9 @@ const CHECKS_FOR_ALL: [Check; 3] = [check_transactions, check_share_groups, chec
 
 /// All findings, in the order of their harm. `snapshot` has only the groups that the viewer may see.
 pub(in crate::http::console) fn find(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
-    let of_broker: &[Check] = if request.may_describe(Resource::Cluster) { &CHECKS } else { &[] };
+    let cluster_checks: &[Check] = if request.may_describe(Resource::Cluster) { &CHECKS } else { &[] };
     let mut findings: Vec<Finding> =
-        of_broker.iter().chain(&CHECKS_FOR_ALL).flat_map(|check| check(request, snapshot)).collect();
+        cluster_checks.iter().chain(&CHECKS_FOR_ALL).flat_map(|check| check(request, snapshot)).collect();
     findings.sort_by_key(|finding| finding.harm);
     findings
 }
@@ -60,7 +60,7 @@ fn check_broker(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
             "Check its disk and mount.",
         ));
     }
-    if request.running.parts.is_fenced() {
+    if request.running.context.is_fenced() {
         let problem = "This broker is fenced: the controllers do not let it lead partitions.";
         let next_step = "Check that it can reach the controllers. Its log has the reason.";
         findings.push(Harm::Outage.finding("fenced", problem, next_step).at("cluster"));
@@ -69,7 +69,7 @@ fn check_broker(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 fn check_disk(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
-    let (mut findings, parts) = (Vec::new(), &request.running.parts);
+    let (mut findings, context) = (Vec::new(), &request.running.context);
     if let Some(space) = snapshot.space.filter(|space| space.free_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN) {
         let problem =
             format!("The disk is nearly full: {} of {} are free.", bytes(space.free_bytes), bytes(space.total_bytes));
@@ -77,14 +77,14 @@ fn check_disk(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
         findings.push(Harm::Risk.finding("disk_full", problem, next_step).at("topics?sort=-size"));
     }
     // With a flush_delay of 0, the operating system decides when to write records to disk.
-    let is_synced = parts.services.config.storage.flush_delay.is_some();
-    if let Some(age) = parts.maintenance.oldest_unsynced().filter(|age| is_synced && *age > UNSYNCED) {
+    let is_synced = context.services.config.storage.flush_delay.is_some();
+    if let Some(age) = context.maintenance.oldest_unsynced().filter(|age| is_synced && *age > UNSYNCED) {
         let problem =
             format!("Records have waited {} to be flushed: the disk is slower than the producers.", duration(age));
         let next_step = "Set a quota for the busiest producers, or use a faster disk.";
         findings.push(Harm::Risk.finding("slow_disk", problem, next_step).at("topics?sort=-written"));
     }
-    if let uncleanable @ 1.. = parts.maintenance.uncleanable_count() {
+    if let uncleanable @ 1.. = context.maintenance.uncleanable_count() {
         let problem = format!("{} cannot be cleaned and will keep growing.", counted(uncleanable, "compacted log"));
         findings.push(Harm::Risk.finding("uncleanable", problem, "See the broker's log for the reason."));
     }
@@ -121,14 +121,14 @@ fn check_disk(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 fn check_logins(request: &PageRequest, _: &Snapshot) -> Vec<Finding> {
-    let (parts, now) = (&request.running.parts, request.now());
+    let (context, now) = (&request.running.context, request.now());
     let expiry = |security: &Arc<ListenerSecurity>| expiry(&security.name, security.tls.as_ref()?.expires_at(), now);
-    let failed = request.running.history.lock().refused_by_listener(parts);
+    let failed = request.running.history.lock().refused_by_listener(context);
     let failed = failed.into_iter().map(|(listener, logins)| {
         let problem = format!("{} on listener {listener} in the last hour.", counted(logins, "failed login"));
         Harm::Notice.finding("failed_logins", problem, "See the broker's log for addresses, users and reasons.")
     });
-    parts.listener_security.iter().filter_map(expiry).chain(failed).collect()
+    context.listener_security.iter().filter_map(expiry).chain(failed).collect()
 }
 
 /// Reports a certificate that has expired or will expire soon.
@@ -168,8 +168,10 @@ fn check_share_groups(request: &PageRequest, _: &Snapshot) -> Vec<Finding> {
         if let Some(error) = status.dead_letter_error {
             let problem = format!("Group {} cannot write dead letters: {error}.", name(id));
             let next_step = "Create or repair the topic in errors.deadletterqueue.topic.name.";
-            findings
-                .insert(problem.clone(), Harm::Risk.finding("dead_letter_error", problem, next_step).at(of_group(id)));
+            findings.insert(
+                problem.clone(),
+                Harm::Risk.finding("dead_letter_error", problem, next_step).at(group_address(id)),
+            );
         }
         if status.delay_exceeds_retention {
             let problem =
@@ -188,7 +190,7 @@ fn check_share_groups(request: &PageRequest, _: &Snapshot) -> Vec<Finding> {
 fn check_groups(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
     let history = request.running.history.lock();
     let is_sampled = |id: &GroupId| !request.services().router.is_remote(Destination::Group(id.as_str()));
-    let trend = |id: &GroupId| is_sampled(id).then(|| history.lags_of(id).is_some_and(grows));
+    let trend = |id: &GroupId| is_sampled(id).then(|| history.group_lags(id).is_some_and(grows));
     lagging_groups(&snapshot.groups, trend, request.now())
 }
 
@@ -215,7 +217,7 @@ fn lagging_groups(groups: &[GroupLag], grows: impl Fn(&GroupId) -> Option<bool>,
             0 => "It has no members. Start its consumers, or delete the group if nobody needs it.",
             _ => "Add consumers, or find the one that is stuck. The group's page names the likely cause.",
         };
-        Harm::Delay.finding("group_lag", problem, next_step).at(of_group(group.id.as_str()))
+        Harm::Delay.finding("group_lag", problem, next_step).at(group_address(group.id.as_str()))
     });
     let mut findings: Vec<Finding> = named.collect();
     if let others @ 1.. = lagging.len().saturating_sub(NAMED_MAX) {

@@ -52,7 +52,7 @@ struct Load {
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
-    let mut snapshot = Snapshot::of(&request.running);
+    let mut snapshot = Snapshot::take(&request.running);
     let Groups { consumers, shared } = groups::all(request, std::mem::take(&mut snapshot.groups), |_| true);
     let group_count = consumers.len() + shared.len();
     snapshot.groups = consumers;
@@ -85,7 +85,7 @@ pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
 
 fn busiest(request: &PageRequest, mut topics: Vec<&Topic>) -> Vec<TopicRow> {
     let (hosted, history) = (request.services().partitions.hosted(), request.running.history.lock());
-    topics.sort_by_cached_key(|topic| Reverse(history.rate_of(&topic.name).written_bytes as u64));
+    topics.sort_by_cached_key(|topic| Reverse(history.topic_rate(&topic.name).written_bytes as u64));
     let mut rows = Vec::from_iter(topics.iter().take(TOP).map(|topic| TopicRow::new(topic, &hosted, &history)));
     drop(history);
     topics::add_remote_records(request, &mut rows);
@@ -101,7 +101,7 @@ fn load(request: &PageRequest, snapshot: &Snapshot) -> Load {
         Chart::new(name, unit, history.sampled_at(), history.samples().iter().map(value))
     };
     Load {
-        connections: request.running.parts.server.clients().len(),
+        connections: request.running.context.server.clients().len(),
         free_bytes: snapshot.space.map(|space| space.free_bytes),
         busy: history.samples().back().map_or(0.0, |sample| sample.busy),
         charts: vec![

@@ -14,7 +14,7 @@ pub(super) const FILTERS_MAX: usize = 10;
 struct Spellings(Vec<Finder<'static>>);
 
 impl Spellings {
-    fn of(text: &str) -> Spellings {
+    fn new(text: &str) -> Spellings {
         let escaped = |escape: fn(u16) -> String| {
             let unit = |unit| {
                 char::from_u32(u32::from(unit)).filter(char::is_ascii).map_or_else(|| escape(unit), String::from)
@@ -62,7 +62,7 @@ impl Conditions {
         }
         let filters = filters.into_iter().map(Filter::parse).collect::<Result<_, _>>();
         let path = Some(query.get("path").trim()).filter(|path| !path.is_empty()).map(JsonPath::parse).transpose();
-        let text = |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(Spellings::of);
+        let text = |name| Some(query.get(name)).filter(|text| !text.is_empty()).map(Spellings::new);
         Ok(Conditions {
             filters: filters.map_err(|error| HttpError::invalid("where", error))?,
             text: text("text"),

@@ -118,7 +118,7 @@ impl<'a> Selection<'a> {
     pub(super) fn sources(&self) -> Result<Vec<Source>, HttpError> {
         let topic = find(self.request, self.topic, Operation::Read)?;
         let committed = groups::committed(self.request, GROUP)?;
-        let mut available = AnyPartition::of_topic(self.request, &topic).into_iter().peekable();
+        let mut available = AnyPartition::for_topic(self.request, &topic).into_iter().peekable();
         let mut weight = 0;
         let source = |index: i32| {
             let partition = available.next_if(|partition| partition.index() == index);
@@ -161,7 +161,7 @@ impl<'a> Selection<'a> {
         let mut outcomes = Outcomes::default();
         each_record(partition, from..Offset(end), |offset, batch, letter| {
             // Applications can write their own dead letters in transactions.
-            let selected = match outcomes.of(partition, batch, READ_BYTES)? {
+            let selected = match outcomes.find(partition, batch, READ_BYTES)? {
                 Some(Outcome::Aborted) => None,
                 Some(Outcome::Pending) => Some(Selected::Pending),
                 Some(Outcome::Committed) | None => self.select(progress, offset.0, letter, letter.timestamp(batch))?,
@@ -267,7 +267,7 @@ impl<'a> Selection<'a> {
         if message_bytes_max(self.request, topic).is_some_and(|limit| !redrive::fits(record, &headers, limit)) {
             return Ok(Selected::Skipped(TOO_LARGE));
         }
-        let content = RecordContent { headers, ..RecordContent::of(record) };
+        let content = RecordContent { headers, ..RecordContent::copy_from(record) };
         Ok(Selected::Letter(Letter { topic: topic.to_owned(), partition, content, is_visible }))
     }
 

@@ -5,7 +5,7 @@ use super::presenter::Presenter;
 use super::query::{RECORDS_DEFAULT, continue_at, missing_partitions, page_search};
 use super::read::with_record;
 use super::record::Record;
-use super::search::{Progress, Search, SearchEvent, StartAt};
+use super::search::{Search, SearchEvent, SearchProgress, StartAt};
 use super::searches::SearchSlot;
 use super::stream::{HTML, RESULTS, Stream, split_page};
 use super::timeline::Timeline;
@@ -191,7 +191,7 @@ fn results(address: &Address, search: &Search, slot: &SearchSlot) -> Markup {
 }
 
 fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address: &Address, found: usize) -> Markup {
-    let searched = |progress: &Progress| {
+    let searched = |progress: &SearchProgress| {
         let left = if progress.left > 0 { format!(", about {} left", count(progress.left)) } else { String::new() };
         format!("{} ({}) searched{left}", counted(progress.records, "record"), bytes(progress.bytes))
     };

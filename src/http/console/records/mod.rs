@@ -22,7 +22,7 @@ mod single;
 mod stream;
 mod timeline;
 
-use super::page::page_of;
+use super::page::named_page;
 use crate::http::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
@@ -34,7 +34,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
     Router::new()
         .route("/topics/{topic}/messages", get(list::show))
         .route("/topics/{topic}/download", get(download::download))
-        .route("/topics/{topic}/send", page_of(send::build).post(send::send))
+        .route("/topics/{topic}/send", named_page(send::build).post(send::send))
         .route("/topics/{topic}/copy", post(copy::copy))
         .route("/topics/{topic}/redrive", get(redrive::show).post(redrive::redrive))
         .route("/topics/{topic}/{partition}/{offset}", get(single::show))

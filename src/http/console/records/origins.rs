@@ -63,7 +63,7 @@ impl Readable {
         }
         if self.last.is_none_or(|(batch, _)| !(batch.base_offset..batch.next_offset()).contains(&offset)) {
             let Some(batch) = read_header(&self.partition, offset)? else { return Ok(None) };
-            self.last = Some((batch, Outcomes::default().of(&self.partition, &batch, HEADER_BYTES)?));
+            self.last = Some((batch, Outcomes::default().find(&self.partition, &batch, HEADER_BYTES)?));
         }
         let outcome = self.last.and_then(|(_, outcome)| outcome);
         if matches!(outcome, None | Some(Outcome::Committed)) {

@@ -40,7 +40,7 @@ pub(super) struct Outcomes {
 
 impl Outcomes {
     /// `None` for a batch without a transaction. Call it in the order of offsets; `bytes_max` is how far to look ahead.
-    pub(super) fn of(
+    pub(super) fn find(
         &mut self,
         partition: &AnyPartition,
         batch: &BatchInfo,

@@ -32,7 +32,7 @@ pub(super) fn page_search(request: &PageRequest, topic: &str, query: &Fields) ->
     }
     let conditions = Conditions::parse(query)?;
     let partitions = match query.get("partition").trim() {
-        "" => AnyPartition::of_topic(request, &found),
+        "" => AnyPartition::for_topic(request, &found),
         index => {
             let index =
                 index.parse().map_err(|_| HttpError::invalid("partition", "Enter the number of a partition."))?;
@@ -134,7 +134,7 @@ mod tests {
     fn a_search_continues_where_it_ended() {
         let end = StartAt::Oldest(BTreeMap::from([(0, 7), (3, 9)]));
         let next = continue_at(&Address::new("t").with("key", "a&b"), &end).unwrap();
-        let again = Address::of(&format!("/{next}").parse().unwrap()).query;
+        let again = Address::from_uri(&format!("/{next}").parse().unwrap()).query;
         assert_eq!(start_at(&again, TimestampMs(0)).unwrap(), end);
         assert_eq!(again.get("key"), "a&b");
     }

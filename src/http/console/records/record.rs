@@ -41,7 +41,7 @@ pub(super) struct RecordContent {
 }
 
 impl RecordContent {
-    pub(super) fn of(record: &RecordView<'_>) -> RecordContent {
+    pub(super) fn copy_from(record: &RecordView<'_>) -> RecordContent {
         RecordContent::cut(record, usize::MAX, usize::MAX)
     }
 
@@ -229,8 +229,8 @@ impl Record {
                 @if self.header_count > 0 {
                     dt { "Headers" }
                     dd { dl.headers { @for (name, value) in &content.headers {
-                        dt { (FormattedBytes::of(name).text()) }
-                        dd { @match value { Some(value) => (FormattedBytes::of(value).text()), None => span.note { "none" } } }
+                        dt { (FormattedBytes::new(name).text()) }
+                        dd { @match value { Some(value) => (FormattedBytes::new(value).text()), None => span.note { "none" } } }
                     } } }
                 }
             }
@@ -255,7 +255,7 @@ fn one_line(field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> 
 fn part(name: &str, field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Markup {
     let formatted = field.map(|bytes| match encoding {
         Some(encoding) if !encoding.is_decoded() => FormattedBytes::binary(bytes),
-        Some(_) | None => FormattedBytes::of(bytes),
+        Some(_) | None => FormattedBytes::new(bytes),
     });
     html! {
         dt { (name) @if let Some(encoding) = encoding { " " (badge(Tone::Neutral, &encoding.label())) } }

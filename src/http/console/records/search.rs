@@ -64,7 +64,7 @@ pub(super) struct Search {
 
 /// How much a search has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Progress {
+pub(super) struct SearchProgress {
     pub(super) records: u64,
     pub(super) bytes: u64,
     /// Offsets that are still to be searched.
@@ -77,12 +77,12 @@ pub(super) enum SearchEvent {
     Found(Box<Record>),
     /// Some records could not be read and were skipped.
     Unreadable(Unreadable),
-    Progress(Progress),
+    Progress(SearchProgress),
     /// No progress since the last event. Sent to detect a closed connection.
     Idle,
     /// The search has ended. If there is more to search, `next_start` is where to continue.
     Ended {
-        progress: Progress,
+        progress: SearchProgress,
         next_start: Option<StartAt>,
         was_stopped: bool,
     },
@@ -198,8 +198,8 @@ struct SearchRun<'a> {
     stop: CancellationToken,
     until: Instant,
     reported_at: Instant,
-    reported: Progress,
-    progress: Progress,
+    reported: SearchProgress,
+    progress: SearchProgress,
     found: usize,
 }
 
@@ -213,8 +213,8 @@ impl<'a> SearchRun<'a> {
             stop,
             until: now + time,
             reported_at: now,
-            reported: Progress::default(),
-            progress: Progress::default(),
+            reported: SearchProgress::default(),
+            progress: SearchProgress::default(),
             found: 0,
         }
     }
@@ -404,7 +404,7 @@ impl<'a> SearchRun<'a> {
             let info = batch.info();
             rest = &rest[info.size_bytes as usize..];
             self.progress.bytes += u64::from(info.size_bytes);
-            let outcome = outcomes.of(part.partition, info, READ_BYTES).inspect_err(|_| part.next = part.end)?;
+            let outcome = outcomes.find(part.partition, info, READ_BYTES).inspect_err(|_| part.next = part.end)?;
             if self.search.reads_committed() && outcome == Some(Outcome::Pending) {
                 part.next = part.end;
                 return Ok(());

@@ -87,7 +87,7 @@ enum Coding {
 
 impl Coding {
     /// Text, if a browser returns all fields unchanged. Base64 otherwise.
-    fn of(record: &RecordContent) -> Coding {
+    fn for_record(record: &RecordContent) -> Coding {
         let is_text = |bytes: &[u8]| std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(['\r', '\0']));
         let is_line = |bytes: &[u8]| {
             is_text(bytes) && std::str::from_utf8(bytes).is_ok_and(|text| !text.contains('\n') && text.trim() == text)
@@ -133,7 +133,7 @@ pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpErr
     if let (Ok(partition), Ok(offset)) = (request.param("partition").parse(), request.param("offset").parse()) {
         Presenter::new(request, topic).check_unchanged("edit them")?;
         let partition = find_partition(request, topic, partition)?;
-        record = with_record(&partition, Offset(offset), |_, record| RecordContent::of(record))?;
+        record = with_record(&partition, Offset(offset), |_, record| RecordContent::copy_from(record))?;
     }
     if record.bytes() > EDITED_BYTES_MAX {
         let sentence =
@@ -148,7 +148,7 @@ pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpErr
     if decoded.is_some() {
         record.value = None;
     }
-    let coding = Coding::of(&record);
+    let coding = Coding::for_record(&record);
     let header = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
         format!("{}: {}\n", String::from_utf8_lossy(name), coding.encode(value.as_deref().unwrap_or_default()))
     };
@@ -294,7 +294,7 @@ mod tests {
         let record = |value: &[u8]| RecordContent { key: None, value: Some(value.to_vec()), headers: Vec::new() };
         for (value, coding) in [(&b"a\n\"b\""[..], Coding::Text), (b"a\r\n", Coding::Base64), (b"\xff", Coding::Base64)]
         {
-            assert_eq!(Coding::of(&record(value)), coding);
+            assert_eq!(Coding::for_record(&record(value)), coding);
             assert_eq!(coding.decode("value", &coding.encode(value)).unwrap(), value);
         }
         assert_eq!(Coding::Text.decode("value", "a\r\nb").unwrap(), b"a\nb");

@@ -42,7 +42,7 @@ pub(super) async fn show(request: PageRequest, Path((topic, index, offset)): Pat
         let presenter = Presenter::new(request, &topic);
         let (mut record, outcome) = with_record(&partition, Offset(offset), |batch, stored| {
             let record = presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page));
-            (record, Outcomes::default().of(&partition, batch, batch.size_bytes as usize))
+            (record, Outcomes::default().find(&partition, batch, batch.size_bytes as usize))
         })?;
         record.outcome = outcome?;
         let is_unchanged = !presenter.hides_records && !presenter.has_masks();

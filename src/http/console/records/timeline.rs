@@ -48,8 +48,11 @@ impl Timeline {
         filled.retain(|(_, (start, end))| start < end);
         filled.sort_by_key(|(_, (start, end))| Reverse(end.0 - start.0));
         let largest = || filled.iter().take(COUNTED.1);
-        let first =
-            largest().filter_map(|(partition, (start, _))| partition.time_of(*start)).filter(|at| at.0 >= 0).min()?.0;
+        let first = largest()
+            .filter_map(|(partition, (start, _))| partition.timestamp_at(*start))
+            .filter(|at| at.0 >= 0)
+            .min()?
+            .0;
         let last = largest().filter_map(|(partition, (_, end))| partition.header_at(Offset(end.0 - 1)));
         let last = last.map(|batch| batch.max_timestamp.0).max()?.max(first);
         let length = SPANS.iter().find(|known| known.0 == span).and_then(|known| known.2);

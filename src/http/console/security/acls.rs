@@ -1,6 +1,6 @@
 //! The ACLs of the cluster.
 
-use super::{authorize_change, head, may_change, refusal};
+use super::{authorize_change, error, head, may_change};
 use crate::client::text;
 use crate::http::console::address::Address;
 use crate::http::console::forward::{check, send};
@@ -114,7 +114,7 @@ impl Page for Acls {
                 p.note { "Every client may do everything, because no authorizer is set. To use ACLs, set " code { "authorizer.class.name" } "." }
             } @else {
                 @if !self.super_users.is_empty() { p.note { "Super users need no ACL: " (list(&self.super_users)) "." } }
-                (refusal(request, Operation::Alter))
+                (error(request, Operation::Alter))
             }
         }
     }

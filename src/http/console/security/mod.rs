@@ -41,7 +41,7 @@ fn head(request: &PageRequest, current: &'static str) -> Head {
 
 /// Checks that the viewer would have this permission on the cluster as a Kafka client.
 fn authorize_change(request: &PageRequest, operation: Operation) -> Result<(), HttpError> {
-    let (viewer, listeners) = (&request.viewer, &request.running.parts.listener_security);
+    let (viewer, listeners) = (&request.viewer, &request.running.context.listener_security);
     let mut for_clients = listeners.iter().filter(|listener| listener.name != ADMIN);
     if viewer.user().is_none() && !for_clients.any(|listener| listener.is_open()) {
         return Err(HttpError::forbidden(
@@ -68,7 +68,7 @@ fn may_change(request: &PageRequest, operation: Operation) -> bool {
 }
 
 /// Explains why a console that allows changes offers none on this page.
-fn refusal(request: &PageRequest, operation: Operation) -> Markup {
-    let refusal = authorize_change(request, operation).err().filter(|_| request.services().config.admin.may_write);
-    html! { @if let Some(refusal) = refusal { p.note { (refusal.message) } } }
+fn error(request: &PageRequest, operation: Operation) -> Markup {
+    let error = authorize_change(request, operation).err().filter(|_| request.services().config.admin.may_write);
+    html! { @if let Some(error) = error { p.note { (error.message) } } }
 }

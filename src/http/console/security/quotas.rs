@@ -1,6 +1,6 @@
 //! The client quotas of the cluster.
 
-use super::{authorize_change, head, may_change, refusal};
+use super::{authorize_change, error, head, may_change};
 use crate::client::text;
 use crate::http::console::address::Address;
 use crate::http::console::forward::{check, send};
@@ -118,7 +118,7 @@ impl Page for Quotas {
                 (links)
             }))
             p.note { "Each broker applies a quota on its own." }
-            (refusal(request, Operation::AlterConfigs))
+            (error(request, Operation::AlterConfigs))
         }
     }
 }

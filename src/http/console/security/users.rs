@@ -1,6 +1,6 @@
 //! The SCRAM users of the cluster.
 
-use super::{authorize_change, head, may_change, refusal};
+use super::{authorize_change, error, head, may_change};
 use crate::client::{salted_password, text};
 use crate::http::console::address::{Address, encoded};
 use crate::http::console::forward::{check, send};
@@ -55,7 +55,7 @@ pub(super) fn build(request: &PageRequest) -> Result<Users, HttpError> {
     }
     request.authorize(Operation::Describe, Resource::Cluster)?;
     let (image, clients, is_wanted) =
-        (request.services().image(), request.running.parts.server.clients(), request.name_filter());
+        (request.services().image(), request.running.context.server.clients(), request.name_filter());
     let acls = counts(image.acls.iter().filter_map(|acl| acl.principal.strip_prefix("User:")));
     let connections = counts(clients.iter().filter_map(|client| client.user()));
     let authorizer = request.services().config.authorizer.as_ref();
@@ -113,7 +113,7 @@ impl Page for Users {
                 }
                 (links)
             }))
-            (refusal(request, Operation::Alter))
+            (error(request, Operation::Alter))
         }
     }
 }

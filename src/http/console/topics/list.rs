@@ -59,8 +59,11 @@ impl TopicRow {
             size_bytes += partition.size_bytes();
             is_compacted = is_compacted || partition.config().compaction.is_some();
         }
-        let unhealthy = topic.partitions.iter().filter(|of| of.leader.is_none() || of.isr.len() < of.replicas.len());
-        let rates = history.rate_of(&topic.name);
+        let unhealthy = topic
+            .partitions
+            .iter()
+            .filter(|partition| partition.leader.is_none() || partition.isr.len() < partition.replicas.len());
+        let rates = history.topic_rate(&topic.name);
         TopicRow {
             name: topic.name.to_string(),
             partitions: topic.partitions.len(),

@@ -6,7 +6,7 @@ mod lookup;
 mod settings;
 mod topic;
 
-use super::page::{page, page_of};
+use super::page::{named_page, page};
 use crate::http::AdminState;
 use axum::Router;
 use axum::routing::post;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub(super) fn routes() -> Router<Arc<AdminState>> {
     Router::new()
         .route("/topics", page(list::build).post(changes::create))
-        .route("/topics/{topic}", page_of(topic::build))
-        .route("/topics/{topic}/settings", page_of(settings::build))
+        .route("/topics/{topic}", named_page(topic::build))
+        .route("/topics/{topic}/settings", named_page(settings::build))
         .route("/topics/{topic}/change", post(changes::change))
 }

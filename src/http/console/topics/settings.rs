@@ -8,7 +8,7 @@ use crate::http::console::html::table::table;
 use crate::http::console::html::text::counted;
 use crate::http::console::page::Page;
 use crate::http::console::request::PageRequest;
-use crate::http::console::settings::{COLUMNS, Setting, Source};
+use crate::http::console::settings::{COLUMNS, Setting, SettingSource};
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
@@ -54,14 +54,15 @@ impl Page for TopicSettings {
     fn render(&self, request: &PageRequest) -> Markup {
         let has_effect = |setting: &&Setting| {
             let disposition = definition(setting).map(|known| known.disposition);
-            setting.source == Source::Own || matches!(disposition, Some(Disposition::Served | Disposition::InCluster))
+            setting.source == SettingSource::Own
+                || matches!(disposition, Some(Disposition::Served | Disposition::InCluster))
         };
         let (mut effective, others): (Vec<&Setting>, Vec<&Setting>) = self.settings.iter().partition(has_effect);
         effective.sort_by_key(|setting| {
             COMMON
                 .iter()
                 .position(|name| *name == setting.name)
-                .unwrap_or(COMMON.len() + usize::from(setting.source != Source::Own))
+                .unwrap_or(COMMON.len() + usize::from(setting.source != SettingSource::Own))
         });
         let may_change = request.may_change(Operation::AlterConfigs, Resource::Topic(&self.topic));
         html! {
@@ -99,7 +100,7 @@ impl TopicSettings {
             (hidden("name", setting.name))
             @match options { Some(options) => (field.select(options.iter().zip(options))), None => (field.text()) }
             button.secondary aria-label=(format!("Save {}", setting.name)) { "Save" }
-            @if setting.source == Source::Own {
+            @if setting.source == SettingSource::Own {
                 button.plain name="reset" value="1" aria-label=(format!("Reset {}", setting.name)) title="Use the broker's value" { "Reset" }
             }
             @if !form.is_rejected() && let Some(readable) = setting.readable() { span.note { (readable) } }

@@ -59,7 +59,7 @@ struct PartitionRow {
 
 pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, HttpError> {
     let topic = find(request, name, Operation::Describe)?;
-    let Groups { consumers, shared } = groups::of_topic(request, &topic.name);
+    let Groups { consumers, shared } = groups::for_topic(request, &topic.name);
     let mut groups = groups::rows(request, &consumers);
     groups.extend(groups::share_rows(request, &shared));
     groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
@@ -67,7 +67,7 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
         let history = request.running.history.lock();
         (
             TopicRow::new(&topic, &request.services().partitions.hosted(), &history),
-            history.rates_of(&topic.name),
+            history.topic_rates(&topic.name),
             history.sampled_at(),
         )
     };
@@ -92,7 +92,7 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
 /// The busiest first.
 fn clients(request: &PageRequest, topic: &Topic) -> Vec<ClientRow> {
     let mut rows = Vec::new();
-    for client in request.running.parts.server.clients() {
+    for client in request.running.context.server.clients() {
         let seen = client.activity.recent().into_iter().filter(|seen| seen.topic == topic.name);
         rows.extend(seen.map(|seen| ClientRow {
             role: match seen.access {
@@ -110,8 +110,10 @@ fn clients(request: &PageRequest, topic: &Topic) -> Vec<ClientRow> {
 }
 
 fn partitions(request: &PageRequest, topic: &Topic) -> Vec<PartitionRow> {
-    let offsets: HashMap<i32, _> =
-        AnyPartition::of_topic(request, topic).iter().map(|of| (of.index(), of.offsets())).collect();
+    let offsets: HashMap<i32, _> = AnyPartition::for_topic(request, topic)
+        .iter()
+        .map(|partition| (partition.index(), partition.offsets()))
+        .collect();
     let rows = (0..).zip(&topic.partitions).map(|(index, registration)| {
         let found = request.services().partitions.find(topic.name.as_str(), PartitionIndex(index));
         PartitionRow {
