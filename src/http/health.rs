@@ -1,12 +1,10 @@
 //! The health of a broker, for load balancers, orchestrators and people.
 
 use super::snapshot::partitions;
-use super::{AdminContext, AdminState, RunningBroker, with_broker};
-use crate::wire::api::NodeRole;
+use super::{AdminState, RunningBroker, with_broker};
 use serde::Serialize;
 use std::sync::Arc;
 
-const BROKER: &str = "broker";
 const CONTROLLER: &str = "controller";
 
 /// The state of a broker.
@@ -77,20 +75,12 @@ pub(super) async fn check(state: Arc<AdminState>) -> Health {
     Health { status, version: env!("CARGO_PKG_VERSION"), details }
 }
 
-fn roles(context: &AdminContext) -> &'static [&'static str] {
-    match context.services.role {
-        NodeRole::Controller => &[CONTROLLER],
-        NodeRole::Broker if context.controller.is_none() => &[BROKER],
-        NodeRole::Broker => &[BROKER, CONTROLLER],
-    }
-}
-
 fn details(running: &Arc<RunningBroker>) -> Details {
     let context = &running.context;
     let (partitions, offline) = partitions(context);
     Details {
         node_id: context.services.config.node_id.0,
-        roles: roles(context),
+        roles: context.services.config.roles(),
         cluster_id: context.services.image().cluster_id.to_string(),
         partitions: partitions.len(),
         offline_partitions: offline.iter().map(ToString::to_string).collect(),
@@ -98,7 +88,7 @@ fn details(running: &Arc<RunningBroker>) -> Details {
         is_fenced: context.is_fenced(),
         is_full: context.services.partitions.is_disk_full() && context.services.image().brokers.len() > 1,
         is_outdated: context.services.newer_leaders().is_some(),
-        lacks_leader: roles(context) == [CONTROLLER] && context.quorum_state().leader.is_none(),
+        lacks_leader: context.services.config.roles() == [CONTROLLER] && context.quorum_state().leader.is_none(),
     }
 }
 

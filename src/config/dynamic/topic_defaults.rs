@@ -24,6 +24,16 @@ impl BrokerConfig {
         self.settings.is_explicit(name).then(|| self.settings.short(name))
     }
 
+    /// The replication factor of a coordinator's topic with this `configured` one, while so many brokers are registered. `None`: the
+    /// controller's default, because this node ignores the setting.
+    pub fn internal_replication_factor(&self, configured: i16, brokers: usize) -> Option<i16> {
+        self.cluster.as_ref()?;
+        // A broker with its own controller may be meant to stay alone, whatever its file says about replicas.
+        let own_controller = self.controller.as_ref().filter(|own| own.bootstrap.is_empty());
+        let nodes = own_controller.and_then(|own| i16::try_from(own.voters.len().max(brokers)).ok());
+        Some(nodes.map_or(configured, |nodes| configured.min(nodes)))
+    }
+
     /// The `min.insync.replicas` of a cluster that this node founds. The value that three voters imply does not apply if topics get two
     /// replicas, because they would take no writes while one broker is down.
     pub fn initial_min_insync_replicas(&self) -> u32 {

@@ -6,7 +6,7 @@
 
 use super::admin::AdminConfig;
 use super::authorizer::AuthorizerConfig;
-use super::cluster::ClusterConfig;
+use super::cluster::{self, ClusterConfig, ReplicasConfig};
 use super::compression::CompressedBatches;
 use super::groups::GroupsConfig;
 use super::listeners::listener::Listener;
@@ -20,6 +20,7 @@ use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// The broker's configuration.
@@ -83,6 +84,22 @@ impl BrokerConfig {
     /// The folder of the metadata log.
     pub fn metadata_folder(&self) -> PathBuf {
         self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)
+    }
+
+    /// The roles of the node, as in `process.roles`.
+    pub fn roles(&self) -> &'static [&'static str] {
+        match (&self.cluster, &self.controller) {
+            (Some(_), None) => &["broker"],
+            (None, Some(_)) => &["controller"],
+            (Some(_), Some(_)) | (None, None) => &["broker", "controller"],
+        }
+    }
+
+    /// The settings of replication. A node that ignores them has the defaults.
+    pub fn replicas(&self) -> &ReplicasConfig {
+        static DEFAULTS: LazyLock<ReplicasConfig> =
+            LazyLock::new(|| cluster::replicas(&Settings::default()).expect("the defaults are valid"));
+        self.cluster.as_ref().map_or_else(|| &*DEFAULTS, |cluster| &cluster.replicas)
     }
 }
 

@@ -97,31 +97,33 @@ pub(super) fn with_others(
     listeners: &[Listener],
     to_controllers: OutgoingConfig,
 ) -> Result<ClusterConfig, Error> {
-    let duration = |name| Duration::from_millis(u64::try_from(settings.number(name)).unwrap_or(0));
-    let number = |name| i32::try_from(settings.number(name)).expect("an INT");
     Ok(ClusterConfig {
         is_explicit: true,
         controllers: Vec::new(),
         to_controllers,
         to_brokers: to_brokers(settings, listeners)?,
-        heartbeat_interval: duration("broker.heartbeat.interval.ms"),
-        replicas: ReplicasConfig {
-            lag_max: duration("replica.lag.time.max.ms"),
-            fetchers: number("num.replica.fetchers").unsigned_abs().max(1),
-            fetch_wait: duration("replica.fetch.wait.max.ms"),
-            fetch_bytes_min: number("replica.fetch.min.bytes"),
-            partition_bytes_max: number("replica.fetch.max.bytes"),
-            fetch_bytes_max: number("replica.fetch.response.max.bytes"),
-            backoff: duration("replica.fetch.backoff.ms"),
-            selects_by_rack: selects_by_rack(settings)?,
-            quota_windows: (
-                u32::try_from(settings.number("replication.quota.window.num")).expect("bounded by the table"),
-                Duration::from_secs(
-                    u64::try_from(settings.number("replication.quota.window.size.seconds"))
-                        .expect("bounded by the table"),
-                ),
+        heartbeat_interval: settings.duration_or_zero("broker.heartbeat.interval.ms"),
+        replicas: replicas(settings)?,
+    })
+}
+
+pub(super) fn replicas(settings: &Settings) -> Result<ReplicasConfig, Error> {
+    let number = |name| i32::try_from(settings.number(name)).expect("an INT");
+    Ok(ReplicasConfig {
+        lag_max: settings.duration_or_zero("replica.lag.time.max.ms"),
+        fetchers: number("num.replica.fetchers").unsigned_abs().max(1),
+        fetch_wait: settings.duration_or_zero("replica.fetch.wait.max.ms"),
+        fetch_bytes_min: number("replica.fetch.min.bytes"),
+        partition_bytes_max: number("replica.fetch.max.bytes"),
+        fetch_bytes_max: number("replica.fetch.response.max.bytes"),
+        backoff: settings.duration_or_zero("replica.fetch.backoff.ms"),
+        selects_by_rack: selects_by_rack(settings)?,
+        quota_windows: (
+            u32::try_from(settings.number("replication.quota.window.num")).expect("bounded by the table"),
+            Duration::from_secs(
+                u64::try_from(settings.number("replication.quota.window.size.seconds")).expect("bounded by the table"),
             ),
-        },
+        ),
     })
 }
 

@@ -5,17 +5,17 @@
 //!
 //! Versions:
 //! * 1: when voters last fetched and caught up; for the leader, that is now
-//! * 2: log directories of replicas, and endpoints of voters. A single broker has no controller listener, so the response names the listener
-//!   that the client uses
+//! * 2: log directories of replicas, and endpoints of voters. On a listener for clients, the response names that listener, and no
+//!   directories
 //!
 //! Source: `KafkaRaftClient.handleDescribeQuorumRequest`, `LeaderState.describeReplicaState` (KIP-595, KIP-836, KIP-853).
 
 use crate::kraft::controller::{Quorum, QuorumMember, QuorumState};
+use crate::metadata::Endpoint;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
 use crate::server::api::{Call, Services};
 use crate::types::TimestampMs;
-use crate::wire::api::NodeRole;
 use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::describe_quorum_request;
 use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
@@ -47,10 +47,12 @@ pub(in crate::server) fn handle(
         return error_response(ErrorCode::NotLeaderOrFollower, text);
     };
     let members = quorum.members();
+    let image = services.image();
+    let client_endpoint = image.brokers.get(&services.config.node_id).and_then(|broker| call.endpoint(broker));
     let topic = request.topics.into_iter().map(|topic| {
         let mut partition = described(quorum, &quorum_state, &members, services.clock.now());
         partition.observers.extend(observers(services));
-        if call.version < 2 || services.role == NodeRole::Broker {
+        if call.version < 2 || client_endpoint.is_some() {
             for replica in partition.current_voters.iter_mut().chain(&mut partition.observers) {
                 replica.replica_directory_id = Uuid::nil();
             }
@@ -58,7 +60,7 @@ pub(in crate::server) fn handle(
         TopicData::default().with_topic_name(topic.topic_name).with_partitions(vec![partition])
     });
     let voters = members.iter().filter(|member| member.is_voter && call.version >= 2);
-    let nodes = voters.map(|voter| node(services, call, voter)).collect();
+    let nodes = voters.map(|voter| node(voter, client_endpoint)).collect();
     DescribeQuorumResponse::default().with_topics(topic.collect()).with_nodes(nodes)
 }
 
@@ -124,18 +126,14 @@ fn observers(services: &Services) -> Vec<ReplicaState> {
     observers.collect()
 }
 
-fn node(services: &Services, call: &Call<'_>, member: &QuorumMember) -> Node {
+fn node(member: &QuorumMember, client_endpoint: Option<&Endpoint>) -> Node {
     let listener = |name: &str, host: &str, port| {
         let (name, host) = (StrBytes::from_string(name.into()), StrBytes::from_string(host.into()));
         Listener::default().with_name(name).with_host(host).with_port(port)
     };
-    let listeners = match services.role {
-        NodeRole::Broker => {
-            let image = services.image();
-            let used = image.brokers.get(&member.id).and_then(|broker| call.endpoint(broker));
-            used.into_iter().map(|at| listener(&at.name, &at.host, at.port)).collect()
-        }
-        NodeRole::Controller => member.voter.endpoints.iter().map(|at| listener(&at.name, &at.host, at.port)).collect(),
+    let listeners = match client_endpoint {
+        Some(at) => vec![listener(&at.name, &at.host, at.port)],
+        None => member.voter.endpoints.iter().map(|at| listener(&at.name, &at.host, at.port)).collect(),
     };
     Node::default().with_node_id(BrokerId(member.id.0)).with_listeners(listeners)
 }

@@ -7,7 +7,7 @@
 //! Source: `ControllerApis.handleIncrementalAlterConfigs`, `ConfigAdminManager`.
 
 use super::loggers;
-use crate::kraft::controller::{ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
+use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{
@@ -168,14 +168,17 @@ async fn alter(
         outcomes.push((named, settled));
     }
     let is_refused = outcomes.iter().any(|(named, outcome)| named.kind == GROUP && outcome.is_some());
-    let decided = if is_refused && services.controller.is_none() {
+    let count = changes.len();
+    let decided = match decide(services, changes, mode).await {
+        Ok(outcomes) => outcomes,
         // A broker can forward only a whole request.
-        vec![
-            Err((ErrorCode::InvalidRequest, "Not changed, because the change of a group is invalid.".into()));
-            changes.len()
-        ]
-    } else {
-        decide(services, changes, mode).await
+        Err(controller::Error::OnlyControllers) if is_refused => {
+            vec![
+                Err((ErrorCode::InvalidRequest, "Not changed, because the change of a group is invalid.".into()));
+                count
+            ]
+        }
+        Err(e) => vec![Err((controller_error(&e), e.to_string())); count],
     };
     let mut decided = decided.into_iter().zip(settings);
     let mut finished = Vec::with_capacity(outcomes.len());
@@ -192,16 +195,14 @@ async fn alter(
     finished
 }
 
-async fn decide(services: &Services, changes: Vec<ConfigChanges>, mode: Mode) -> Vec<Outcome> {
-    let count = changes.len();
-    let decision = async { services.controller()?.alter_configs(changes, mode).await };
-    match decision.await {
-        Ok(changed) => {
-            services.wait_for_effect(changed.end).await;
-            changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect()
-        }
-        Err(e) => vec![Err((controller_error(&e), e.to_string())); count],
-    }
+async fn decide(
+    services: &Services,
+    changes: Vec<ConfigChanges>,
+    mode: Mode,
+) -> Result<Vec<Outcome>, controller::Error> {
+    let changed = services.controller()?.alter_configs(changes, mode).await?;
+    services.wait_for_effect(changed.end).await;
+    Ok(changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect())
 }
 
 /// Checks the settings of a group that depend on its state.

@@ -181,7 +181,6 @@ struct Internal {
     partitions: u32,
     segment_bytes: u32,
     cleanup: &'static [(&'static str, &'static str)],
-    /// Only used in a cluster.
     replicas: i16,
     insync_replicas_min: Option<u32>,
 }
@@ -189,22 +188,19 @@ struct Internal {
 /// Creates an internal topic. Returns `false` if it already exists.
 async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Result<bool, ErrorCode> {
     let Internal { name, partitions, segment_bytes, cleanup, replicas, insync_replicas_min } = internal;
-    let has_others = services.router.has_remote_nodes();
     if services.image().topic(name).is_some() {
         return Ok(false);
     }
     let settings = [("compression.type", "producer".to_owned()), ("segment.bytes", segment_bytes.to_string())];
     let settings = cleanup.iter().map(|(name, value)| (*name, (*value).to_owned())).chain(settings);
-    let of_cluster = insync_replicas_min.filter(|_| has_others);
-    let settings = settings.chain(of_cluster.map(|count| ("min.insync.replicas", count.to_string())));
-    // A broker with its own controller may be meant to stay alone, whatever its file says about replicas.
-    let own_controller = services.config.controller.as_ref().filter(|own| own.bootstrap.is_empty());
-    let nodes = own_controller.map(|own| own.voters.len().max(services.image().brokers.len()));
-    let replicas = nodes.and_then(|nodes| i16::try_from(nodes).ok()).map_or(replicas, |nodes| replicas.min(nodes));
+    let replication_factor = services.config.internal_replication_factor(replicas, services.image().brokers.len());
+    // The minimum belongs to the configured factor, and may exceed the default one.
+    let insync_replicas_min = replication_factor.and(insync_replicas_min);
+    let settings = settings.chain(insync_replicas_min.map(|count| ("min.insync.replicas", count.to_string())));
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: Some(i32::try_from(partitions).expect("the setting is an INT")),
-        replication_factor: has_others.then_some(replicas),
+        replication_factor,
         configs: settings.map(|(name, value)| (name.to_owned(), Some(value))).collect(),
         ..NewTopic::default()
     };
@@ -222,7 +218,7 @@ async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Res
         // The only error on which clients retry.
         ErrorCode::CoordinatorNotAvailable
     })?;
-    if has_others && services.image().topic(name).is_none() {
+    if services.image().topic(name).is_none() {
         // For example, because there are fewer brokers than replicas.
         match created.reply.into_iter().find_map(|(_, made)| made.err()) {
             Some(TopicError::Unauthorized(_)) => warn!(

@@ -71,11 +71,13 @@ pub(in crate::server) async fn handle(
     call: &Call<'_>,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
-    let bound = match request.isolation_level == READ_COMMITTED && call.version >= 2 {
-        // Followers and debugging consumers.
-        _ if request.replica_id.0 != CONSUMER && services.router.has_remote_nodes() => Bound::LogEnd,
-        true => Bound::LastStable,
-        false => Bound::HighWatermark,
+    // Followers and debugging consumers also see the records that other brokers have not copied yet.
+    let bound = if request.replica_id.0 != CONSUMER && services.image().brokers.len() > 1 {
+        Bound::LogEnd
+    } else if request.isolation_level == READ_COMMITTED && call.version >= 2 {
+        Bound::LastStable
+    } else {
+        Bound::HighWatermark
     };
     let duplicates = duplicate_partitions(&request);
     let mut rejected = HashSet::new();

@@ -15,7 +15,7 @@
 //! * 13: topic ids
 //! * 16: current leader
 //!
-//! Followers (replica id 0 or higher) need ClusterAction on the cluster. A single broker has no followers and returns
+//! Followers (replica id 0 or higher) need ClusterAction on the cluster. The only broker of a cluster returns
 //! NOT_LEADER_OR_FOLLOWER to them, as Kafka does to a broker that is not a replica.
 //!
 //! Source: `KafkaApis.handleFetchRequest`, `DelayedFetch`, `ReplicaManager.readFromLog`.

@@ -13,7 +13,7 @@ pub(super) const VERSION_RACK: i16 = 11;
 
 /// The rack of a consumer that may be redirected; `None` if the broker's replica selector ignores racks.
 pub(super) fn rack_of(services: &Services, request: &Request) -> Option<Box<str>> {
-    let is_on = services.config.cluster.as_ref().is_some_and(|cluster| cluster.replicas.selects_by_rack);
+    let is_on = services.config.replicas().selects_by_rack;
     (is_on && request.version >= VERSION_RACK && !request.rack_id.is_empty()).then(|| request.rack_id.clone())
 }
 

@@ -32,7 +32,7 @@ const DEBUGGING_CONSUMER: i32 = -2;
 pub(super) struct Limits {
     pub(super) version: i16,
     pub(super) is_follower: bool,
-    /// The follower that fetches, in a cluster.
+    /// The follower that fetches.
     pub(super) follower: Option<Fetcher>,
     /// The rack of a consumer that may be redirected to a follower.
     pub(super) rack: Option<Box<str>>,
@@ -50,16 +50,12 @@ impl Limits {
         let is_follower = !matches!(request.replica_id, CONSUMER | DEBUGGING_CONSUMER);
         let epoch = Some(BrokerEpoch(request.replica_epoch)).filter(|epoch| epoch.0 >= 0);
         let follower = Fetcher { id: BrokerId(request.replica_id), epoch };
-        let is_in_cluster = services.router.has_remote_nodes();
         Limits {
             version: request.version,
             is_follower,
-            follower: Some(follower).filter(|_| is_follower && is_in_cluster),
+            follower: is_follower.then_some(follower),
             rack: rack_of(services, request).filter(|_| !is_follower),
-            replica: match is_in_cluster && !is_follower && request.version >= VERSION_RACK {
-                true => Replica::Any,
-                false => Replica::Leader,
-            },
+            replica: if !is_follower && request.version >= VERSION_RACK { Replica::Any } else { Replica::Leader },
             bound: match request.isolation_level {
                 _ if is_follower => Bound::LogEnd,
                 READ_COMMITTED => Bound::LastStable,
@@ -253,12 +249,17 @@ impl<'a> Reader<'a> {
         let (_, found) = self.topic.as_ref().expect("the topic was just looked up");
         let partition = found.and_then(|topic| topic.partition(PartitionIndex(*index)).cloned().map_err(lookup_error));
         match partition {
-            Ok(partition) if self.limits.is_follower && self.limits.follower.is_none() => {
+            Ok(partition) if self.limits.is_follower && self.lacks_followers(&partition) => {
                 Ok(FetchedPartition::failed(at, ErrorCode::NotLeaderOrFollower, Some(partition)))
             }
             Ok(partition) => self.read_partition(at, partition, known),
             Err(code) => Ok(self.failed(at, code, None)),
         }
+    }
+
+    /// Whether no other broker exists that could follow the partition.
+    fn lacks_followers(&self, partition: &Partition) -> bool {
+        self.image.as_ref().is_some_and(|image| image.brokers.len() == 1) && partition.leadership().replicas.len() == 1
     }
 
     /// Whether a follower fetches with the epoch of an earlier registration, from before its last restart.

@@ -69,13 +69,12 @@ async fn read_changes(
 
 fn conditions(services: &Services, call: &Call<'_>, limits: &Limits) -> Conditions {
     let needs_metadata = limits.is_follower || limits.rack.is_some() || services.authorizer.is_on();
-    let cluster = services.config.cluster.as_ref().filter(|_| limits.is_follower);
     Conditions {
         peer: call.client.peer,
         version: limits.version,
         bound: limits.bound,
         follower: limits.follower,
-        lag_max: cluster.map(|cluster| cluster.replicas.lag_max),
+        lag_max: limits.follower.map(|_| services.config.replicas().lag_max),
         rack: limits.rack.clone(),
         metadata: needs_metadata.then(|| services.image().position.offset),
         is_failing: call.fault.is_some() || services.partitions.disk().is_stuck(),
