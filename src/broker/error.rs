@@ -1,11 +1,10 @@
 //! Errors of starting and stopping a broker, each with a hint.
 
-use super::METADATA_FOLDER;
 use crate::kraft::controller;
 use crate::kraft::quorum;
 use crate::runtime::Disk;
 use crate::security::TlsError;
-use crate::types::{BrokerId, ClusterId};
+use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use crate::{partition, storage};
 use std::io;
 use std::path::PathBuf;

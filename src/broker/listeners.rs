@@ -143,5 +143,6 @@ pub(super) fn registration(config: &BrokerConfig, listeners: &[Opened]) -> Broke
         endpoints: endpoints.collect(),
         rack: config.rack.clone(),
         log_dirs: Vec::new(),
+        features: Vec::new(),
     }
 }

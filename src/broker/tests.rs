@@ -17,7 +17,8 @@ use crate::kraft::quorum::Change;
 use crate::metadata::records::{FeatureLevelRecord, MetadataRecord};
 use crate::quota::MutationQuota;
 use crate::record::BatchBuilder;
-use crate::types::{BrokerId, TimestampMs};
+use crate::storage;
+use crate::types::{BrokerId, METADATA_FOLDER, TimestampMs};
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -66,6 +67,7 @@ async fn start_with_a_silent_replica(config: BrokerConfig, topics: &[(&str, &[i3
         endpoints: vec![],
         rack: None,
         log_dirs: vec![],
+        features: vec![],
     };
     controller.register_broker(silent).await.unwrap();
     let topic = |(name, brokers): &(&str, &[i32])| controller::NewTopic {
@@ -425,7 +427,7 @@ async fn a_standalone_broker_stays_standalone_if_only_addresses_of_controllers_a
         ..config::Flags::default()
     };
     let broker = Broker::start(BrokerConfig::load(None, &flags).unwrap()).await.unwrap();
-    assert_eq!((broker.cluster_id(), broker.member.is_none()), (&cluster_id, true));
+    assert_eq!((broker.cluster_id(), broker.controller.is_some()), (&cluster_id, true));
     broker.shutdown().await.unwrap();
 }
 

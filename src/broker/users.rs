@@ -3,6 +3,7 @@
 //! Invariants: existing SCRAM users keep their password, whatever the file contains, and no message contains a password.
 
 use super::Error;
+use super::membership::allows_other_nodes;
 use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, SaslMechanism, read_text};
 use crate::kraft::controller::{self, Controller, ScramChange};
 use crate::metadata::{ClusterImage, ScramMechanism};
@@ -125,8 +126,9 @@ const ACL_WARNINGS_MAX: usize = 10;
 
 /// The super users as which no client of a standalone broker can authenticate. In a cluster, they may be users of other brokers.
 fn unknown_super_users<'a>(config: &'a BrokerConfig, image: &ClusterImage) -> Vec<&'a str> {
-    let is_standalone = config.cluster.is_none() && config.controller.is_none();
-    let Some(authorizer) = config.authorizer.as_ref().filter(|_| is_standalone) else { return Vec::new() };
+    let Some(authorizer) = config.authorizer.as_ref().filter(|_| !allows_other_nodes(config)) else {
+        return Vec::new();
+    };
     let can_be = |name: &str, listener: &Listener| match &listener.sasl {
         Some(sasl) => sasl.mechanisms.keys().any(|mechanism| match mechanism {
             // The names in tokens are unknown.

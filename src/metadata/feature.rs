@@ -7,8 +7,8 @@
 //!   the old protocol, which works at every level.
 //! * `group.version` 1 enables groups with the consumer protocol (KIP-848).
 //! * `share.version` 1 enables share groups (KIP-932), 2 their dead letters (KIP-1191).
-//! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 and 4.2, which are the same for
-//!   Klamm: the additions of 4.2 belong to other features. `docs/internals/decisions/0008-features.md` explains why this feature is
+//! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 to 4.3.
+//!   `docs/internals/decisions/0008-features.md` explains why this feature is
 //!   finalized and others are not.
 
 use std::ops::RangeInclusive;
@@ -20,7 +20,7 @@ pub struct Feature {
     pub name: &'static str,
     /// The supported levels.
     pub levels: RangeInclusive<i16>,
-    /// The level in a cluster whose metadata does not mention the feature; 0 if it is not finalized there.
+    /// The level in a new cluster; 0 if it is not finalized there.
     pub initial: i16,
 }
 
@@ -50,7 +50,7 @@ const METADATA_VERSION_4_1: i16 = 27;
 /// The lowest supported level of `metadata.version`.
 pub const METADATA_VERSION_MIN: i16 = METADATA_VERSION_4_1;
 /// `IBP_4_2_IV1`.
-const METADATA_VERSION_4_2: i16 = 29;
+pub const METADATA_VERSION_4_2: i16 = 29;
 /// `IBP_4_3_IV0`, which adds cordoned log directories. Brokers need not have any. Lower levels would lose them.
 pub const METADATA_VERSION_4_3: i16 = 30;
 
@@ -72,25 +72,17 @@ pub const LOG_REPORTS: Feature = Feature { name: "klamm.log.reports.version", le
 /// A feature that a broker names when it registers in a cluster if its file system ignores upper and lower case. It is never finalized.
 pub const IGNORES_CASE: Feature = Feature { name: "klamm.ignores.case.version", levels: 0..=1, initial: 0 };
 
-/// The features that a single broker supports.
-pub const SUPPORTED_FEATURES: &[Feature] = &[
+/// The features that this version supports. The level of the cluster must be within the range, and a feature that is not listed must be at
+/// level 0. The initial levels are those of a new cluster of Kafka 4.3.
+pub const CLUSTER_FEATURES: &[Feature] = &[
+    Feature { name: ELR_VERSION, levels: 0..=1, initial: 1 },
     Feature { name: "group.version", levels: 0..=1, initial: 1 },
+    Feature { name: KRAFT_VERSION.0, levels: 0..=1, initial: 0 },
     Feature {
         name: METADATA_VERSION,
-        levels: METADATA_VERSION_4_1..=METADATA_VERSION_4_2,
-        initial: METADATA_VERSION_4_2,
+        levels: METADATA_VERSION_4_1..=METADATA_VERSION_4_3,
+        initial: METADATA_VERSION_4_3,
     },
-    Feature { name: SHARE_VERSION, levels: 0..=2, initial: 2 },
+    Feature { name: SHARE_VERSION, levels: 0..=2, initial: 1 },
     Feature { name: "transaction.version", levels: 0..=2, initial: 2 },
-];
-
-/// The features that a broker supports in a cluster with Apache Kafka's controllers, which finalize them. The level of the cluster must be
-/// within the range. A feature that is not listed must be at level 0.
-pub const CLUSTER_FEATURES: &[Feature] = &[
-    Feature { name: ELR_VERSION, levels: 0..=1, initial: 0 },
-    Feature { name: "group.version", levels: 0..=1, initial: 0 },
-    Feature { name: KRAFT_VERSION.0, levels: 0..=1, initial: 0 },
-    Feature { name: METADATA_VERSION, levels: METADATA_VERSION_4_1..=METADATA_VERSION_4_3, initial: 0 },
-    Feature { name: SHARE_VERSION, levels: 0..=2, initial: 0 },
-    Feature { name: "transaction.version", levels: 0..=2, initial: 0 },
 ];

@@ -12,7 +12,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
 use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
-use crate::kraft::membership::NewerLeaders;
+use crate::kraft::membership::{NewerLeaders, Requester};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
@@ -20,7 +20,10 @@ use crate::runtime::{BlockingPermits, Clock};
 use crate::security::Authorizer;
 use crate::share_partition::SharePartitions;
 use crate::types::{BrokerId, Offset};
+use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -36,8 +39,25 @@ pub struct ClusterAccess {
     pub role: NodeRole,
     /// The node's membership.
     pub membership: Arc<dyn Membership>,
-    /// The controller that decides the requests of clients; `None` if they are forwarded.
-    pub controller: Option<Arc<Controller>>,
+    /// The way to the controller that decides the requests of clients.
+    pub to_controller: ControllerRoute,
+}
+
+/// The way of a request to the controller that decides it.
+pub enum ControllerRoute {
+    /// The handler calls the controller.
+    Local(Arc<Controller>),
+    /// The request is forwarded to the listener of the active controller.
+    Forwarded(Arc<dyn Forwarder>),
+}
+
+/// Reaches the listener of the active controller.
+pub trait Forwarder: Send + Sync {
+    /// Forwards a client's request (KIP-590). Returns the response without its length prefix.
+    ///
+    /// # Errors
+    /// Kafka's error code, if there is no response.
+    fn forward<'a>(&'a self, frame: Bytes, requester: &'a Requester<'_>) -> BoxFuture<'a, Result<Bytes, ErrorCode>>;
 }
 
 /// The parts of the broker that handlers call.
@@ -50,8 +70,8 @@ pub struct Services {
     pub partitions: Arc<PartitionManager>,
     /// The metadata of the cluster, and the decisions that this broker needs from the active controller.
     pub membership: Arc<dyn Membership>,
-    /// The controller that decides the requests of clients; `None` if they are forwarded.
-    pub controller: Option<Arc<Controller>>,
+    /// The way to the controller that decides the requests of clients.
+    pub to_controller: ControllerRoute,
     /// Sends requests to this broker, without ACLs, and to the others.
     pub router: Router,
     /// The groups that this broker coordinates.
@@ -94,7 +114,7 @@ impl Services {
         access: ClusterAccess,
         router: Router,
     ) -> Services {
-        let ClusterAccess { role, membership, controller } = access;
+        let ClusterAccess { role, membership, to_controller } = access;
         let images = membership.published().images();
         let sessions = FetchSessions::new(config.answers.fetch_sessions_max as usize);
         let groups = GroupCoordinator::new(config.groups.clone(), clock.clone(), partitions.clone(), images.clone());
@@ -121,7 +141,7 @@ impl Services {
             clock,
             partitions,
             membership,
-            controller,
+            to_controller,
             router,
             groups,
             transactions: Arc::new(transactions),
@@ -180,12 +200,15 @@ impl Services {
     /// # Errors
     /// This broker forwards them.
     pub fn controller(&self) -> Result<&Controller, controller::Error> {
-        self.controller.as_deref().ok_or(controller::Error::OnlyControllers)
+        match &self.to_controller {
+            ControllerRoute::Local(controller) => Ok(controller),
+            ControllerRoute::Forwarded(_) => Err(controller::Error::OnlyControllers),
+        }
     }
 
     /// The metadata quorum of the [controller](Services::controller).
     pub(super) fn quorum(&self) -> Option<&Quorum> {
-        self.controller.as_deref().map(Controller::quorum)
+        self.controller().ok().map(Controller::quorum)
     }
 
     /// Waits until a committed change is in effect on this node. A single broker waits however long that takes. For a controller, its own
@@ -242,8 +265,8 @@ pub(super) fn this_broker(services: &Services, name: &str) -> Result<BrokerId, N
 }
 
 fn replication_windows(config: &BrokerConfig) -> Windows {
-    let given = config.cluster.as_ref().map(|cluster| cluster.replicas.quota_windows);
-    given.map_or_else(Windows::default, |(count, length)| Windows { count, length })
+    let (count, length) = config.replicas().quota_windows;
+    Windows { count, length }
 }
 
 fn client_quotas(config: &QuotasConfig) -> ClientQuotas {

@@ -2,10 +2,10 @@
 //!
 //! Invariant: the addresses that `klamm format` has stored count only until the node has joined, because a copy has them too.
 
-use super::identity::stored_state;
 use super::other_controllers::OtherControllers;
 use super::unopened_controller::{Delay, respond_during};
 use crate::broker::Error;
+use crate::broker::data_directory::stored_state;
 use crate::broker::listeners::Opened;
 use crate::broker::membership::bootstrap_address::{Plan, expect_no_other_controller, find_others};
 use crate::config::{BrokerConfig, ControllerConfig};

@@ -7,14 +7,16 @@
 //! * a damaged log is set aside, and only when the other controllers work without it.
 
 use super::unopened_controller::{Delay, respond_during};
+use crate::broker::Error;
+use crate::broker::data_directory::{formatted, new_cluster_id, open_directory, stored_state};
 use crate::broker::listeners::Opened;
-use crate::broker::{Error, METADATA_FOLDER, new_cluster_id, open_directory};
+use crate::broker::membership::bootstrap_address::expect_no_other_controller;
 use crate::config::BrokerConfig;
 use crate::kraft::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
 use crate::metadata::ClusterImage;
 use crate::runtime::Disk;
 use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata, Tuning};
-use crate::types::{ClusterId, Offset, TopicId};
+use crate::types::{ClusterId, METADATA_FOLDER, Offset, TopicId};
 use tracing::warn;
 
 /// A controller that has not opened its metadata log.
@@ -31,16 +33,6 @@ pub(in crate::broker) struct Identity {
     pub(in crate::broker) quorum_config: QuorumConfig,
     /// The metadata in the log.
     pub(in crate::broker) stored: ClusterImage,
-}
-
-/// The `quorum-state` of a node. The quorum reports a damaged file.
-pub(in crate::broker) fn stored_state(config: &BrokerConfig) -> Option<QuorumStateFile> {
-    QuorumStateFile::read(&config.metadata_folder()).ok()?
-}
-
-/// What `klamm format` has stored.
-pub(in crate::broker) fn formatted(config: &BrokerConfig) -> Option<MetadataOwner> {
-    stored_state(config)?.klamm
 }
 
 impl Starting<'_> {
@@ -62,6 +54,9 @@ impl Starting<'_> {
     async fn read(&self) -> Result<Identity, Error> {
         let (config, folder) = (self.config, self.config.metadata_folder());
         let (mut directory, known) = open_directory(config, self.disk)?;
+        if self.peers.transport.is_none() {
+            expect_no_cluster(config).await?;
+        }
         let was_formatted = known.is_some();
         let cluster_id = match known {
             Some(known) => known,
@@ -156,6 +151,17 @@ impl Starting<'_> {
         created.map_err(|source| storage::Error::Io { operation: "create", path: folder.clone(), source })?;
         Ok(QuorumStateFile::new(owner).write(self.disk, &folder)?)
     }
+}
+
+/// Checks that a controller that cannot reach others was neither formatted nor configured for their cluster.
+async fn expect_no_cluster(config: &BrokerConfig) -> Result<(), Error> {
+    if formatted(config).is_some_and(|owner| !owner.predecessors.is_empty() || owner.initial_voters.len() > 1) {
+        return Err(Error::OfController { path: config.data_dir.clone() });
+    }
+    if Quorum::find(&config.metadata_folder())? == Found::Nothing {
+        expect_no_other_controller(config).await?;
+    }
+    Ok(())
 }
 
 fn is_loss_of_log(error: &Error) -> bool {

@@ -2,7 +2,8 @@
 
 mod addresses;
 pub(super) mod cluster_controller;
-pub(super) mod identity;
+mod identity;
+pub(super) mod metadata_log;
 mod other_controllers;
 pub(super) mod own_controller;
 pub(super) mod takeover;

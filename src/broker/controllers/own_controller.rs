@@ -6,11 +6,11 @@ use crate::config::BrokerConfig;
 use crate::kraft::controller::Controller;
 use crate::kraft::membership::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
 use crate::kraft::quorum::Quorum;
-use crate::metadata::CLUSTER_FEATURES;
 use crate::partition::PartitionManager;
+use crate::quota::ClientQuotas;
 use crate::runtime::Clock;
 use crate::server::Server;
-use crate::server::api::{ClusterAccess, Services};
+use crate::server::api::Services;
 use crate::wire::api::NodeRole;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -18,18 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 pub(in crate::broker) struct OwnController {
     quorum: Quorum,
-    pub(in crate::broker) services: Arc<Services>,
+    pub(in crate::broker) quotas: Arc<ClientQuotas>,
     pub(in crate::broker) server: Server,
-}
-
-/// The place of a controller's listeners in the cluster.
-pub(in crate::broker) fn controller_access(
-    config: &BrokerConfig,
-    clock: &Clock,
-    controller: Arc<Controller>,
-) -> ClusterAccess {
-    let membership = DirectMembership::new(controller.clone(), config.node_id, clock.clone(), CLUSTER_FEATURES);
-    ClusterAccess { role: NodeRole::Controller, membership: Arc::new(membership), controller: Some(controller) }
 }
 
 impl OwnController {
@@ -42,10 +32,9 @@ impl OwnController {
     ) -> OwnController {
         let quorum = controller.quorum().clone();
         let followed = partitions.subscribe_config();
-        let services =
-            Services::new(config.clone(), clock.clone(), partitions, controller_access(config, clock, controller));
-        let server = Server::new(services.clone(), followed, stop.clone());
-        OwnController { quorum, services, server }
+        let access = DirectMembership::new(config, clock, controller, NodeRole::Controller).access();
+        let services = Services::new(config.clone(), clock.clone(), partitions, access);
+        OwnController { quorum, quotas: services.quotas.clone(), server: Server::new(services, followed, stop.clone()) }
     }
 
     /// Registers the broker of this process.
@@ -75,10 +64,5 @@ impl OwnController {
             }
         });
         ClusterMembership::join(identity, MetadataSource::OwnController(own)).await
-    }
-
-    pub(in crate::broker) async fn shutdown(&self) {
-        self.server.stopped().await;
-        self.quorum.shutdown().await;
     }
 }

@@ -5,7 +5,7 @@
 
 use super::{connection_settings, fetch_cluster_id};
 use crate::broker::Error;
-use crate::broker::controllers::identity::stored_state;
+use crate::broker::data_directory::stored_state;
 use crate::broker::listeners::host_name;
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
 use crate::kraft::membership::RepeatedErrors;

@@ -2,39 +2,127 @@
 //!
 //! Invariant: it has no task, timer or connection. The node sends no heartbeats, so it is never fenced or replaced.
 
+use super::{Lifecycle, StartingBroker};
+use crate::broker::{self, users};
 use crate::client::Transport;
-use crate::kraft::controller::{Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState};
+use crate::config::{BrokerConfig, Password};
+use crate::kraft::controller::{
+    BrokerRegistration, ClusterSettings, Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState,
+};
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
-use crate::metadata::{Endpoint, Feature, Published};
+use crate::metadata::{
+    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, KRAFT_VERSION, METADATA_VERSION,
+    METADATA_VERSION_4_2, Published, RECORD_SELECTION, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS, SupportedFeature,
+};
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
-use crate::server::api::describe_active_quorum;
-use crate::types::BrokerId;
-use crate::wire::ErrorCode;
-use bytes::Bytes;
+use crate::server::api::{ClusterAccess, ControllerRoute, describe_active_quorum};
+use crate::storage::DataDirectory;
+use crate::types::{BrokerEpoch, BrokerId, TopicId};
+use crate::wire::api::NodeRole;
 use futures_util::future::{BoxFuture, ready};
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+use tracing::info;
+
+/// The features of a single broker. It lacks those that need other nodes, and no node of Apache Kafka limits its `share.version`.
+static BROKER_FEATURES: LazyLock<Vec<Feature>> = LazyLock::new(|| {
+    let supported = CLUSTER_FEATURES.iter().filter(|feature| ![ELR_VERSION, KRAFT_VERSION.0].contains(&feature.name));
+    let adjusted = supported.cloned().map(|feature| match feature.name {
+        METADATA_VERSION => {
+            let levels = *feature.levels.start()..=METADATA_VERSION_4_2;
+            Feature { levels, initial: METADATA_VERSION_4_2, ..feature }
+        }
+        SHARE_VERSION => Feature { initial: SHARE_VERSION_DEAD_LETTERS, ..feature },
+        _ => feature,
+    });
+    adjusted.collect()
+});
 
 pub(in crate::broker) struct DirectMembership {
     controller: Arc<Controller>,
     published: Arc<Published>,
     node_id: BrokerId,
     clock: Clock,
-    features: &'static [Feature],
+    role: NodeRole,
 }
 
 impl DirectMembership {
     pub(in crate::broker) fn new(
+        config: &BrokerConfig,
+        clock: &Clock,
         controller: Arc<Controller>,
-        node_id: BrokerId,
-        clock: Clock,
-        features: &'static [Feature],
-    ) -> DirectMembership {
+        role: NodeRole,
+    ) -> Arc<DirectMembership> {
         let published = controller.quorum().published();
-        DirectMembership { controller, published, node_id, clock, features }
+        Arc::new(DirectMembership { controller, published, node_id: config.node_id, clock: clock.clone(), role })
+    }
+
+    /// The place of listeners whose handlers call the controller.
+    pub(in crate::broker) fn access(self: &Arc<Self>) -> ClusterAccess {
+        let to_controller = ControllerRoute::Local(self.controller.clone());
+        ClusterAccess { role: self.role, membership: self.clone(), to_controller }
+    }
+}
+
+/// The settings of a controller that only the broker of its process reaches.
+pub(in crate::broker) fn cluster_settings(node_id: BrokerId, stored: &ClusterImage) -> ClusterSettings {
+    // A broker that was the controller of a cluster keeps its features.
+    let features = if stored.controllers.contains_key(&node_id) { CLUSTER_FEATURES } else { &BROKER_FEATURES[..] };
+    ClusterSettings { features, permanent_broker: Some(node_id), ..ClusterSettings::default() }
+}
+
+/// Registers the broker of this process, and gives it the leadership of its partitions.
+pub(in crate::broker) async fn register(
+    controller: &Controller,
+    directory: &DataDirectory,
+    registration: BrokerRegistration,
+    first_users: Vec<(String, Password)>,
+) -> Result<(), broker::Error> {
+    let id = registration.id;
+    // In the metadata of a cluster, a feature without a level is disabled.
+    if !controller.image().controllers.contains_key(&id) {
+        controller.finalize_initial_features().await?;
+    }
+    let log_dirs = vec![directory.directory_id().unwrap_or_else(TopicId::random).0];
+    let features = BROKER_FEATURES.iter().chain([&RECORD_SELECTION]).map(SupportedFeature::from).collect();
+    controller.register_broker(BrokerRegistration { log_dirs, features, ..registration }).await?;
+    // With its own controller listener, the broker gave up its leaderships when it stopped.
+    controller.elect_missing_leaders().await?;
+    users::create(controller, first_users).await?;
+    if directory.is_restored() {
+        controller.skip_producer_ids(id).await?;
+    }
+    if !directory.was_cleanly_stopped() && controller.image().topics().len() > 0 {
+        // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).
+        info!("unclean shutdown detected; starting a new leader epoch for every partition");
+        controller.bump_leader_epochs(id).await?;
+    }
+    Ok(())
+}
+
+impl Lifecycle for DirectMembership {
+    fn load<'a>(&'a self, StartingBroker { services, .. }: StartingBroker<'a>) -> BoxFuture<'a, ()> {
+        // The broker leads all its partitions already, so it can abort the transactions that its coordinator has lost.
+        Box::pin(services.transactions.start(services.groups.host()))
+    }
+
+    fn recover<'a>(&'a self, _: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+        Box::pin(ready(Ok(())))
+    }
+
+    fn serve<'a>(&'a self, _: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+        Box::pin(ready(Ok(())))
+    }
+
+    fn leave(&self) -> BoxFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
+
+    fn epoch_for_next_start(&self) -> Option<BrokerEpoch> {
+        None
     }
 }
 
@@ -56,7 +144,10 @@ impl Membership for DirectMembership {
     }
 
     fn features(&self) -> &'static [Feature] {
-        self.features
+        match self.role {
+            NodeRole::Broker => &BROKER_FEATURES[..],
+            NodeRole::Controller => CLUSTER_FEATURES,
+        }
     }
 
     fn endpoints(&self) -> &[Endpoint] {
@@ -93,10 +184,5 @@ impl Membership for DirectMembership {
 
     fn allocate_producer_ids(&self) -> BoxFuture<'_, Result<Range<i64>, Error>> {
         Box::pin(self.controller.allocate_producer_ids(self.node_id))
-    }
-
-    fn forward<'a>(&'a self, _: Bytes, _: &'a Requester<'_>) -> BoxFuture<'a, Result<Bytes, ErrorCode>> {
-        // The handlers of this node have the controller, and forward nothing.
-        Box::pin(ready(Err(ErrorCode::NotController)))
     }
 }

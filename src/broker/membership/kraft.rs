@@ -1,37 +1,117 @@
 //! The membership of a broker that sends Kafka's requests to its controllers, one of which may be in its process.
 
-use super::auto_topic_creation;
+use super::{Lifecycle, StartingBroker, auto_topic_creation, cluster_warnings};
+use crate::broker::{self, lost_transactions};
 use crate::client::Transport;
+use crate::config::ClusterConfig;
 use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
 use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders, Requester};
 use crate::metadata::{CLUSTER_FEATURES, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
-use crate::types::LeaderEpoch;
+use crate::replication::{Replication, await_confirmation};
+use crate::server::api::Forwarder;
+use crate::types::{BrokerEpoch, LeaderEpoch};
 use crate::wire::ErrorCode;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-pub(in crate::broker) struct KraftMembership(pub(in crate::broker) ClusterMembership);
+pub(in crate::broker) struct KraftMembership {
+    member: ClusterMembership,
+    cluster: ClusterConfig,
+    is_replicating: AtomicBool,
+}
+
+impl KraftMembership {
+    pub(in crate::broker) fn new(member: ClusterMembership, cluster: ClusterConfig) -> KraftMembership {
+        KraftMembership { member, cluster, is_replicating: AtomicBool::new(false) }
+    }
+
+    /// Starts replication, and waits until the controllers let this broker lead partitions. Does nothing the second time.
+    async fn lead(&self, broker: StartingBroker<'_>) -> Result<(), broker::Error> {
+        if self.is_replicating.swap(true, Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.replicate(broker).await;
+        broker.supervisor.unless_failed(self.member.serve()).await.map_err(broker::Error::Cluster)
+    }
+
+    /// Starts replication: fetches from other leaders, and serves followers of the partitions led here.
+    async fn replicate(&self, StartingBroker { services, server, supervisor }: StartingBroker<'_>) {
+        let replication = Replication::new(
+            self.member.clone(),
+            services.partitions.clone(),
+            self.cluster.clone(),
+            services.replication.clone(),
+        );
+        supervisor.run_all(replication.tasks());
+        supervisor.run(server.clone().disconnect_stuck_producers());
+        if self.member.state() != BrokerState::Alone {
+            // Do this before the controllers elect leaders for partitions that had none while this broker was down.
+            tokio::select! {
+                () = replication.assign_replicas() => {}
+                _ = supervisor.failed() => return,
+            }
+        }
+        supervisor.run_all(replication.reporting_tasks());
+    }
+}
+
+impl Lifecycle for KraftMembership {
+    fn load<'a>(&'a self, StartingBroker { services, supervisor, .. }: StartingBroker<'a>) -> BoxFuture<'a, ()> {
+        supervisor.run(await_confirmation(&self.member, &services.partitions));
+        services.groups.host();
+        Box::pin(services.transactions.host())
+    }
+
+    fn recover<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+        Box::pin(async move {
+            if lost_transactions::may_exist(&self.member, &broker.services.partitions) {
+                // No other broker sends clients here. Those that connect wait until the listeners are served.
+                self.lead(broker).await?;
+                lost_transactions::abort(&self.member, broker.services).await;
+            }
+            let member = self.member.clone();
+            broker.supervisor.fail_with(async move { member.failed().await });
+            Ok(())
+        })
+    }
+
+    fn serve<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+        let config = &broker.services.config;
+        cluster_warnings::warn_about_min_insync_replicas(config, &self.member.image());
+        broker.supervisor.run(cluster_warnings::watch_addresses(config.node_id, self.member.subscribe()));
+        Box::pin(self.lead(broker))
+    }
+
+    fn leave(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.member.leave())
+    }
+
+    fn epoch_for_next_start(&self) -> Option<BrokerEpoch> {
+        self.member.epoch_for_next_start()
+    }
+}
 
 impl Membership for KraftMembership {
     fn published(&self) -> &Published {
-        self.0.published()
+        self.member.published()
     }
 
     fn state(&self) -> BrokerState {
-        self.0.state()
+        self.member.state()
     }
 
     fn may_be_replaced(&self) -> bool {
-        !self.0.has_contact() || self.0.state() != BrokerState::Serving
+        !self.member.has_contact() || self.member.state() != BrokerState::Serving
     }
 
     fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
-        Some(self.0.newer_leaders()).filter(|newer| newer.is_outdated())
+        Some(self.member.newer_leaders()).filter(|newer| newer.is_outdated())
     }
 
     fn features(&self) -> &'static [Feature] {
@@ -39,16 +119,16 @@ impl Membership for KraftMembership {
     }
 
     fn endpoints(&self) -> &[Endpoint] {
-        &self.0.membership().endpoints
+        &self.member.membership().endpoints
     }
 
     fn transport(&self) -> Option<Arc<dyn Transport>> {
-        Some(Arc::new(self.0.clone()))
+        Some(Arc::new(self.member.clone()))
     }
 
     fn quorum_state(&self) -> QuorumState {
-        let active = self.0.active_controller();
-        let end = self.0.metadata_end();
+        let active = self.member.active_controller();
+        let end = self.member.metadata_end();
         QuorumState {
             leader: active.as_ref().map(|active| active.id),
             epoch: LeaderEpoch(active.map_or(0, |active| active.epoch)),
@@ -58,11 +138,11 @@ impl Membership for KraftMembership {
     }
 
     fn describe_quorum(&self, timeout: Duration) -> BoxFuture<'_, Option<PartitionData>> {
-        Box::pin(self.0.describe_quorum(timeout))
+        Box::pin(self.member.describe_quorum(timeout))
     }
 
     fn create_topics(&self, topics: Vec<NewTopic>) -> BoxFuture<'_, Result<Decided<Created>, Error>> {
-        Box::pin(auto_topic_creation::create_topics(&self.0, topics, None))
+        Box::pin(auto_topic_creation::create_topics(&self.member, topics, None))
     }
 
     fn create_topics_for<'a>(
@@ -71,16 +151,18 @@ impl Membership for KraftMembership {
         topics: Vec<NewTopic>,
         _: &'a mut MutationQuota<'_>,
     ) -> BoxFuture<'a, Result<Decided<Created>, Error>> {
-        Box::pin(auto_topic_creation::create_topics(&self.0, topics, Some(requester)))
+        Box::pin(auto_topic_creation::create_topics(&self.member, topics, Some(requester)))
     }
 
     fn allocate_producer_ids(&self) -> BoxFuture<'_, Result<Range<i64>, Error>> {
         Box::pin(async move {
-            self.0.allocate_producer_ids().await.map_err(|error| Error::ControllerUnavailable(error.to_string()))
+            self.member.allocate_producer_ids().await.map_err(|error| Error::ControllerUnavailable(error.to_string()))
         })
     }
+}
 
+impl Forwarder for KraftMembership {
     fn forward<'a>(&'a self, frame: Bytes, requester: &'a Requester<'_>) -> BoxFuture<'a, Result<Bytes, ErrorCode>> {
-        Box::pin(self.0.forward(frame, requester))
+        Box::pin(self.member.forward(frame, requester))
     }
 }

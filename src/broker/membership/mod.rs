@@ -1,4 +1,5 @@
-//! Joins a cluster at startup: assigns the data directory to the cluster and registers the broker with the controllers.
+//! A broker's membership in its cluster: by direct calls of its controller, or by Kafka's requests. To join with these, the broker assigns
+//! its data directory to the cluster and registers with the controllers.
 //!
 //! Invariants:
 //! * the directory of another cluster or of a standalone broker is not changed, unless it has never had metadata of that cluster;
@@ -6,12 +7,13 @@
 
 mod auto_topic_creation;
 pub(super) mod bootstrap_address;
-pub(super) mod cluster_warnings;
+mod cluster_warnings;
 pub(super) mod direct;
 pub(super) mod kraft;
 
 use super::Error;
-use super::controllers::identity::formatted;
+use super::data_directory::formatted;
+use super::supervisor::Supervisor;
 use crate::client::{self, Connection, Settings, check};
 use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::kraft::controller::BrokerRegistration;
@@ -22,10 +24,13 @@ use crate::kraft::membership::{
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::metadata::Replay;
 use crate::runtime::Disk;
+use crate::server::Server;
+use crate::server::api::Services;
 use crate::storage::{self, DataDirectory, MetadataOwner, StoredMetadata};
-use crate::types::{ClusterId, Offset, TopicId};
+use crate::types::{BrokerEpoch, ClusterId, Offset, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
+use futures_util::future::BoxFuture;
 use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -35,11 +40,42 @@ use tracing::{debug, info, warn};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
+/// The steps of a broker's start and stop that depend on its membership, in their order.
+pub(super) trait Lifecycle: Send + Sync {
+    /// Loads the coordinators of groups and transactions. The partitions are open.
+    fn load<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, ()>;
+
+    /// Completes the recovery. The partitions follow the metadata, and the coordinators do not yet.
+    fn recover<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), Error>>;
+
+    /// Waits until the broker may lead partitions. It accepts requests already.
+    fn serve<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), Error>>;
+
+    /// Hands the broker's leaderships to others.
+    fn leave(&self) -> BoxFuture<'_, ()>;
+
+    /// The epoch by which the next process proves to the controllers that this one has stopped cleanly.
+    fn epoch_for_next_start(&self) -> Option<BrokerEpoch>;
+}
+
+/// The parts of a broker that a [`Lifecycle`] starts.
+#[derive(Clone, Copy)]
+pub(super) struct StartingBroker<'a> {
+    pub(super) services: &'a Services,
+    pub(super) server: &'a Server,
+    pub(super) supervisor: &'a Supervisor,
+}
+
+/// Whether the settings let this node and others reach each other.
+pub(super) fn allows_other_nodes(config: &BrokerConfig) -> bool {
+    config.cluster.is_some() || config.controller.is_some()
+}
+
 /// Keeps a standalone broker standalone unless `process.roles` is set. In earlier versions, the addresses of controllers had no effect on
 /// it.
 pub(super) fn keep_standalone(mut config: BrokerConfig) -> Result<BrokerConfig, Error> {
     let is_doubtful = config.cluster.as_ref().is_some_and(|cluster| !cluster.is_explicit);
-    if is_doubtful && is_standalone(&config)? {
+    if is_doubtful && has_own_metadata(&config)? {
         warn!(
             path = %config.data_dir.display(),
             "this data directory belongs to a standalone broker, which does not join the cluster. To join it, set process.roles=broker and \
@@ -50,7 +86,7 @@ pub(super) fn keep_standalone(mut config: BrokerConfig) -> Result<BrokerConfig, 
     Ok(config)
 }
 
-fn is_standalone(config: &BrokerConfig) -> Result<bool, Error> {
+fn has_own_metadata(config: &BrokerConfig) -> Result<bool, Error> {
     let found = Quorum::find(&config.metadata_folder())?;
     Ok(!matches!(found, quorum::Found::Nothing | quorum::Found::OfCluster))
 }
@@ -82,7 +118,7 @@ pub(super) async fn join(
     let tuning = storage::Tuning { reserve_bytes: config.storage.reserve_bytes, ..storage::Tuning::default() };
     let mut directory = DataDirectory::inspect(disk, &config.data_dir, config.node_id, tuning)?;
     directory.set_metadata_directory(config.metadata_dir.as_deref())?;
-    if is_standalone(config)? && !was_removed_from_voters(config)? {
+    if has_own_metadata(config)? && !was_removed_from_voters(config)? {
         return Err(Error::Cluster(format!(
             "{} belongs to a standalone broker with its own metadata, which an existing cluster cannot take over. Choose another data \
              directory, or use this one to found a new cluster (`klamm serve --controllers`)",

@@ -4,7 +4,7 @@
 
 use super::{Decision, Error};
 use crate::metadata::records::{NewLeader, PartitionChangeRecord, ProducerIdsRecord};
-use crate::metadata::{Broker, ClusterImage, Endpoint, RECORD_SELECTION, SUPPORTED_FEATURES, SupportedFeature};
+use crate::metadata::{Broker, ClusterImage, Endpoint, SupportedFeature};
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, ProducerId};
 use std::ops::Range;
 use uuid::Uuid;
@@ -25,19 +25,18 @@ pub struct BrokerRegistration {
     pub rack: Option<String>,
     /// The ids of its log directories (KIP-858).
     pub log_dirs: Vec<Uuid>,
+    /// The features that it supports.
+    pub features: Vec<SupportedFeature>,
 }
 
 /// Replies with the broker epoch. A registration of the same process keeps it; for a new one, it is the offset of the record.
 ///
-/// The broker is unfenced at once, because a single broker sends no heartbeats.
+/// The broker is unfenced at once, because a broker that calls its controller directly sends no heartbeats.
 pub(super) fn decide_registration(image: &ClusterImage, registration: &BrokerRegistration) -> Decision<BrokerEpoch> {
-    let BrokerRegistration { id, incarnation, endpoints, rack, log_dirs } = registration.clone();
+    let BrokerRegistration { id, incarnation, endpoints, rack, log_dirs, features } = registration.clone();
     let registered = image.brokers.get(&id);
     let epoch = registered.filter(|broker| broker.incarnation == incarnation).map(|broker| broker.epoch);
     let epoch = epoch.unwrap_or(BrokerEpoch(image.position.offset.0));
-    let features = SUPPORTED_FEATURES.iter().chain([&RECORD_SELECTION]).map(SupportedFeature::from).collect();
-    let cordoned_log_dirs = None;
-    let (fenced, in_controlled_shutdown) = (false, false);
     let broker = Broker {
         id,
         epoch,
@@ -45,10 +44,10 @@ pub(super) fn decide_registration(image: &ClusterImage, registration: &BrokerReg
         endpoints,
         features,
         rack,
-        fenced,
-        in_controlled_shutdown,
+        fenced: false,
+        in_controlled_shutdown: false,
         log_dirs,
-        cordoned_log_dirs,
+        cordoned_log_dirs: None,
     };
     let is_known = registered == Some(&broker);
     (if is_known { Vec::new() } else { vec![(&broker).into()] }, epoch)

@@ -8,20 +8,9 @@ use super::MIN_INSYNC_REPLICAS;
 use crate::metadata::records::{
     ConfigRecord, FeatureLevelRecord, MetadataRecord, UserScramCredentialRecord, resource_type,
 };
-use crate::metadata::{
-    ELR_VERSION, METADATA_VERSION, METADATA_VERSION_4_3, SHARE_VERSION, SUPPORTED_FEATURES, ScramCredential,
-};
+use crate::metadata::{Feature, METADATA_VERSION, ScramCredential};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The features of a new cluster, with their levels in Kafka 4.3.
-const CLUSTER_LEVELS: [(&str, i16); 5] = [
-    (METADATA_VERSION, METADATA_VERSION_4_3),
-    (ELR_VERSION, 1),
-    ("group.version", 1),
-    (SHARE_VERSION, 1),
-    ("transaction.version", 2),
-];
 
 /// The choices for a new cluster. The default is what a cluster of Kafka 4.3 begins with.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,10 +36,13 @@ pub struct InitialUser {
 }
 
 impl InitialMetadata {
-    /// The first records of a cluster whose controller has this `min.insync.replicas`.
-    pub(super) fn of_cluster(&self, min_insync_replicas: usize) -> Vec<MetadataRecord> {
-        let levels = CLUSTER_LEVELS.map(|(name, level)| (name, self.features.get(name).copied().unwrap_or(level)));
-        let levels = levels.into_iter().filter(|(_, level)| *level != 0).map(|(name, level)| feature(name, level));
+    /// The first records in the form that Kafka writes: only the features that are enabled, and `min.insync.replicas`.
+    pub(super) fn bootstrap_records(&self, features: &[Feature], min_insync_replicas: usize) -> Vec<MetadataRecord> {
+        let mut levels: Vec<_> =
+            features.iter().filter(|feature| feature.initial != 0).map(|feature| self.level(feature)).collect();
+        levels.retain(|record| record.feature_level != 0);
+        // The version of the metadata determines how the records after it are read.
+        levels.sort_by_key(|record| record.name != METADATA_VERSION);
         // With eligible leader replicas, elections depend on this setting, so that it must be the same for all nodes.
         let in_sync = ConfigRecord {
             resource_type: resource_type::BROKER,
@@ -58,16 +50,17 @@ impl InitialMetadata {
             name: MIN_INSYNC_REPLICAS.into(),
             value: Some(self.min_insync_replicas.unwrap_or(min_insync_replicas).to_string()),
         };
-        levels.chain([in_sync.into()]).chain(self.credentials()).collect()
+        levels.into_iter().map(MetadataRecord::from).chain([in_sync.into()]).chain(self.credentials()).collect()
     }
 
-    /// The first records of a single broker. It supports fewer features and levels than a cluster.
-    pub(super) fn of_single_broker(&self) -> Vec<MetadataRecord> {
-        let levels = SUPPORTED_FEATURES.iter().map(|supported| {
-            let level = self.features.get(supported.name).copied().unwrap_or(supported.initial);
-            feature(supported.name, level.min(*supported.levels.end()))
-        });
-        levels.chain(self.credentials()).collect()
+    /// The first records with a level for every feature, so that a later start does not take a disabled one for a new one.
+    pub(super) fn records_for_all(&self, features: &[Feature]) -> Vec<MetadataRecord> {
+        features.iter().map(|feature| self.level(feature).into()).chain(self.credentials()).collect()
+    }
+
+    fn level(&self, feature: &Feature) -> FeatureLevelRecord {
+        let chosen = self.features.get(feature.name).copied().unwrap_or(feature.initial);
+        FeatureLevelRecord { name: feature.name.into(), feature_level: chosen.min(*feature.levels.end()) }
     }
 
     fn credentials(&self) -> impl Iterator<Item = MetadataRecord> {
@@ -76,8 +69,4 @@ impl InitialMetadata {
             UserScramCredentialRecord { name, mechanism, credential }.into()
         })
     }
-}
-
-fn feature(name: &str, feature_level: i16) -> MetadataRecord {
-    FeatureLevelRecord { name: name.into(), feature_level }.into()
 }

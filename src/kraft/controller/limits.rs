@@ -34,6 +34,17 @@ pub(super) fn check_size<T>(image: &ClusterImage, decision: Decision<T>) -> Resu
     Ok(decision)
 }
 
+/// As [`check_size`], for new topics. The limits protect the nodes that fetch the log. While there is none, a request may have the
+/// largest number of partitions, although their topics and settings are records too.
+pub(super) fn check_new_topics<T>(
+    image: &ClusterImage,
+    local: BrokerId,
+    decision: Decision<T>,
+) -> Result<Decision<T>, Error> {
+    let mut nodes = image.brokers.keys().chain(image.controllers.keys());
+    if nodes.any(|id| *id != local) { check_size(image, decision) } else { Ok(decision) }
+}
+
 /// Checks the length of a setting's value. Strings in requests have the same limit, but APPEND joins them.
 pub(super) fn check_config_value(value: &str) -> Result<(), TopicError> {
     if value.len() <= STRING_BYTES_MAX {
@@ -42,9 +53,4 @@ pub(super) fn check_config_value(value: &str) -> Result<(), TopicError> {
     Err(TopicError::InvalidConfig(format!(
         "The configuration value cannot be added because it exceeds the maximum value size of {STRING_BYTES_MAX} bytes."
     )))
-}
-
-/// Whether no other node reads the metadata log.
-pub(super) fn is_only_node(image: &ClusterImage, local: BrokerId) -> bool {
-    image.brokers.keys().chain(image.controllers.keys()).all(|id| *id == local)
 }

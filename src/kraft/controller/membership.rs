@@ -8,8 +8,6 @@ use crate::client::Transport;
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
 use crate::metadata::{ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
-use crate::wire::ErrorCode;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::ops::Range;
@@ -73,10 +71,4 @@ pub trait Membership: Send + Sync {
     /// # Errors
     /// No controller could commit the change; [`Error::ProducerIdsExhausted`].
     fn allocate_producer_ids(&self) -> BoxFuture<'_, Result<Range<i64>, Error>>;
-
-    /// Forwards a client's request to the listener of the active controller (KIP-590). Returns the response without its length prefix.
-    ///
-    /// # Errors
-    /// Kafka's error code, if there is no response.
-    fn forward<'a>(&'a self, frame: Bytes, requester: &'a Requester<'_>) -> BoxFuture<'a, Result<Bytes, ErrorCode>>;
 }

@@ -51,7 +51,7 @@ pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST
 use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings};
 use crate::kraft::quorum::Change;
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};
-use crate::metadata::{Acl, CLUSTER_FEATURES, ClusterImage, SUPPORTED_FEATURES};
+use crate::metadata::{Acl, ClusterImage};
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
@@ -226,11 +226,7 @@ impl Controller {
         let decide = |image: &ClusterImage| {
             quota.begin();
             let decision = topic::decide_creation(image, &topics, &rules, quota, TopicId::random);
-            // A single broker creates `PARTITIONS_PER_REQUEST_MAX` partitions, although their topics and settings are records too.
-            if limits::is_only_node(image, self.config_rules.local) {
-                return Ok(in_mode(mode, decision));
-            }
-            Ok(in_mode(mode, limits::check_size(image, decision)?))
+            Ok(in_mode(mode, limits::check_new_topics(image, self.config_rules.local, decision)?))
         };
         self.decide_at(now, decide).await.inspect_err(|error| refund(quota, error))
     }
@@ -316,9 +312,7 @@ impl Controller {
         mode: Mode,
     ) -> Result<Decided<Result<(), InvalidUpdate>>, Error> {
         self.decide_for_user(mode, |image| {
-            let is_of_cluster = image.controllers.contains_key(&controller);
-            let min_insync_replicas = self.cluster.min_insync_replicas();
-            let supported = if is_of_cluster { CLUSTER_FEATURES } else { SUPPORTED_FEATURES };
+            let ClusterSettings { features: supported, min_insync_replicas, .. } = self.cluster.settings;
             let members = self.quorum.members();
             // An observer that has not registered may be one that never returns.
             let counts = |member: &&QuorumMember| member.is_voter || image.controllers.contains_key(&member.id);
@@ -344,12 +338,11 @@ impl Controller {
     /// The quorum could not commit the change; [`Error::UnsupportedFeature`].
     pub async fn finalize_initial_features(&self) -> Result<Decided<()>, Error> {
         self.decide(|image| {
+            let supported = self.cluster.settings.features;
             if image.features.is_empty() {
-                return Ok((self.initial.of_single_broker(), ()));
+                return Ok((self.initial.records_for_all(supported), ()));
             }
-            // A broker that was the controller of a cluster keeps its features.
-            let is_of_cluster = image.controllers.contains_key(&self.config_rules.local);
-            features::decide_initial_levels(image, if is_of_cluster { CLUSTER_FEATURES } else { SUPPORTED_FEATURES })
+            features::decide_initial_levels(image, supported)
         })
         .await
     }

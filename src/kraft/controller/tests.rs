@@ -6,7 +6,8 @@ use crate::config::DynamicSettings;
 use crate::kraft::quorum::{Quorum, QuorumConfig};
 use crate::metadata::records::{FeatureLevelRecord, TopicRecord};
 use crate::metadata::{
-    ELR_VERSION, Endpoint, Feature, PartitionRegistration, SecurityProtocol, SupportedFeature, Topic,
+    CLUSTER_FEATURES, ELR_VERSION, Endpoint, Feature, PartitionRegistration, RECORD_SELECTION, SecurityProtocol,
+    SupportedFeature, Topic,
 };
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, PartitionEpoch, ProducerId, TimestampMs, TopicName};
@@ -28,6 +29,7 @@ fn registration(id: i32, incarnation: u128) -> BrokerRegistration {
         endpoints: vec![endpoint],
         rack: None,
         log_dirs: vec![Uuid::from_u128(1000 + id as u128)],
+        features: CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION]).map(SupportedFeature::from).collect(),
     }
 }
 

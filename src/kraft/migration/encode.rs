@@ -7,7 +7,7 @@ use crate::metadata::records::{
     FeatureLevelRecord, LeaderRecoveryState, MetadataRecord, PartitionRecord, RegisterBrokerRecord,
 };
 use crate::metadata::{
-    ClusterImage, ControlRecord, METADATA_VERSION, METADATA_VERSION_MIN, SHARE_VERSION, SUPPORTED_FEATURES,
+    CLUSTER_FEATURES, ClusterImage, ControlRecord, ELR_VERSION, METADATA_VERSION, METADATA_VERSION_MIN, SHARE_VERSION,
 };
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, TimestampMs, TopicId};
 use kafka_protocol::messages::SnapshotHeaderRecord;
@@ -94,7 +94,7 @@ fn stopped_broker(broker_id: BrokerId, broker_epoch: BrokerEpoch, directory_id: 
 
 /// The levels of features. A feature that is not finalized gets the level that the next start would give it.
 fn levels(image: &ClusterImage) -> impl Iterator<Item = MetadataRecord> {
-    let supported = SUPPORTED_FEATURES.iter().filter(|feature| feature.initial > 0);
+    let supported = CLUSTER_FEATURES.iter().filter(|feature| feature.initial > 0 && feature.name != ELR_VERSION);
     let mut levels: BTreeMap<_, _> = supported.map(|feature| (feature.name, feature.initial)).collect();
     levels.extend(image.features.iter().map(|(name, level)| (name.as_str(), *level)));
     levels.insert(METADATA_VERSION, METADATA_VERSION_MIN);

@@ -4,7 +4,7 @@
 //! * after [`Quorum::propose`] has returned, the change is durable on a majority of the voters, and in [`Quorum::image`];
 //! * a change takes effect only on the image that it was decided on;
 //! * images and brokers get only committed records, so a broker never has to truncate its metadata;
-//! * the only voter of a quorum is active when [`Quorum::open`] returns. One of several finds the others in the background;
+//! * the only voter of a quorum is active when [`Quorum::open_for_cluster`] returns. One of several finds the others in the background;
 //! * openraft has a thread and a tokio runtime of its own. A quorum of one voter has no timers and sleeps when idle;
 //! * if openraft ends unexpectedly, [`Quorum::fatal`] returns the reason.
 //!
@@ -169,18 +169,16 @@ impl Quorum {
         })
     }
 
-    /// Opens the metadata log in the folder `path`, or creates it. Wins the election and replays the log.
-    ///
-    /// # Errors
-    /// The log belongs to another cluster or node, has a newer format or is damaged, or the quorum failed.
+    /// Opens the log of a quorum without peers.
+    #[cfg(test)]
     pub async fn open(path: &Path, config: QuorumConfig) -> Result<Quorum, Error> {
         Self::open_retaining(path, config, Retention::default(), PeerSettings::default()).await
     }
 
-    /// As [`open`](Quorum::open), for a controller of a cluster.
+    /// Opens the metadata log in the folder `path`, or creates it. The only voter wins the election and replays the log.
     ///
     /// # Errors
-    /// As [`open`](Quorum::open).
+    /// The log belongs to another cluster or node, has a newer format or is damaged, or the quorum failed.
     pub async fn open_for_cluster(path: &Path, config: QuorumConfig, peers: PeerSettings) -> Result<Quorum, Error> {
         #[cfg(test)]
         if let Some(simulation) = crate::runtime::simulation::current() {
@@ -203,7 +201,7 @@ impl Quorum {
     /// Builds the image in the metadata log of a single broker that has stopped. Changes nothing.
     ///
     /// # Errors
-    /// As [`Quorum::open`].
+    /// As [`Quorum::open_for_cluster`].
     pub fn read(path: &Path, config: &QuorumConfig) -> Result<ClusterImage, Error> {
         if let Some(image) = store::json_log::read(path, config)? {
             return Ok(image);
@@ -218,7 +216,7 @@ impl Quorum {
     /// The voters in the metadata log of a node that has stopped. Changes nothing.
     ///
     /// # Errors
-    /// As [`Quorum::open`].
+    /// As [`Quorum::open_for_cluster`].
     pub fn read_voters(path: &Path, config: &QuorumConfig) -> Result<Vec<BrokerId>, Error> {
         Ok(if store::json_log::owner(path)?.is_some() {
             vec![config.node_id]

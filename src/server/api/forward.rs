@@ -1,12 +1,12 @@
 //! Forwards requests to the active controller of the cluster, with the principal and address of the client (KIP-590).
 //!
-//! Invariants: a single broker forwards nothing; if forwarding fails, the client gets an error on which it retries.
+//! Invariant: if forwarding fails, the client gets an error on which it retries.
 //!
 //! Source: `ApiKeys.forwardable`, `ForwardingManager`, `KafkaApis.forwardToController`.
 
 use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group};
 use super::finish::{Used, finish};
-use super::{Call, RequestError, Services, respond};
+use super::{Call, ControllerRoute, RequestError, Services, respond};
 use crate::kraft::membership::Requester;
 use crate::runtime::Outgoing;
 use crate::wire::api::HandledBy;
@@ -17,7 +17,9 @@ use std::time::Duration;
 
 /// Whether the active controller handles this request.
 pub fn is_forwarded(services: &Services, call: &Call<'_>, body: &[u8]) -> bool {
-    call.api.api().handled_by == HandledBy::Controller && services.controller.is_none() && !has_loggers(call, body)
+    call.api.api().handled_by == HandledBy::Controller
+        && matches!(services.to_controller, ControllerRoute::Forwarded(_))
+        && !has_loggers(call, body)
 }
 
 /// Whether a request changes log levels of this broker. Also true for a malformed request, which the local handler rejects.
@@ -47,23 +49,25 @@ pub async fn forward(
     frame: Bytes,
     out: &mut Outgoing,
 ) -> Result<Option<Duration>, RequestError> {
-    if let Ok((_, body)) = parse_header(&frame)
-        && Box::pin(has_invalid_group(services, call, body)).await
+    let (_, body) = parse_header(&frame).expect("the header was parsed before");
+    let mut call = *call;
+    if let ControllerRoute::Forwarded(forwarder) = &services.to_controller
+        && !Box::pin(has_invalid_group(services, &call, body)).await
     {
-        return Box::pin(respond(services, call, body, out)).await;
-    }
-    match services.membership.forward(frame.clone(), &requester(call)).await {
-        Ok(answered) => {
-            let length = i32::try_from(answered.len()).map_err(|_| RequestError::UnansweredError(-1))?;
-            out.bytes.extend_from_slice(&length.to_be_bytes());
-            out.bytes.extend_from_slice(&answered);
-            Ok(finish(services, call, Used::Nothing, Duration::ZERO))
-        }
-        Err(error) => {
-            tracing::warn!(api = %call.api, ?error, "could not forward request to the controller");
-            let code = if error == ErrorCode::NotController { ErrorCode::RequestTimedOut } else { error };
-            let (_, body) = parse_header(&frame).expect("the header was parsed before");
-            Box::pin(respond(services, &Call { fault: Some(code), ..*call }, body, out)).await
+        let forwarded = forwarder.forward(frame.clone(), &requester(&call)).await;
+        match forwarded {
+            Ok(response) => {
+                let length = i32::try_from(response.len()).map_err(|_| RequestError::UnansweredError(-1))?;
+                out.bytes.extend_from_slice(&length.to_be_bytes());
+                out.bytes.extend_from_slice(&response);
+                return Ok(finish(services, &call, Used::Nothing, Duration::ZERO));
+            }
+            Err(error) => {
+                tracing::warn!(api = %call.api, ?error, "could not forward request to the controller");
+                call.fault = Some(if error == ErrorCode::NotController { ErrorCode::RequestTimedOut } else { error });
+            }
         }
     }
+    // Only the handler can give an error the shape of the response. It has no controller, so it changes no metadata.
+    Box::pin(respond(services, &call, body, out)).await
 }

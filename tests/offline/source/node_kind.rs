@@ -31,24 +31,12 @@ const EXCEPTIONS: &[&str] = &[
     "http/console/brokers.rs",
     "http/console/page.rs",
     "http/metrics/broker.rs",
-    // The feature levels of a single broker, and its larger limit on new topics.
-    "kraft/controller/broker.rs",
-    "kraft/controller/initial_metadata.rs",
-    "kraft/controller/limits.rs",
-    "kraft/controller/mod.rs",
     // Hot paths that skip the search for a remote destination.
     "coordinator/share/store.rs",
     "coordinator/transaction/admission.rs",
     "coordinator/transaction/other_brokers.rs",
-    // A single broker has no followers, and ignores the replication factors of internal topics.
-    "server/api/records/fetch/read.rs",
-    "server/api/groups/find_coordinator.rs",
-    "server/api/records/list_offsets.rs",
-    // Settings of replication, which a single broker lacks, and the router's own question.
-    "server/api/records/fetch/preferred_read_replica.rs",
-    "server/api/records/fetch/wait.rs",
+    // The router's own question.
     "server/api/routes.rs",
-    "server/context.rs",
 ];
 
 #[test]

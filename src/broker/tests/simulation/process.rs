@@ -48,7 +48,7 @@ impl Process {
 
     pub(super) fn set_started(&self, broker: &Broker) -> &Started {
         self.started.get_or_init(|| Started {
-            controller: broker.controller().unwrap().clone(),
+            controller: broker.controller.clone().unwrap(),
             partitions: broker.partitions.clone(),
             stopped: broker.supervisor.stop.clone(),
         })

@@ -6,7 +6,6 @@
 //! Source: `BootstrapMetadata`, `ActivationRecordsGenerator`.
 
 use crate::kraft::controller::{Controller, Error, check_finalized};
-use crate::metadata::CLUSTER_FEATURES;
 
 impl Controller {
     /// Writes the first records of a new cluster.
@@ -15,9 +14,12 @@ impl Controller {
     /// The quorum could not commit the change; [`Error::UnsupportedFeature`] if a newer version has upgraded the cluster.
     pub async fn activate(&self) -> Result<(), Error> {
         let decided = self.decide(|image| {
-            check_finalized(image, CLUSTER_FEATURES)?;
-            let records =
-                image.features.is_empty().then(|| self.initial.of_cluster(self.cluster.min_insync_replicas()));
+            let settings = &self.cluster.settings;
+            check_finalized(image, settings.features)?;
+            let records = image
+                .features
+                .is_empty()
+                .then(|| self.initial.bootstrap_records(settings.features, settings.min_insync_replicas));
             Ok((records.unwrap_or_default(), ()))
         });
         decided.await.map(drop)

@@ -27,8 +27,8 @@ mod tests;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
 use crate::kraft::membership::IsrExit;
-use crate::metadata::ClusterImage;
 use crate::metadata::records::MetadataRecord;
+use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{self, ReplicaLog};
@@ -64,6 +64,10 @@ pub struct ClusterSettings {
     pub unclean_leader_election: bool,
     /// `min.insync.replicas`, unless the metadata has another value.
     pub min_insync_replicas: usize,
+    /// The features that this controller supports.
+    pub features: &'static [Feature],
+    /// A broker that registers only when it starts, and therefore must not be unregistered while it runs.
+    pub permanent_broker: Option<BrokerId>,
 }
 
 impl Default for ClusterSettings {
@@ -74,13 +78,15 @@ impl Default for ClusterSettings {
             unclean_election_interval: Duration::from_secs(300),
             unclean_leader_election: false,
             min_insync_replicas: 1,
+            features: CLUSTER_FEATURES,
+            permanent_broker: None,
         }
     }
 }
 
 /// The state of an active controller that is not in the metadata log.
 pub(super) struct ClusterState {
-    settings: ClusterSettings,
+    pub(super) settings: ClusterSettings,
     sessions: Mutex<Sessions>,
     reported_logs: Mutex<ReportedLogs>,
 }
@@ -89,11 +95,6 @@ impl ClusterState {
     pub(super) fn new(settings: ClusterSettings, local: BrokerId) -> ClusterState {
         let sessions = Mutex::new(Sessions::new(settings.session_timeout, local));
         ClusterState { settings, sessions, reported_logs: Mutex::default() }
-    }
-
-    /// `min.insync.replicas`, unless the metadata has another value.
-    pub(super) fn min_insync_replicas(&self) -> usize {
-        self.settings.min_insync_replicas
     }
 
     /// The changes of partitions that follow from changed settings. With fewer required replicas, a partition may commit records that its

@@ -220,6 +220,10 @@ pub(super) fn decide_removal(
     settings: &ClusterSettings,
     id: BrokerId,
 ) -> Result<Decision<()>, Refusal> {
+    if settings.permanent_broker == Some(id) {
+        let text = format!("Broker ID {id} is running; only a stopped broker can be unregistered");
+        return Err(Refusal::new(ErrorCode::InvalidRequest, text));
+    }
     let Some(broker) = image.brokers.get(&id) else {
         let text = format!("Broker ID {id} is not currently registered");
         return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, text));

@@ -23,6 +23,9 @@ async fn open(path: &Path, clock: Clock, settings: ClusterSettings) -> Controlle
     };
     let defaults = Defaults { partitions: 1, replication_factor: 1, ignores_case: false };
     let quorum = Quorum::open(path, config).await.unwrap();
+    const LEVELS: &[crate::metadata::Feature] =
+        &[crate::metadata::Feature { name: "metadata.version", levels: 27..=29, initial: 29 }];
+    let settings = ClusterSettings { features: LEVELS, ..settings };
     let controller = Controller::new(quorum, clock, defaults, rules).with_cluster_settings(settings);
     controller.finalize_initial_features().await.unwrap();
     controller

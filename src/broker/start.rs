@@ -1,0 +1,155 @@
+//! The steps that start a node, in their order.
+//!
+//! Invariants:
+//! * the listeners are bound first, so that a port in use changes nothing;
+//! * no client is served before the partitions and coordinators are loaded;
+//! * if a step fails, all tasks of the node stop.
+
+use super::listeners::{Opened, bind, listener_security, serve_admin};
+use super::membership::{self, StartingBroker};
+use super::roles::{Node, Roles};
+use super::supervisor::Supervisor;
+use super::{Broker, Error, as_formatted, certificates, housekeeping, users};
+use crate::config::BrokerConfig;
+use crate::http::AdminContext;
+use crate::metadata::ClusterImage;
+use crate::partition::{Maintenance, PartitionManager};
+use crate::runtime::{Clock, Disk, on_blocking_pool};
+use crate::security::Sasl;
+use crate::server::Server;
+use crate::server::api::Services;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tracing::warn;
+
+impl Broker {
+    pub(super) async fn start_on(config: BrokerConfig, clock: Clock, disk: Disk) -> Result<Broker, Error> {
+        let config = Arc::new(membership::keep_standalone(as_formatted(config)?)?);
+        let supervisor = Supervisor::default();
+        let listener_security = listener_security(&config)?;
+        let first_users = users::read(&config)?;
+        let (listeners, for_nodes) = bind(&config, &listener_security).await?;
+        let bound = listeners.iter().chain(&for_nodes).map(|opened| opened.bound.clone()).collect();
+        let admin = serve_admin(&config, &listener_security, &supervisor.stop).await?;
+        let unless_started = supervisor.stop.clone().drop_guard();
+        let node = Node { config: &config, clock: &clock, listeners: &listeners, first_users, supervisor: &supervisor };
+        let Roles { partitions, access, lifecycle, controller, own_controller } = node.start(disk, for_nodes).await?;
+        open_partitions(&partitions, access.membership.image()).await?;
+        let services = Services::new(config.clone(), clock, partitions.clone(), access);
+        let broker = Broker {
+            config,
+            cluster_id: services.image().cluster_id.clone(),
+            bound,
+            lifecycle,
+            controller,
+            own_controller,
+            maintenance: Arc::new(Maintenance::new(partitions.clone())),
+            server: Server::new(services.clone(), partitions.subscribe_config(), supervisor.stop.clone()),
+            partitions,
+            services,
+            listener_security,
+            admin,
+            supervisor,
+            temporary: None,
+            authority: None,
+            threads: None,
+        };
+        broker.load().await;
+        broker.start_tasks().await?;
+        broker.prepare_logins().await;
+        broker.serve(listeners).await?;
+        unless_started.disarm();
+        Ok(broker)
+    }
+
+    /// Loads the coordinators and the quotas.
+    async fn load(&self) {
+        // The markers that the coordinator writes at its start may wait for a sync.
+        self.supervisor.run(housekeeping::flush_due(self.maintenance.clone()));
+        self.lifecycle.load(self.starting()).await;
+        self.services.shares.states().local().host();
+        let quotas = self.services.quotas.clone();
+        let image = self.services.image();
+        on_blocking_pool(move || quotas.apply(&image, housekeeping::address_of)).await;
+    }
+
+    async fn start_tasks(&self) -> Result<(), Error> {
+        let Broker { supervisor, services, .. } = self;
+        supervisor.run(housekeeping::follow_metadata(
+            self.subscribe(),
+            services.quotas.clone(),
+            self.own_controller.as_ref().map(|own| own.quotas.clone()),
+            self.partitions.clone(),
+        ));
+        supervisor.run_all(housekeeping::periodic_tasks(&self.maintenance, &self.config));
+        self.lifecycle.recover(self.starting()).await?;
+        supervisor.run_all(services.groups.tasks(self.subscribe()));
+        supervisor.run_all(services.transactions.tasks(self.subscribe()));
+        supervisor.run_all(services.shares.tasks(self.subscribe()));
+        supervisor.run_all(housekeeping::on_demand_tasks(&self.maintenance));
+        if let Some(controller) = &self.controller {
+            let resigning =
+                controller.quorum().clone().resign_while_stuck(self.partitions.disk().subscribe_condition());
+            supervisor.run(async {
+                // This ends at once if the disk has no monitor.
+                resigning.await;
+                std::future::pending().await
+            });
+        }
+        Ok(())
+    }
+
+    /// Warns about settings that lock clients out, and gets the keys that logins need.
+    async fn prepare_logins(&self) {
+        let image = self.services.image();
+        if self.config.authorizer.is_none() && !image.acls.is_empty() {
+            warn!("ACLs have no effect, so every client may do everything; set authorizer.class.name");
+        }
+        users::warn_if_unmatched(&self.config, &image);
+        if self.listener_security.iter().all(|security| security.is_open()) {
+            return;
+        }
+        users::warn_if_no_users(&self.listener_security, &image);
+        let logins = self.listener_security.iter().filter_map(|security| security.sasl.as_ref());
+        futures_util::future::join_all(logins.map(Sasl::prepare)).await;
+        self.supervisor.run(certificates::watch(self.listener_security.clone()));
+    }
+
+    async fn serve(&self, listeners: Vec<Opened>) -> Result<(), Error> {
+        for opened in listeners {
+            self.server.serve(opened.socket, opened.security);
+        }
+        if let Some(admin) = &self.admin {
+            admin.open(AdminContext {
+                services: self.services.clone(),
+                controller: self.controller.clone(),
+                maintenance: self.maintenance.clone(),
+                server: self.server.clone(),
+                listener_security: self.listener_security.clone(),
+            });
+        }
+        // The broker must accept requests before it can lead partitions.
+        self.lifecycle.serve(self.starting()).await
+    }
+
+    fn starting(&self) -> StartingBroker<'_> {
+        StartingBroker { services: &self.services, server: &self.server, supervisor: &self.supervisor }
+    }
+
+    /// Subscribes to the images of the cluster.
+    fn subscribe(&self) -> watch::Receiver<Arc<ClusterImage>> {
+        self.services.membership.published().subscribe()
+    }
+}
+
+async fn open_partitions(partitions: &Arc<PartitionManager>, image: Arc<ClusterImage>) -> Result<(), Error> {
+    let partitions = partitions.clone();
+    on_blocking_pool(move || {
+        partitions.begin()?;
+        partitions.rename_stray_partitions(&image)?;
+        partitions.apply(&image);
+        partitions.reopen_after_full_disk();
+        Ok(())
+    })
+    .await
+}
