@@ -23,6 +23,6 @@ pub(crate) use name::METADATA_FOLDER;
 pub use name::{ClusterId, InvalidTopicName, TopicId, TopicName, TopicPartition, is_internal};
 pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,
-    PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+    PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence, TimestampMs,
 };
 pub(crate) use regex_work::{CLASS_WORK_MAX, class_work};

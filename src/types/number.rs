@@ -95,6 +95,20 @@ impl ProducerEpoch {
     pub const NONE: ProducerEpoch = ProducerEpoch(-1);
 }
 
+/// A transactional producer, as of one of its epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProducerIdAndEpoch {
+    /// The producer id.
+    pub id: ProducerId,
+    /// The producer epoch. Earlier epochs are fenced.
+    pub epoch: ProducerEpoch,
+}
+
+impl ProducerIdAndEpoch {
+    /// No producer.
+    pub const NONE: ProducerIdAndEpoch = ProducerIdAndEpoch { id: ProducerId::NONE, epoch: ProducerEpoch::NONE };
+}
+
 number! {
     /// The sequence number of a record, per producer and partition. Wraps from `i32::MAX` to 0.
     Sequence(i32)

@@ -55,7 +55,7 @@ impl GroupCoordinator {
     }
 
     /// Runs an operation that replies through a sender.
-    pub(in crate::coordinator) fn start(
+    pub(super) fn start(
         &self,
         group: &GroupId,
         image: &ClusterImage,

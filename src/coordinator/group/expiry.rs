@@ -12,7 +12,7 @@ use tracing::{info, warn};
 
 impl GroupCoordinator {
     /// Removes members whose sessions have ended, and continues rebalances after their timeouts. Never returns.
-    pub(in crate::coordinator) async fn expire_groups(self: Arc<Self>) {
+    pub(super) async fn expire_groups(self: Arc<Self>) {
         let mut grace = GracePeriod::ended(Instant::now());
         loop {
             let group = match self.runtime.timers.next().await {
@@ -36,7 +36,7 @@ impl GroupCoordinator {
     }
 
     /// Deletes offsets that have been unused for `offsets.retention.minutes`. Never returns.
-    pub(in crate::coordinator) async fn expire_offsets(self: Arc<Self>) {
+    pub(super) async fn expire_offsets(self: Arc<Self>) {
         loop {
             tokio::time::sleep(self.config.offset_expiry_check_interval).await;
             let coordinator = self.clone();

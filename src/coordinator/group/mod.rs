@@ -7,22 +7,26 @@
 //!
 //! Source: the interface `Group`.
 
+mod admin_requests;
 pub(super) mod classic;
 mod classic_requests;
 pub(super) mod completion;
 pub(super) mod consumer;
 mod consumer_protocol;
 mod consumer_requests;
+pub(super) mod coordinator;
 pub(super) mod error;
 mod expiry;
 mod expressions;
 mod modern;
+pub(super) mod offset_requests;
 pub(super) mod offsets;
 mod requests;
 pub(super) mod schema;
 pub(super) mod shard;
 pub(super) mod share;
 mod share_requests;
+mod tasks;
 
 use super::runtime::shard::{Now, Unavailable};
 use crate::config::{BrokerConfig, GroupsConfig};

@@ -1,19 +1,17 @@
 //! The records of `__consumer_offsets`, byte by byte as Kafka writes them.
 //!
-//! The table has a row for each type of key. The values of [consumer groups](super::consumer::record) and [share
-//! groups](super::share::record) are defined with these groups. Records of other group types are skipped.
+//! The table has a row for each type of key. Each kind of group defines the values of its records in its own `record.rs`. Records of
+//! other group types are skipped.
 //!
 //! Source: `group-coordinator/src/main/resources/common/message/*.json`, `GroupCoordinatorRecordHelpers`.
 
+use super::classic::StoredGroup;
 use super::consumer::record::ConsumerGroupRecord;
 use super::share::record::{ShareGroupRecord, UntaggedHash};
 use crate::coordinator::runtime::record_table::{UnreadTags, Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
-use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};
+use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicName};
 use crate::wire::codec::{WithTags, conversions, layouts};
-use bytes::Bytes;
-use std::sync::Arc;
-use std::time::Duration;
 
 /// A record of `__consumer_offsets`. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
@@ -56,31 +54,6 @@ pub struct CommittedOffset {
     pub expires_at: Option<TimestampMs>,
 }
 
-/// A classic group as the log stores it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct StoredGroup {
-    /// `consumer` for consumers; `None` if the group never had a member.
-    pub protocol_type: Option<Arc<str>>,
-    pub generation: Generation,
-    /// The protocol by which the leader assigns partitions.
-    pub protocol: Option<Arc<str>>,
-    pub leader: Option<MemberId>,
-    pub state_since: TimestampMs,
-    pub members: Vec<StoredMember>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct StoredMember {
-    pub id: MemberId,
-    pub instance_id: Option<Arc<str>>,
-    pub client_id: Arc<str>,
-    pub client_host: Arc<str>,
-    pub rebalance_timeout: Duration,
-    pub session_timeout: Duration,
-    pub subscription: Bytes,
-    pub assignment: Bytes,
-}
-
 /// The versions of offsets and of classic groups.
 const VERSIONS: Versions = Versions { newest: 4, flexible_since: 4 };
 
@@ -119,37 +92,9 @@ layouts! {
         expires_at, since 1, until 1;
         [UnreadTags];
     }
-
-    struct StoredGroup {
-        protocol_type as EmptyForNone;
-        generation;
-        protocol;
-        leader;
-        state_since, since 2 = TimestampMs::NONE;
-        members;
-        [UnreadTags];
-    }
-
-    struct StoredMember {
-        id;
-        instance_id, since 3;
-        client_id;
-        client_host;
-        rebalance_timeout, since 1 = session_timeout;
-        session_timeout;
-        subscription;
-        assignment;
-    } tagged {}
 }
 
-/// A string that is never null; the empty one stands for none.
-enum EmptyForNone {}
-
 conversions! {
-    Option<Arc<str>> as EmptyForNone => Arc<str> {
-        read(string) => (!string.is_empty()).then_some(string);
-        write(string) => string.clone().unwrap_or_default();
-    }
     Option<LeaderEpoch> => LeaderEpoch {
         read(epoch) => (epoch != LeaderEpoch::NONE).then_some(epoch);
         write(epoch) => epoch.unwrap_or(LeaderEpoch::NONE);

@@ -31,6 +31,8 @@ mod commits;
 mod consumer_groups;
 mod members;
 mod share_groups;
+#[cfg(test)]
+mod tests;
 
 /// The internal topic that stores groups and committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";

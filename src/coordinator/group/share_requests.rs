@@ -179,7 +179,7 @@ impl GroupCoordinator {
     }
 
     /// Deletes a share group without members, with the states of its partitions.
-    pub(in crate::coordinator) async fn delete_share_group(
+    pub(super) async fn delete_share_group(
         &self,
         group: &GroupId,
         states: &StateStore,
@@ -205,11 +205,7 @@ impl GroupCoordinator {
     }
 
     /// Warns of the retention of their topics if groups of this coordinator have delayed records now, which they had not `before`.
-    pub(in crate::coordinator) fn report_new_delays(
-        &self,
-        before: &BTreeMap<String, BTreeMap<String, String>>,
-        image: &ClusterImage,
-    ) {
+    pub(super) fn report_new_delays(&self, before: &BTreeMap<String, BTreeMap<String, String>>, image: &ClusterImage) {
         let has_delays = |configs| RecordSelection::of(configs).time_header.is_some();
         let new =
             image.group_configs.iter().filter(|(id, now)| has_delays(now) && !before.get(*id).is_some_and(has_delays));

@@ -26,9 +26,10 @@ mod schema;
 mod shard;
 mod state;
 
+pub use crate::types::ProducerIdAndEpoch;
 pub use error::TransactionError;
 pub use shard::{ListedTransaction, TRANSACTIONS_TOPIC};
-pub use state::{ProducerIdAndEpoch, Transaction, TransactionProtocol, TransactionState};
+pub use state::{Transaction, TransactionProtocol, TransactionState};
 
 use super::GroupCoordinator;
 use super::runtime::result::CoordinatorResult;

@@ -2,10 +2,12 @@
 //!
 //! Source: `TransactionLogKey.json`, `TransactionLogValue.json`, `TransactionLog`.
 
-use super::state::{ProducerIdAndEpoch, Transaction, TransactionProtocol, TransactionState};
+use super::state::{Transaction, TransactionProtocol, TransactionState};
 use crate::coordinator::runtime::record_table::{Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
-use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionalId};
+use crate::types::{
+    PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicName, TopicPartition, TransactionalId,
+};
 use crate::wire::codec::{DecodeError, Field, Reader, Writer, conversions, layouts};
 use bytes::BufMut;
 use std::collections::BTreeSet;

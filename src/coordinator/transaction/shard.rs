@@ -1,10 +1,10 @@
 //! The transactional ids of one partition of `__transaction_state`.
 
 use super::schema::TransactionRecord;
-use super::state::{ProducerIdAndEpoch, Transaction, TransactionState};
+use super::state::{Transaction, TransactionState};
 use crate::coordinator::runtime::shard::{JavaHash, Now, Shard};
 use crate::record::EndMarker;
-use crate::types::{Offset, ProducerId, TimestampMs, TransactionalId};
+use crate::types::{Offset, ProducerId, ProducerIdAndEpoch, TimestampMs, TransactionalId};
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;

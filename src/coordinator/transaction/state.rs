@@ -17,22 +17,10 @@
 
 use super::error::TransactionError;
 use crate::record::TransactionEnd;
-use crate::types::{ProducerEpoch, ProducerId, TimestampMs, TopicPartition};
+use crate::types::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicPartition};
 use std::collections::BTreeSet;
 
-/// A transactional producer, as of one of its epochs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ProducerIdAndEpoch {
-    /// The producer id.
-    pub id: ProducerId,
-    /// The producer epoch. Earlier epochs are fenced.
-    pub epoch: ProducerEpoch,
-}
-
 impl ProducerIdAndEpoch {
-    /// No producer.
-    pub const NONE: ProducerIdAndEpoch = ProducerIdAndEpoch { id: ProducerId::NONE, epoch: ProducerEpoch::NONE };
-
     fn at(self, epoch: i16) -> ProducerIdAndEpoch {
         ProducerIdAndEpoch { epoch: ProducerEpoch(epoch), ..self }
     }

@@ -1,7 +1,7 @@
 //! One member of a classic group, and its waiting requests.
 
 use super::message::{JoinReply, JoinRequest, Protocol, ReplySender, SyncReply};
-use crate::coordinator::group::schema::StoredMember;
+use super::record::StoredMember;
 use crate::types::MemberId;
 use bytes::Bytes;
 use std::sync::Arc;

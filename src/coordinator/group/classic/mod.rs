@@ -26,6 +26,7 @@ mod member;
 mod message;
 mod protocols;
 mod rebalance;
+mod record;
 mod sync;
 #[cfg(test)]
 mod tests;
@@ -35,8 +36,8 @@ pub use message::{Claim, JoinReply, JoinRequest, JoinedMember, Protocol, SyncRep
 
 pub(in crate::coordinator) use completion::ClassicGroupCompletion;
 pub(in crate::coordinator) use message::{PendingReply, ReplySender};
+pub(in crate::coordinator) use record::{StoredGroup, StoredMember};
 
-use super::schema::{StoredGroup, StoredMember};
 use crate::config::GroupsConfig;
 use crate::coordinator::GroupError;
 use crate::coordinator::runtime::shard::Now;

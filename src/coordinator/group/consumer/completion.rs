@@ -2,7 +2,7 @@
 
 use super::member::AssignmentAck;
 use super::record::ConsumerGroupRecord;
-use crate::coordinator::group::schema::StoredGroup;
+use crate::coordinator::group::classic::StoredGroup;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::types::MemberId;
 

@@ -5,7 +5,6 @@
 //! Source: `OffsetMetadataManager`.
 
 pub(super) mod pending;
-pub(in crate::coordinator) mod requests;
 pub(super) mod unreplicated;
 
 use super::schema::{CommittedOffset, Record};

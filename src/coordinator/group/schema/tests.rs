@@ -1,9 +1,13 @@
 use super::*;
+use crate::coordinator::group::classic::StoredMember;
 use crate::coordinator::group::modern::{GroupMetadata, TargetMetadata};
 use crate::coordinator::group::share::record::{PartitionStates, ShareAssignment, ShareSubscription};
 use crate::coordinator::runtime::golden::Golden;
-use crate::types::{MemberEpoch, TopicId};
+use crate::types::{Generation, MemberEpoch, TopicId};
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 fn committed(expires_at: Option<TimestampMs>) -> CommittedOffset {
     let leader_epoch = expires_at.is_none().then_some(LeaderEpoch(2));

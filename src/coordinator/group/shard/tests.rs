@@ -1,20 +1,17 @@
 //! Shards: operations, expiry, and replay of the log.
 
-use super::group::classic::ClassicGroup;
-use super::group::shard::{Groups, ShardContext};
-use super::runtime::partition_for;
-use super::runtime::shard::{Now, Shard as _};
 use super::*;
 use crate::config::BrokerConfig;
-use crate::coordinator::group::schema::Record;
+use crate::coordinator::group::classic::{Claim, ClassicGroup, StoredGroup};
+use crate::coordinator::group::consumer::{HeartbeatAction, HeartbeatRequest};
+use crate::coordinator::runtime::partition_for;
 use crate::coordinator::runtime::shard::LogRecord;
 use crate::metadata::PartitionRegistration;
 use crate::metadata::records::TopicRecord;
-use crate::record::{EndMarker, TransactionEnd};
-use crate::types::{BrokerId, ClusterId, Generation, MemberEpoch, MemberId, ProducerEpoch, ProducerId, TimestampMs};
-use std::sync::LazyLock;
+use crate::types::{BrokerId, ClusterId, Generation, MemberEpoch, MemberId, ProducerEpoch, TimestampMs, TopicId};
+use std::collections::HashSet;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -148,7 +145,7 @@ fn the_progress_of_redrives_does_not_expire() {
 fn retention_begins_when_the_group_becomes_empty() {
     let mut world = World::new();
     world.config.offset_retention = 10 * MINUTE;
-    let stored = super::group::schema::StoredGroup {
+    let stored = StoredGroup {
         protocol_type: Some("consumer".into()),
         generation: Generation(3),
         protocol: None,

@@ -1,16 +1,15 @@
 //! Requests to commit, fetch and delete offsets.
 
-use super::TopicOffsets;
-use crate::coordinator::group::classic::Claim;
-use crate::coordinator::group::schema::CommittedOffset;
-use crate::coordinator::group::shard::{Commit, Groups, ShardContext};
+use super::classic::Claim;
+use super::offsets::TopicOffsets;
+use super::schema::CommittedOffset;
+use super::shard::{Commit, Groups, ShardContext};
 use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::journal::Writer;
-use crate::coordinator::transaction::ProducerIdAndEpoch;
 use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
 use crate::partition::{Partition, ProducerRefusal, TransactionRole};
 use crate::record::EndMarker;
-use crate::types::{GroupId, Offset, PartitionIndex, TopicPartition};
+use crate::types::{GroupId, Offset, PartitionIndex, ProducerIdAndEpoch, TopicPartition};
 use std::sync::Arc;
 
 /// How OffsetFetch treats offsets that are not final yet.

@@ -1,0 +1,48 @@
+//! Requests to list, describe and delete groups of any kind.
+
+use super::offsets::TopicOffsets;
+use super::shard::{Groups, ListedGroup};
+use super::{DescribedGroup, Group};
+use crate::coordinator::share::StateStore;
+use crate::coordinator::{GroupCoordinator, GroupError};
+use crate::types::GroupId;
+
+impl GroupCoordinator {
+    /// Deletes a group with its offsets or, for a share group, with its states.
+    ///
+    /// # Errors
+    /// The group does not exist or has members.
+    pub async fn delete_group(&self, group: &GroupId, states: &StateStore) -> Result<(), GroupError> {
+        if self.read(group, |shard, _| shard.group(group).is_some_and(Group::has_partition_states))? {
+            return self.delete_share_group(group, states).await.map_err(|detailed| detailed.error);
+        }
+        self.runtime.update_and_replicate(group, |shard, _| shard.delete_group(group)).await
+    }
+
+    /// Describes a group of any kind; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// This broker is not the coordinator, or is loading the group.
+    pub fn describe(&self, group: &GroupId) -> Result<Option<DescribedGroup>, GroupError> {
+        let image = self.images.load();
+        self.read(group, |shard, _| shard.group(group).map(|found| found.describe(&self.config, &image)))
+    }
+
+    /// The number of members of a group, and its offsets.
+    ///
+    /// # Errors
+    /// This broker is not the coordinator, or is loading the group.
+    pub fn summary(&self, group: &GroupId) -> Result<(usize, TopicOffsets), GroupError> {
+        self.read(group, |shard, high_watermark| {
+            (shard.member_count(group), shard.all_replicated_offsets(group, high_watermark))
+        })
+    }
+
+    /// All groups that this broker coordinates.
+    ///
+    /// # Errors
+    /// Some groups are being loaded.
+    pub fn list(&self) -> Result<Vec<ListedGroup>, GroupError> {
+        Ok(self.runtime.list(Groups::list)?)
+    }
+}
