@@ -12,6 +12,7 @@
 
 use super::error::{DetailedGroupError, GroupError};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
+use crate::wire::codec::layouts;
 use siphasher::sip::SipHasher13;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -74,6 +75,10 @@ pub(in crate::coordinator) struct GroupMetadata {
 pub(in crate::coordinator) struct TargetMetadata {
     pub epoch: MemberEpoch,
     pub made_at: TimestampMs,
+}
+
+layouts! {
+    struct TargetMetadata { epoch; } tagged { 0 => made_at = TimestampMs(0); }
 }
 
 impl<V: Variant> ModernGroup<V> {

@@ -104,7 +104,6 @@ impl ConsumerGroupRecord {
 
 layouts! {
     struct GroupMetadata { epoch; } tagged { 0 => topics_hash; }
-    struct TargetMetadata { epoch; } tagged { 0 => made_at = TimestampMs(0); }
     struct ResolvedExpression { topics; version; at; } tagged {}
 
     struct Subscription {
