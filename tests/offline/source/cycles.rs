@@ -2,8 +2,10 @@
 //!
 //! * `use` declarations and paths in code count. They are followed through imported modules, re-exports and the imports of other files
 //!   to the file that defines the item.
-//! * `mod`, `pub use` and everything under `#[cfg(test)]` do not count.
+//! * `mod`, everything under `#[cfg(test)]`, and a `pub use` that the file itself does not need do not count.
 //! * Imports from an ancestor do not count, so that siblings can share types there.
+//!
+//! In the modules of [`STRICT`], imports from an ancestor count too, and a folder must not form a cycle with the files and folders beside it.
 
 use super::{TEST_ATTRIBUTE, Token, end_of_item, is_test_attribute, rust_files, tokens};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +13,11 @@ use std::path::Path;
 
 /// A path: modules, and possibly an item.
 type Names = Vec<String>;
+
+/// What each file or folder imports.
+type Imports<'a> = BTreeMap<&'a [String], BTreeSet<&'a [String]>>;
+
+const STRICT: &[&str] = &["coordinator"];
 
 #[test]
 fn no_files_of_a_module_import_each_other() {
@@ -64,6 +71,33 @@ fn a_cycle_through_other_files_and_re_exports_is_found() {
 }
 
 #[test]
+fn a_cycle_through_a_re_export_that_is_used_is_found() {
+    let found =
+        cycles_in(&[("log/a.rs", "pub use super::b::Item; fn f(_: Item) {}"), ("log/b.rs", "use super::a::f;")]);
+    assert_eq!(found, ["log/a.rs, log/b.rs"]);
+}
+
+#[test]
+fn a_cycle_through_the_parent_is_found_in_a_strict_module() {
+    let found = cycles_in(&[
+        ("coordinator/mod.rs", "mod a; use a::f; struct Shared;"),
+        ("coordinator/a.rs", "use super::Shared;"),
+    ]);
+    assert_eq!(found, ["coordinator/mod.rs, coordinator/a.rs"]);
+}
+
+#[test]
+fn a_cycle_between_folders_is_found_in_a_strict_module() {
+    let found = cycles_in(&[
+        ("coordinator/mod.rs", "mod a; mod b;"),
+        ("coordinator/a/mod.rs", "mod x; struct Item;"),
+        ("coordinator/a/x.rs", "use crate::coordinator::b::f;"),
+        ("coordinator/b.rs", "use super::a::Item;"),
+    ]);
+    assert_eq!(found, ["coordinator/a, coordinator/b"]);
+}
+
+#[test]
 fn parents_tests_and_re_exports_do_not_form_cycles() {
     let found = cycles_in(&[
         ("log/mod.rs", "mod a; pub mod b; use a::f; struct Shared;"),
@@ -81,7 +115,7 @@ fn cycles_in(files: &[(&str, &str)]) -> Vec<String> {
     cycles(files.iter().map(|(file, source)| ((*file).to_owned(), (*source).to_owned())))
 }
 
-/// Returns the files of each cycle. Paths are relative to `src`.
+/// Returns the files or folders of each cycle. Paths are relative to `src`.
 fn cycles(files: impl Iterator<Item = (String, String)>) -> Vec<String> {
     let mut paths = BTreeMap::new();
     let mut tree = Tree::default();
@@ -91,19 +125,41 @@ fn cycles(files: impl Iterator<Item = (String, String)>) -> Vec<String> {
         tree.0.insert(module.clone(), Paths::read(&without_tests(&tokens(&source))));
         paths.insert(module, file);
     }
-    let imports: BTreeMap<&Names, BTreeSet<&Names>> = tree.0.keys().map(|file| (file, tree.imports(file))).collect();
-    let reach: BTreeMap<&Names, BTreeSet<&Names>> =
-        imports.keys().map(|file| (*file, reachable(file, &imports))).collect();
-    let together = reach.iter().filter(|(file, reached)| reached.contains(*file)).map(|(file, reached)| {
-        let members = reached.iter().filter(|other| reach[*other].contains(*file));
-        members.map(|member| paths[*member].as_str()).collect::<Vec<_>>().join(", ")
-    });
-    together.collect::<BTreeSet<_>>().into_iter().collect()
+    let imports: Imports = tree.0.keys().map(|file| (&file[..], tree.imports(file))).collect();
+    let mut found = cycles_among(&imports, |file| paths[file].clone());
+    found.extend(cycles_among(&between_folders(&imports), |folder| folder.join("/")));
+    found.into_iter().collect()
 }
 
-fn reachable<'a>(from: &Names, imports: &BTreeMap<&'a Names, BTreeSet<&'a Names>>) -> BTreeSet<&'a Names> {
+fn is_strict(file: &[String]) -> bool {
+    file.first().is_some_and(|module| STRICT.contains(&module.as_str()))
+}
+
+/// Each import as one between the two files or folders that lie side by side and contain its ends.
+fn between_folders<'a>(files: &Imports<'a>) -> Imports<'a> {
+    let mut folders = Imports::new();
+    for (&file, others) in files.iter().filter(|(file, _)| is_strict(file)) {
+        for &other in others {
+            let Some(depth) = file.iter().zip(other).position(|(one, two)| one != two) else { continue };
+            folders.entry(&file[..=depth]).or_default().insert(&other[..=depth]);
+            folders.entry(&other[..=depth]).or_default();
+        }
+    }
+    folders
+}
+
+fn cycles_among(imports: &Imports, name: impl Fn(&[String]) -> String) -> BTreeSet<String> {
+    let reach: Imports = imports.keys().map(|file| (*file, reachable(file, imports))).collect();
+    let together = reach.iter().filter(|(file, reached)| reached.contains(*file)).map(|(file, reached)| {
+        let members = reached.iter().filter(|other| reach[**other].contains(*file));
+        members.map(|member| name(member)).collect::<Vec<_>>().join(", ")
+    });
+    together.collect()
+}
+
+fn reachable<'a>(from: &[String], imports: &Imports<'a>) -> BTreeSet<&'a [String]> {
     let mut reached = BTreeSet::new();
-    let mut open: Vec<&Names> = imports[from].iter().copied().collect();
+    let mut open: Vec<&[String]> = imports[from].iter().copied().collect();
     while let Some(file) = open.pop() {
         if reached.insert(file) {
             open.extend(&imports[file]);
@@ -132,7 +188,7 @@ const FOLLOWED_MAX: usize = 9;
 /// The paths in a file, as they are written.
 #[derive(Default)]
 struct Paths {
-    /// The paths in code and in private `use` declarations.
+    /// The paths in code, in private `use` declarations, and behind the imported names in code.
     used: Vec<Names>,
     /// The path behind each name that a `use` declaration introduces, public or not.
     imported: BTreeMap<String, Names>,
@@ -141,6 +197,7 @@ struct Paths {
 impl Paths {
     fn read(tokens: &[Token]) -> Paths {
         let mut paths = Paths::default();
+        let mut words = BTreeSet::new();
         let mut at = 0;
         while at < tokens.len() {
             // `use<…>` is a bound of a return type.
@@ -158,9 +215,12 @@ impl Paths {
                 }
             } else if end > at + 1 && !tokens[..at].ends_with(&[":".to_owned(), ":".to_owned()]) {
                 paths.used.push(tokens[at..end].iter().filter(|token| *token != ":").cloned().collect());
+            } else if at == 0 || tokens[at - 1] != "mod" {
+                words.insert(&tokens[at]);
             }
             at = end;
         }
+        paths.used.extend(words.into_iter().filter_map(|word| paths.imported.get(word)).cloned());
         paths
     }
 }
@@ -170,10 +230,11 @@ impl Paths {
 struct Tree(BTreeMap<Names, Paths>);
 
 impl Tree {
-    /// Files of the same module that `file` imports, except its ancestors.
-    fn imports(&self, file: &Names) -> BTreeSet<&Names> {
+    /// Other files of the same module that `file` imports. Its ancestors count only in a strict module.
+    fn imports(&self, file: &Names) -> BTreeSet<&[String]> {
         let defined_in = self.0[file].used.iter().filter_map(|path| self.resolve(file, path, 0));
-        defined_in.filter(|other| other.first() == file.first() && !file.starts_with(other)).collect()
+        let counts = |other: &Names| if is_strict(file) { other != file } else { !file.starts_with(other) };
+        defined_in.filter(|other| other.first() == file.first() && counts(other)).map(Vec::as_slice).collect()
     }
 
     /// The file that defines the item at a path in `module`. For items of other crates, it is the last file that imports them.
