@@ -39,7 +39,6 @@ mod produce;
 mod profile;
 mod quota;
 mod redrive;
-mod reference;
 mod release;
 mod serve;
 mod settings;
@@ -48,8 +47,6 @@ mod txn;
 mod units;
 mod user;
 mod word_order;
-
-pub use reference::command_line_document;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -162,6 +159,11 @@ struct ClusterCommand<C: Subcommand> {
     connection: ConnectionOptions,
     #[command(flatten)]
     output: Output,
+}
+
+/// The definition of all commands and options.
+pub fn definition() -> clap::Command {
+    CommandLine::command()
 }
 
 /// Runs the program. `started` is the time at which the process started.

@@ -9,13 +9,14 @@
 //!
 //! `tests/offline/source/` checks the table of modules.
 
-use klamm::cli::command_line_document;
 use klamm::config::{BrokerConfig, Flags, GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings, configuration_document};
 use klamm::wire::api_table;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+#[path = "documents/command_line.rs"]
+mod command_line;
 #[path = "documents/getting_started.rs"]
 mod getting_started;
 
@@ -310,7 +311,7 @@ fn the_rust_example_of_the_guide_is_the_tested_one() {
 /// With `KLAMM_DOCUMENTS=write`, this test writes the pages instead.
 #[test]
 fn rendered_documents_match_the_tables() {
-    let rendered = [("cli.md", command_line_document()), ("configuration.md", configuration_document())];
+    let rendered = [("cli.md", command_line::command_line_document()), ("configuration.md", configuration_document())];
     for (name, text) in rendered {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference").join(name);
         if std::env::var("KLAMM_DOCUMENTS").is_ok_and(|wish| wish == "write") {

@@ -4,8 +4,7 @@
 //! * each command has a section with its own options; options that are the same for many commands are listed once, at the top;
 //! * what concerns a single command is written in its help, not here. A test compares the committed page with the rendering.
 
-use super::CommandLine;
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 
 const START: &str = "\
 # Command line
@@ -202,8 +201,8 @@ invalid line, the command writes the records before it, prints the number of the
 ";
 
 /// The text of `docs/reference/cli.md`.
-pub fn command_line_document() -> String {
-    let mut root = CommandLine::command();
+pub(super) fn command_line_document() -> String {
+    let mut root = klamm::cli::definition();
     root.build();
     let mut document = START.to_owned();
     for command in subcommands(&root) {
