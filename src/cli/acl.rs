@@ -116,13 +116,9 @@ pub(super) struct Resource {
 impl Resource {
     /// Type and name, if a resource was given.
     fn named(&self) -> Option<(i8, &str)> {
-        let named = |kind, name: &'_ Option<String>| name.as_ref().map(|_| kind);
-        let name = self.topic.as_ref().or(self.group.as_ref()).or(self.transactional_id.as_ref());
-        let kind = named(2, &self.topic).or(named(3, &self.group)).or(named(5, &self.transactional_id));
-        match self.cluster {
-            true => Some((4, CLUSTER)),
-            false => kind.zip(name.map(String::as_str)),
-        }
+        let names = [(2, &self.topic), (3, &self.group), (5, &self.transactional_id)];
+        let named = names.into_iter().find_map(|(kind, name)| Some((kind, name.as_deref()?)));
+        if self.cluster { Some((4, CLUSTER)) } else { named }
     }
 
     fn pattern(&self) -> i8 {

@@ -4,7 +4,7 @@
 //! * the exit code is 0 if the directory was converted, or can be with `--dry-run`; otherwise it is 1 and all obstacles are reported;
 //! * `--dry-run` changes nothing.
 
-use super::{FAILED, with_path};
+use super::{FAILED, fail, with_path};
 use crate::kraft::migration::{self, Plan};
 use clap::Args;
 use std::path::PathBuf;
@@ -24,10 +24,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let directory = &arguments.directory;
     let outcome = if arguments.dry_run { migration::plan(directory) } else { migration::take_over(directory) };
     match outcome {
-        Err(error) => {
-            eprintln!("klamm: {}", with_path(directory, error));
-            ExitCode::from(FAILED)
-        }
+        Err(error) => fail(FAILED, with_path(directory, error)),
         Ok(plan) => {
             for note in &plan.notes {
                 eprintln!("note: {note}");

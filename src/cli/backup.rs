@@ -4,7 +4,7 @@
 //! * the exit code is 0 only if the copy is complete and was synced to disk; otherwise it is 1;
 //! * the command does not contact the broker or change the source.
 
-use super::FAILED;
+use super::{FAILED, fail};
 use crate::storage::{self, Backup};
 use clap::Args;
 use std::path::PathBuf;
@@ -22,10 +22,7 @@ pub(super) struct Arguments {
 /// Copies the directory and prints a summary.
 pub(super) fn run(Arguments { directory, target }: &Arguments) -> ExitCode {
     match storage::back_up(directory, target, SystemTime::now()) {
-        Err(error) => {
-            eprintln!("klamm: {error}");
-            ExitCode::from(FAILED)
-        }
+        Err(error) => fail(FAILED, error),
         Ok(Backup { cluster_id, node_id, partitions, bytes }) => {
             println!(
                 "{} is a backup of {}: node {node_id} of cluster {cluster_id}, {partitions} partitions, {bytes} bytes",

@@ -9,7 +9,7 @@
 use super::connection::offline::{Offline, partitions_of};
 use super::input::position;
 use super::output::Table;
-use super::topic::create::{NewTopic, create};
+use super::topic::create::{NewTopic, create, deletion_request};
 use super::{ClusterCommand, Failure, report_retries, report_wait, usage, with_cluster};
 use crate::client::{
     Cluster, Connection, Destination, Error, IfMissing, Message, OffsetSpec, Partition, Producer, Reader, Sent, check,
@@ -20,9 +20,8 @@ use crate::types::{Offset, TimestampMs, parse_duration};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use futures_util::future::select_all;
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{DeleteTopicsRequest, ProduceRequest};
 use std::collections::{HashMap, VecDeque};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
@@ -30,7 +29,6 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep_until, timeout_at};
 
 const TIMEOUT_MS: i32 = 30_000;
-const VERSION_TOPIC_STATES: i16 = 6;
 const LEFT_OUT: &str = "measuring only the other partitions";
 
 /// The subcommands of `klamm bench`.
@@ -138,14 +136,7 @@ impl BenchTopic {
     /// Deletes the topic if it is temporary.
     async fn delete(self, cluster: &mut Cluster) -> Result<(), Failure> {
         if self.is_temporary {
-            let name = topic_name(&self.name);
-            let request = |version| match version {
-                ..VERSION_TOPIC_STATES => DeleteTopicsRequest::default().with_topic_names(vec![name]),
-                _ => {
-                    DeleteTopicsRequest::default().with_topics(vec![DeleteTopicState::default().with_name(Some(name))])
-                }
-            };
-            cluster.ask(Destination::Controller, |version| request(version).with_timeout_ms(TIMEOUT_MS)).await?;
+            cluster.ask(Destination::Controller, |version| deletion_request([self.name.as_str()], version)).await?;
         }
         Ok(())
     }
@@ -291,10 +282,7 @@ fn summary(records: u64, size: u64, time: Duration, latencies: &mut [Duration]) 
 
 async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<(Table, ExitCode), Failure> {
     let (partitions, code) = usable_partitions(cluster, topic).await?;
-    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
-    let isolation = cluster.settings().isolation;
-    let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
-    let mut ends = cluster.offsets(all(OffsetSpec::End), isolation).await?;
+    let (starts, mut ends) = position::starts_and_ends(cluster, &partitions, cluster.settings().isolation).await?;
     ends.retain(|partition, end| starts[partition] < *end);
     let began = Instant::now();
     let (mut records, mut bytes) = (0_u64, 0_u64);

@@ -1,7 +1,8 @@
 //! `klamm completion` and `klamm man`: completion scripts and manual pages, generated from the command line's definition.
 
+use super::CommandLine;
 use super::completion::with_names;
-use super::{CommandLine, FAILED};
+use super::failure::exit_code;
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 use std::io::{self, Write};
@@ -43,15 +44,4 @@ pub(super) fn manual(arguments: &Manual) -> ExitCode {
             std::fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(command, directory))
         }
     })
-}
-
-/// Reports an error. A reader that closed the pipe early, such as `head`, is not one.
-fn exit_code(written: io::Result<()>) -> ExitCode {
-    match written {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            eprintln!("klamm: {error}");
-            ExitCode::from(FAILED)
-        }
-        Ok(()) | Err(_) => ExitCode::SUCCESS,
-    }
 }

@@ -36,6 +36,11 @@ pub(super) fn report_wait(error: &Error) {
     eprintln!("klamm: {}. Waiting for a leader", printable(error));
 }
 
+/// The exit code of a command that only prints. A reader that closed the pipe early, such as `head`, is no error.
+pub(super) fn exit_code(written: io::Result<()>) -> ExitCode {
+    written.map_or_else(|error| explain(&error.into()), |()| ExitCode::SUCCESS)
+}
+
 pub(super) fn explain(failure: &Failure) -> ExitCode {
     explain_with_hint(failure, HINT_WITHOUT_CLUSTER)
 }

@@ -5,7 +5,7 @@
 //!   start;
 //! * without it, the first start chooses an ID, or gets it from the controllers.
 
-use super::{FAILED, USAGE, with_path};
+use super::{FAILED, USAGE, fail, with_path};
 use crate::broker::initial_metadata::{Choices, InvalidChoice};
 use crate::config::{self, BrokerConfig, Environment, Flags, parse_initial_controllers};
 use crate::runtime::Disk;
@@ -94,24 +94,16 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let flags = Flags { data_dir: arguments.data_dir.clone(), node_id: arguments.node_id.clone(), ..Flags::default() };
     let config = match BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &flags) {
         Ok(config) => config,
-        Err(error) => return refuse(&Failure::Config(error)),
+        Err(error) => return fail(USAGE, error),
     };
     match format(&config, arguments) {
         Ok(result) => {
             println!("{} {result}", config.data_dir.display());
             ExitCode::SUCCESS
         }
-        Err(error @ (Failure::Storage(_) | Failure::HasData(_))) => {
-            eprintln!("klamm: {}", with_path(&config.data_dir, error));
-            ExitCode::from(FAILED)
-        }
-        Err(error) => refuse(&error),
+        Err(error @ (Failure::Storage(_) | Failure::HasData(_))) => fail(FAILED, with_path(&config.data_dir, error)),
+        Err(error) => fail(USAGE, error),
     }
-}
-
-fn refuse(error: &Failure) -> ExitCode {
-    eprintln!("klamm: {error}");
-    ExitCode::from(USAGE)
 }
 
 /// Returns what has happened to the directory.

@@ -2,7 +2,7 @@
 //!
 //! Invariant: the exit code is 0 if the broker is ready, 1 if it is not or does not respond, 2 if its admin listener is disabled.
 
-use super::{FAILED, USAGE, printable};
+use super::{FAILED, USAGE, fail, printable};
 use crate::client::encrypt_unchecked;
 use crate::config::{BrokerConfig, Environment, HostPort};
 use clap::Args;
@@ -34,13 +34,9 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let (address, has_tls) = match listener {
         Ok((Some(address), has_tls)) => (address, has_tls),
         Ok((None, _)) => {
-            eprintln!("klamm: the admin listener is disabled: set `listen` under [admin], or KLAMM_ADMIN_LISTEN");
-            return ExitCode::from(USAGE);
+            return fail(USAGE, "the admin listener is disabled: set `listen` under [admin], or KLAMM_ADMIN_LISTEN");
         }
-        Err(error) => {
-            eprintln!("klamm: {}", printable(error));
-            return ExitCode::from(USAGE);
-        }
+        Err(error) => return fail(USAGE, printable(error)),
     };
     let runtime = Builder::new_current_thread().enable_all().build();
     let response = runtime.and_then(|runtime| runtime.block_on(get(&address, has_tls, "readyz", RESPONSE_BYTES_MAX)));
@@ -49,10 +45,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
             println!("{}", printable(sentence.trim_end()));
             if is_ready { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
         }
-        Err(error) => {
-            eprintln!("klamm: could not reach a broker at {address}: {error}");
-            ExitCode::from(FAILED)
-        }
+        Err(error) => fail(FAILED, format_args!("could not reach a broker at {address}: {error}")),
     }
 }
 

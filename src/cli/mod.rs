@@ -42,6 +42,7 @@ mod redrive;
 mod release;
 mod serve;
 mod settings;
+mod terminal;
 mod topic;
 mod txn;
 mod units;
@@ -55,12 +56,12 @@ use connection::{run_to_end, with_cluster};
 use failure::{Failure, report_retries, report_wait, usage};
 use input::confirmation::Confirmation;
 use output::Output;
-use output::terminal::printable;
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
+use terminal::printable;
 
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
@@ -220,6 +221,12 @@ fn explain(error: &clap::Error) -> ExitCode {
         eprintln!("\nTo start the broker with this file, run: klamm serve --config {}", printable(name));
     }
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(USAGE))
+}
+
+/// Reports an error, and returns `code` as the exit code.
+fn fail(code: u8, error: impl Display) -> ExitCode {
+    eprintln!("klamm: {error}");
+    ExitCode::from(code)
 }
 
 /// An error about a directory, preceded by the directory's path unless the error contains it.

@@ -4,7 +4,7 @@
 //! * the exit code is 0 if the directory was converted, or can be with `--dry-run`; otherwise it is 1 and all obstacles are reported;
 //! * `--dry-run` changes nothing.
 
-use super::{FAILED, with_path};
+use super::{FAILED, fail, with_path};
 use crate::kraft::migration::{self, Released};
 use crate::runtime::Clock;
 use clap::Args;
@@ -36,10 +36,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         (false, false) => (migration::grow(directory, controller, &clock), "is now the first broker of a cluster"),
     };
     match outcome {
-        Err(error) => {
-            eprintln!("klamm: {}", with_path(directory, error));
-            ExitCode::from(FAILED)
-        }
+        Err(error) => fail(FAILED, with_path(directory, error)),
         Ok(Released { cluster_id, node_id, topics, partitions, is_of_cluster }) => {
             let node = if is_of_cluster { "broker" } else { "node" };
             println!(

@@ -21,7 +21,7 @@ const SOURCE_DEFAULT: i8 = 5;
 
 /// The group setting that turns delays on.
 const DELIVERY_TIME_HEADER: &str = "share.delivery.time.header";
-const OF_TOPIC: &str = "topic";
+const SOURCE_TOPIC: &str = "topic";
 const HINT_FOR_PARTITIONS: &str =
     "create a topic with --partitions and --replicas, or add partitions with `klamm topic add-partitions`";
 
@@ -111,7 +111,7 @@ impl ResourceType {
     }
 
     /// Where to send requests for a resource: to the broker itself for its own settings, to the controller for everything else.
-    fn whom(self, name: &str) -> Result<Destination<'static>, Failure> {
+    fn destination(self, name: &str) -> Result<Destination<'static>, Failure> {
         match self {
             ResourceType::Broker if !name.is_empty() => name
                 .parse()
@@ -124,10 +124,20 @@ impl ResourceType {
     }
 }
 
-/// The `max.message.bytes` of a topic; `None` if the topic does not exist, or the user may not see its settings.
+/// The `max.message.bytes` of a topic.
 pub(super) async fn message_bytes_max(cluster: &mut Cluster, topic: &str) -> Option<usize> {
+    topic_setting(cluster, topic, "max.message.bytes").await?.parse().ok()
+}
+
+/// The `retention.ms` of a topic; `None` if it is unlimited.
+pub(super) async fn retention(cluster: &mut Cluster, topic: &str) -> Option<Duration> {
+    topic_setting(cluster, topic, "retention.ms").await?.parse().ok().map(Duration::from_millis)
+}
+
+/// `None` if the topic does not exist, or the user may not see its settings.
+async fn topic_setting(cluster: &mut Cluster, topic: &str, name: &str) -> Option<String> {
     let settings = settings_of(cluster, ResourceType::Topic, topic).await.ok()?;
-    settings.into_iter().find(|setting| setting.name == "max.message.bytes")?.value?.parse().ok()
+    settings.into_iter().find(|setting| setting.name == name)?.value
 }
 
 /// Arguments of `klamm config show`.
@@ -179,7 +189,7 @@ pub(super) struct Setting {
 impl Setting {
     /// `NAME=VALUE`, if it is set for the topic itself.
     pub(super) fn topic_override(&self) -> Option<String> {
-        Some(format!("{}={}", self.name, self.value.as_ref()?)).filter(|_| self.source == OF_TOPIC)
+        Some(format!("{}={}", self.name, self.value.as_ref()?)).filter(|_| self.source == SOURCE_TOPIC)
     }
 }
 
@@ -210,7 +220,7 @@ pub(super) async fn settings_of(
         .with_resource_name(text(name))
         .with_configuration_keys(None);
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let response = cluster.ask(resource_type.whom(name)?, |_| request).await?;
+    let response = cluster.ask(resource_type.destination(name)?, |_| request).await?;
     let mut settings = Vec::new();
     for result in response.results {
         check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()))?;
@@ -227,7 +237,7 @@ pub(super) async fn settings_of(
 
 fn source(code: i8) -> &'static str {
     match code {
-        1 => OF_TOPIC,
+        1 => SOURCE_TOPIC,
         2 => "broker, at run time",
         3 => "all brokers, at run time",
         4 => "broker's file",
@@ -272,7 +282,7 @@ pub(super) async fn alter(
         .with_configs(settings.iter().map(config).collect::<Result<_, _>>()?);
     check_resets(cluster, resource_type, name, settings).await?;
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    for result in cluster.ask(resource_type.whom(name)?, |_| request).await?.responses {
+    for result in cluster.ask(resource_type.destination(name)?, |_| request).await?.responses {
         let checked =
             check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()));
         checked.map_err(|error| resource_type.with_hint(error, settings))?;
@@ -320,13 +330,6 @@ async fn check_resets(
         }
     }
     Ok(())
-}
-
-/// The `retention.ms` of a topic. `None` if it is unlimited, or if the user may not read it.
-pub(super) async fn retention(cluster: &mut Cluster, topic: &str) -> Option<Duration> {
-    let settings = settings_of(cluster, ResourceType::Topic, topic).await.ok()?;
-    let milliseconds = settings.into_iter().find(|setting| setting.name == "retention.ms")?.value?.parse().ok()?;
-    Some(Duration::from_millis(milliseconds))
 }
 
 /// Names the longest possible delay in each topic of a group.

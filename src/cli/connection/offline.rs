@@ -99,7 +99,7 @@ async fn internal_partitions(cluster: &mut Cluster, topic: &str) -> Result<Vec<P
 /// with empty lists and no error. So only a list after its first response and the election is complete.
 pub(in crate::cli) async fn await_group_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.admin().all_groups().await?;
-    await_leaders(cluster, OFFSETS_TOPIC).await
+    await_leaders(cluster, OFFSETS_TOPIC).await.map(drop)
 }
 
 /// Like [`await_group_coordinators`], for transactions. The next request of `admin` reports the brokers that have failed.
@@ -108,27 +108,27 @@ pub(in crate::cli) async fn await_transaction_coordinators(
     admin: &Admin,
 ) -> Result<(), Failure> {
     let _ = admin.all_transactions().await;
-    await_leaders(cluster, TRANSACTIONS_TOPIC).await
+    await_leaders(cluster, TRANSACTIONS_TOPIC).await.map(drop)
 }
 
-async fn await_leaders(cluster: &mut Cluster, topic: &str) -> Result<(), Failure> {
+async fn await_leaders(cluster: &mut Cluster, topic: &str) -> Result<Offline, Failure> {
     let partitions = internal_partitions(cluster, topic).await?;
-    Offline::among(cluster, &partitions).await.map(drop)
+    Offline::among(cluster, &partitions).await
 }
 
 /// Finds and reports the partitions whose groups a list lacks, because they have no coordinator.
 pub(in crate::cli) async fn missing_groups(cluster: &mut Cluster) -> Result<Offline, Failure> {
-    let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
-    let offline = Offline::among(cluster, &partitions).await?;
-    offline.report("the groups that are stored there are missing");
-    Ok(offline)
+    report_missing(cluster, OFFSETS_TOPIC, "groups").await
 }
 
 /// Like [`missing_groups`], for transactions.
 pub(in crate::cli) async fn missing_transactions(cluster: &mut Cluster) -> Result<Offline, Failure> {
-    let partitions = internal_partitions(cluster, TRANSACTIONS_TOPIC).await?;
-    let offline = Offline::among(cluster, &partitions).await?;
-    offline.report("the transactions that are stored there are missing");
+    report_missing(cluster, TRANSACTIONS_TOPIC, "transactions").await
+}
+
+async fn report_missing(cluster: &mut Cluster, topic: &str, what: &str) -> Result<Offline, Failure> {
+    let offline = await_leaders(cluster, topic).await?;
+    offline.report(&format!("the {what} that are stored there are missing"));
     Ok(offline)
 }
 

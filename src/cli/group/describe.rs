@@ -22,19 +22,15 @@ pub(in crate::cli) async fn describe(cluster: &mut Cluster, output: Output, name
         let now = TimestampMs(position::now());
         partitions.column("lag seconds", lag.partitions.iter().map(|lag| seconds(lag, now).into()));
     }
-    if group.kind != GroupKind::Share {
-        output.print_all(&[("group", about), ("members", members(&group)), ("partitions", partitions)])?;
-        report_gaps(&lag);
-        return Ok(());
+    let mut oldest = None;
+    if group.kind == GroupKind::Share {
+        let rows: Vec<Vec<_>> = lag.partitions.iter().map(|lag| Vec::from_iter(statuses.get(&lag.partition))).collect();
+        share_group::add_columns(&mut partitions, &rows);
+        oldest = Some(("oldest records", oldest_records(&statuses)));
     }
-    let rows: Vec<Vec<_>> = lag.partitions.iter().map(|lag| Vec::from_iter(statuses.get(&lag.partition))).collect();
-    share_group::add_columns(&mut partitions, &rows);
-    output.print_all(&[
-        ("group", about),
-        ("members", members(&group)),
-        ("partitions", partitions),
-        ("oldest records", oldest_records(&statuses)),
-    ])?;
+    let mut tables = vec![("group", about), ("members", members(&group)), ("partitions", partitions)];
+    tables.extend(oldest);
+    output.print_all(&tables)?;
     report_gaps(&lag);
     Ok(())
 }

@@ -2,9 +2,9 @@
 
 use crate::cli::{Failure, usage};
 pub(in crate::cli) use crate::client::admin::Position;
-use crate::client::{Cluster, OffsetSpec, Partition};
+use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
 use crate::types::{TimestampMs, moment};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -53,6 +53,16 @@ pub(in crate::cli) async fn offsets_at(
         return Err(usage("only a group has committed offsets: add --group"));
     }
     Ok(cluster.admin().offsets_at(partitions, position, &BTreeMap::new(), cluster.settings().isolation).await?)
+}
+
+/// The start offsets of partitions, and their end offsets.
+pub(in crate::cli) async fn starts_and_ends(
+    cluster: &Cluster,
+    partitions: &[Partition],
+    isolation: Isolation,
+) -> Result<(HashMap<Partition, i64>, HashMap<Partition, i64>), Error> {
+    let offsets = |spec| cluster.offsets(partitions.iter().map(move |partition| (partition.clone(), spec)), isolation);
+    Ok((offsets(OffsetSpec::Start).await?, offsets(OffsetSpec::End).await?))
 }
 
 /// Parses milliseconds since 1970, a time, or an age such as `15min`.

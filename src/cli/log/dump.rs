@@ -4,8 +4,9 @@
 //! * files are only read, never changed or locked, so a broker can use them at the same time;
 //! * memory use is bounded by one batch, regardless of the size of the log.
 
+use crate::cli::FAILED;
+use crate::cli::failure::exit_code;
 use crate::cli::output::format::{Format, PrintedRecord};
-use crate::cli::{FAILED, printable};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use clap::Args;
 use serde_json::json;
@@ -118,17 +119,6 @@ pub(super) fn cat(arguments: &Cat) -> ExitCode {
     });
     let code = exit_code(written.and_then(|()| out.flush()));
     if is_damaged { ExitCode::from(FAILED) } else { code }
-}
-
-/// Reports an error. A reader that closed the pipe early, such as `head`, is not one.
-fn exit_code(written: io::Result<()>) -> ExitCode {
-    match written {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            eprintln!("klamm: {}", printable(error));
-            ExitCode::from(FAILED)
-        }
-        Ok(()) | Err(_) => ExitCode::SUCCESS,
-    }
 }
 
 /// Calls `show` for each batch, with the topic and partition that its directory is named after.

@@ -7,7 +7,7 @@
 
 mod dump;
 
-use super::{FAILED, USAGE};
+use super::{FAILED, USAGE, fail};
 use crate::config::{BrokerConfig, Environment, Flags};
 use crate::storage::{Verifier, VerifierEvent, VerifierSummary};
 use crate::types::TopicPartition;
@@ -58,10 +58,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         Command::Inspect(arguments) => return dump::inspect(arguments),
         Command::Cat(arguments) => return dump::cat(arguments),
     };
-    outcome.unwrap_or_else(|error| {
-        eprintln!("klamm: {error}");
-        ExitCode::from(USAGE)
-    })
+    outcome.unwrap_or_else(|error| fail(USAGE, error))
 }
 
 fn verify(arguments: &Verify) -> Result<ExitCode, String> {

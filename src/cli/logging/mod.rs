@@ -6,8 +6,8 @@
 
 mod filter;
 
-use super::output::terminal::printable_json;
 use super::printable;
+use super::terminal::printable_json;
 use crate::runtime::Loggers;
 use crate::types::IsoTime;
 use std::fmt::Display;

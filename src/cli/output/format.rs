@@ -1,6 +1,6 @@
 //! Formats records with kcat's format strings, or as JSON with kcat's field names.
 
-use super::terminal;
+use crate::cli::terminal;
 use crate::record::{Headers, RecordView};
 use crate::tools::schema::{Decoded, Supplement};
 use base64::Engine;

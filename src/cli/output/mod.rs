@@ -6,9 +6,8 @@ pub(super) mod format;
 pub(super) mod group_lag;
 pub(super) mod secrets;
 pub(super) mod share_group;
-pub(super) mod terminal;
 
-use super::{Failure, printable, units};
+use super::{Failure, printable, terminal, units};
 use clap::{Args, ValueEnum};
 use comfy_table::{CellAlignment, Table as Lines, presets};
 use serde_json::{Map, Value};

@@ -6,10 +6,11 @@
 
 use super::create::{NewTopic, create};
 use crate::cli::connection::offline::{Offline, partitions_of};
+use crate::cli::input::position::starts_and_ends;
 use crate::cli::settings::{ResourceType, Setting, message_bytes_max, settings_of};
 use crate::cli::units::plural;
 use crate::cli::{FAILED, Failure, report_retries, report_wait, usage};
-use crate::client::{Cluster, Isolation, Message, OffsetSpec, Partition, Producer, Reader};
+use crate::client::{Cluster, Isolation, Message, Partition, Producer, Reader};
 use crate::wire::ErrorCode;
 use std::collections::HashMap;
 use std::io::{IsTerminal, stderr};
@@ -94,19 +95,15 @@ pub(in crate::cli) async fn run(cluster: &mut Cluster, arguments: &Arguments) ->
 
 /// Warns if an existing topic has records, as after an earlier copy.
 async fn warn_of_records(cluster: &mut Cluster, topic: &str, partitions: &[Partition]) -> Result<(), Failure> {
-    let all = |moment| partitions.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
-    let starts = cluster.offsets(all(OffsetSpec::Start), Isolation::ReadUncommitted).await?;
-    if cluster.offsets(all(OffsetSpec::End), Isolation::ReadUncommitted).await? != starts {
+    let (starts, ends) = starts_and_ends(cluster, partitions, Isolation::ReadUncommitted).await?;
+    if ends != starts {
         eprintln!("klamm: warning: topic {topic} already has records; those of an earlier copy will be there twice");
     }
     Ok(())
 }
 
 async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<(), Failure> {
-    let all = |moment| sources.iter().map(move |partition| (partition.clone(), moment)).collect::<Vec<_>>();
-    let isolation = cluster.settings().isolation;
-    let starts = cluster.offsets(all(OffsetSpec::Start), isolation).await?;
-    let mut ends: HashMap<Partition, i64> = cluster.offsets(all(OffsetSpec::End), isolation).await?;
+    let (starts, mut ends) = starts_and_ends(cluster, sources, cluster.settings().isolation).await?;
     ends.retain(|partition, end| starts.get(partition).is_none_or(|start| start < end));
     let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
     let mut progress = CopyProgress::new(total as u64);

@@ -1,15 +1,17 @@
-//! Creates topics, for several commands.
+//! Creates and deletes topics, for several commands.
 
 use crate::cli::settings::ResourceType;
 use crate::cli::units::without_unit;
 use crate::cli::{Failure, usage};
 use crate::client::{Cluster, Destination, check, text, topic_name};
-use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 
 /// Timeout for changes that a controller makes.
 pub(in crate::cli) const TIMEOUT_MS: i32 = 30_000;
 const VERSION_DEFAULTS: i16 = 4;
+const VERSION_TOPIC_STATES: i16 = 6;
 
 /// A topic to create. The cluster chooses what is `None`.
 #[derive(Clone, Copy)]
@@ -45,4 +47,16 @@ pub(in crate::cli) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) 
         partitions = usize::try_from(result.num_partitions).ok();
     }
     Ok(partitions)
+}
+
+pub(in crate::cli) fn deletion_request<'a>(
+    names: impl IntoIterator<Item = &'a str>,
+    version: i16,
+) -> DeleteTopicsRequest {
+    let names = names.into_iter().map(topic_name);
+    let request = DeleteTopicsRequest::default().with_timeout_ms(TIMEOUT_MS);
+    if version < VERSION_TOPIC_STATES {
+        return request.with_topic_names(names.collect());
+    }
+    request.with_topics(names.map(|name| DeleteTopicState::default().with_name(Some(name))).collect())
 }

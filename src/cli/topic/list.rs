@@ -1,11 +1,12 @@
 //! `klamm topic list`, and the sizes of partitions.
 
 use crate::cli::cluster::nodes;
+use crate::cli::input::position::starts_and_ends;
 use crate::cli::input::subscription::pattern;
 use crate::cli::output::{Output, Table};
 use crate::cli::units::counted;
 use crate::cli::{Failure, printable};
-use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
+use crate::client::{Cluster, Error, Isolation, Partition};
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use std::collections::{BTreeSet, HashMap};
@@ -139,9 +140,7 @@ async fn count_offsets(
         let partitions = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
         led.extend(partitions.map(|partition| (name_of(topic).to_owned(), partition.partition_index)));
     }
-    let all = |spec| led.iter().map(|partition| (partition.clone(), spec)).collect::<Vec<_>>();
-    let starts = cluster.offsets(all(OffsetSpec::Start), Isolation::ReadUncommitted).await?;
-    let ends = cluster.offsets(all(OffsetSpec::End), Isolation::ReadUncommitted).await?;
+    let (starts, ends) = starts_and_ends(cluster, &led, Isolation::ReadUncommitted).await?;
     let count = |(partition, end): (Partition, i64)| {
         let count = u64::try_from(end - starts.get(&partition)?).ok()?;
         Some((partition, count))

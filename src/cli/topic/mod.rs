@@ -14,11 +14,10 @@ use super::{ClusterCommand, Confirmation, FAILED, Failure, UNREACHABLE, printabl
 use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, check, topic_name};
 use crate::wire::ErrorCode;
 use clap::Subcommand;
-use create::{NewTopic, TIMEOUT_MS, create};
+use create::{NewTopic, TIMEOUT_MS, create, deletion_request};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest, DeleteTopicsRequest};
+use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest};
 use list::name_of;
 use regex::Regex;
 use serde_json::Value;
@@ -27,7 +26,6 @@ use std::process::ExitCode;
 
 /// Controllers refuse larger changes.
 const DELETIONS_PER_REQUEST: usize = 10_000;
-const VERSION_TOPIC_STATES: i16 = 6;
 
 /// The subcommands of `klamm topic`.
 #[derive(Subcommand, Clone, Debug)]
@@ -286,14 +284,8 @@ async fn delete(
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
     let all = cluster.metadata(None).await?.topics;
-    let wanted: Vec<Regex> = names
-        .iter()
-        .map(
-            |name| {
-                if regex { pattern(&format!("^(?:{name})$")) } else { pattern(&format!("^{}$", regex::escape(name))) }
-            },
-        )
-        .collect::<Result<_, _>>()?;
+    let whole = |name: &String| if regex { format!("^(?:{name})$") } else { format!("^{}$", regex::escape(name)) };
+    let wanted: Vec<Regex> = names.iter().map(|name| pattern(&whole(name))).collect::<Result<_, _>>()?;
     if let Some((name, _)) =
         names.iter().zip(&wanted).find(|(_, wanted)| !all.iter().any(|t| wanted.is_match(name_of(t))))
     {
@@ -331,13 +323,8 @@ async fn delete(
     }
     previewed.check_unchanged(cluster).await?;
     for some in topics.chunks(DELETIONS_PER_REQUEST) {
-        let names = some.iter().map(|topic| topic_name(name_of(topic)));
-        let request = |version| match version {
-            ..VERSION_TOPIC_STATES => DeleteTopicsRequest::default().with_topic_names(names.collect()),
-            _ => DeleteTopicsRequest::default()
-                .with_topics(names.map(|name| DeleteTopicState::default().with_name(Some(name))).collect()),
-        };
-        let response = cluster.ask(Destination::Controller, |version| request(version).with_timeout_ms(TIMEOUT_MS));
+        let names = some.iter().map(|topic| name_of(topic));
+        let response = cluster.ask(Destination::Controller, |version| deletion_request(names, version));
         for result in response.await?.responses {
             let name = result.name.map(|name| name.to_string()).unwrap_or_default();
             check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;

@@ -4,13 +4,13 @@ use std::fmt::Display;
 use std::io::{self, Write};
 
 /// The text on one line.
-pub(in crate::cli) fn printable(message: impl Display) -> String {
+pub(super) fn printable(message: impl Display) -> String {
     let text = message.to_string();
     text.chars().map(|c| if is_control(c) { c.escape_default().to_string() } else { c.into() }).collect()
 }
 
 /// Writes a key, value or header. Line breaks and tabs stay.
-pub(in crate::cli) fn write_text(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn write_text(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
             if is_control(letter) && !matches!(letter, '\n' | '\t') {
@@ -25,7 +25,7 @@ pub(in crate::cli) fn write_text(out: &mut impl Write, bytes: &[u8]) -> io::Resu
 }
 
 /// The same JSON, with escape sequences also for the control characters that JSON allows in strings.
-pub(in crate::cli) fn printable_json(json: &str) -> String {
+pub(super) fn printable_json(json: &str) -> String {
     let escaped = |c: char| if c > '~' && is_control(c) { format!("\\u{:04x}", u32::from(c)) } else { c.into() };
     json.chars().map(escaped).collect()
 }
