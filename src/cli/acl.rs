@@ -1,6 +1,6 @@
 //! `klamm acl`: access rules.
 
-use super::output::{Table, report_done};
+use super::output::{Table, cells, report_done};
 use super::units::counted;
 use super::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, text};
@@ -271,14 +271,14 @@ async fn list(cluster: &mut Cluster, resource: &Resource, user: Option<&str>) ->
     let mut table = Table::new(&["user", "host", "permission", "operation", "on", "name", "pattern"]);
     for found in response.resources {
         for rule in found.acls {
-            table.row([
-                rule.principal.strip_prefix("User:").unwrap_or(&rule.principal).into(),
-                rule.host.to_string().into(),
-                if rule.permission_type == DENY { "deny" } else { "allow" }.into(),
-                name(&OPERATIONS, rule.operation).into(),
-                name(&RESOURCE_TYPES, found.resource_type).into(),
-                found.resource_name.to_string().into(),
-                if found.pattern_type == PREFIXED { "prefix" } else { "literal" }.into(),
+            table.row(cells![
+                rule.principal.strip_prefix("User:").unwrap_or(&rule.principal),
+                rule.host.to_string(),
+                if rule.permission_type == DENY { "deny" } else { "allow" },
+                name(&OPERATIONS, rule.operation),
+                name(&RESOURCE_TYPES, found.resource_type),
+                found.resource_name.to_string(),
+                if found.pattern_type == PREFIXED { "prefix" } else { "literal" }
             ]);
         }
     }

@@ -8,7 +8,7 @@
 
 use super::connection::offline::{Offline, partitions_of};
 use super::input::position;
-use super::output::Table;
+use super::output::{Table, cells};
 use super::topic::create::{NewTopic, create, deletion_request};
 use super::{ClusterCommand, Failure, report_retries, report_wait, usage, with_cluster};
 use crate::client::{
@@ -267,15 +267,15 @@ fn summary(records: u64, size: u64, time: Duration, latencies: &mut [Duration]) 
         "p999 ms",
         "max ms",
     ]);
-    table.row([
-        records.into(),
-        ((seconds * 1000.0).round() / 1000.0).into(),
-        (rate(records as f64).round() as u64).into(),
-        rate((records * size) as f64 / 1e6).into(),
-        at(0.5).into(),
-        at(0.99).into(),
-        at(0.999).into(),
-        at(1.0).into(),
+    table.row(cells![
+        records,
+        (seconds * 1000.0).round() / 1000.0,
+        rate(records as f64).round() as u64,
+        rate((records * size) as f64 / 1e6),
+        at(0.5),
+        at(0.99),
+        at(0.999),
+        at(1.0)
     ]);
     table
 }
@@ -303,11 +303,11 @@ async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<(Table, ExitCode
     let seconds = began.elapsed().as_secs_f64();
     let mut table = Table::new(&["records", "seconds", "records per second", "mb per second"]);
     let round = |value: f64| (value * 1000.0).round() / 1000.0;
-    table.row([
-        records.into(),
-        round(seconds).into(),
-        ((records as f64 / seconds).round() as u64).into(),
-        round(bytes as f64 / 1e6 / seconds).into(),
+    table.row(cells![
+        records,
+        round(seconds),
+        (records as f64 / seconds).round() as u64,
+        round(bytes as f64 / 1e6 / seconds)
     ]);
     Ok((table, code))
 }

@@ -9,7 +9,7 @@ use super::connection::options::{VARIABLES, named_protocol};
 use super::connection::profile_files;
 use super::input::password_input;
 use super::output::secrets::{HIDDEN, is_secret, without_credentials};
-use super::output::{Table, report_done};
+use super::output::{Table, cells, report_done};
 use super::{ClusterCommand, Confirmation, Failure, run_to_end, usage};
 use crate::client::Settings;
 use crate::config::{Property, read_properties, read_text, to_number};
@@ -77,7 +77,7 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 for Property { name, value, .. } in properties(&name.clone().unwrap_or(arguments.connection.profile()))?
                 {
                     let value = if is_secret(&name) { HIDDEN.into() } else { without_credentials(&value) };
-                    table.row([name.into(), value.into()]);
+                    table.row(cells![name, value]);
                 }
                 arguments.output.print(&table)?;
             }
@@ -115,7 +115,7 @@ fn list(current: &str) -> Table {
             let found = properties.into_iter().rfind(|property| BROKERS.contains(&property.name.as_str()));
             found.map_or_else(|| Settings::default().brokers.join(","), |property| property.value)
         });
-        table.row([name.as_str().into(), brokers.into(), (name == current).into()]);
+        table.row(cells![name.as_str(), brokers, name == current]);
     }
     table
 }

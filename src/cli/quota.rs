@@ -1,6 +1,6 @@
 //! `klamm quota`: client quotas.
 
-use super::output::{Output, Table, report_done};
+use super::output::{Output, Table, cells, report_done};
 use super::{ClusterCommand, Failure, usage, with_cluster};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
 use crate::config::{to_number, unit_hint, unknown_name};
@@ -82,7 +82,7 @@ async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
         };
         for value in &entry.values {
             let name = value.key.to_string();
-            table.row([of("user").into(), of("client-id").into(), of("ip").into(), name.into(), value.value.into()]);
+            table.row(cells![of("user"), of("client-id"), of("ip"), name, value.value]);
         }
     }
     output.print(&table)

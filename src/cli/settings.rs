@@ -1,7 +1,7 @@
 //! `klamm config show` and `klamm config set`: settings of topics, brokers and groups in a running cluster.
 
 use super::output::secrets::{HIDDEN, is_secret};
-use super::output::{Output, Table, report_done};
+use super::output::{Output, Table, cells, report_done};
 use super::{ConnectionOptions, Failure, printable, units, usage, with_cluster};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
 use crate::config::{self, GROUP_SETTINGS, Kind, TOPIC_SETTINGS, broker_settings, to_number, unit_hint, unknown_name};
@@ -205,7 +205,7 @@ pub(super) fn show(arguments: &Show) -> ExitCode {
 pub(super) fn table(settings: Vec<Setting>, all: bool) -> Table {
     let mut table = Table::new(&["setting", "value", "source"]);
     for setting in settings.into_iter().filter(|setting| all || !setting.is_default) {
-        table.row([setting.name.into(), setting.value.into(), setting.source.into()]);
+        table.row(cells![setting.name, setting.value, setting.source]);
     }
     table
 }

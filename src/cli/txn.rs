@@ -2,7 +2,7 @@
 
 use super::connection::offline::{Offline, await_transaction_coordinators, missing_transactions};
 use super::input::position;
-use super::output::{Output, Table, report_done};
+use super::output::{Output, Table, cells, report_done};
 use super::{ClusterCommand, Confirmation, Failure, usage, with_cluster};
 use crate::client::admin::Suspects;
 use crate::client::{Cluster, Error, check};
@@ -73,7 +73,7 @@ async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
     await_transaction_coordinators(cluster, &admin).await?;
     let mut table = Table::new(&["transactional id", "producer id", "state"]);
     for listed in admin.all_transactions().await? {
-        table.row([listed.id.as_str().into(), listed.producer_id.0.into(), listed.state.into()]);
+        table.row(cells![listed.id.as_str(), listed.producer_id.0, listed.state]);
     }
     output.print(&table)
 }
@@ -90,14 +90,14 @@ async fn describe(cluster: &mut Cluster, output: Output, id: &str) -> Result<(),
         "partitions",
     ]);
     let open = found.open_for(TimestampMs(position::now())).map(|time| time.as_secs());
-    table.row([
-        id.into(),
-        found.producer_id.0.into(),
-        found.producer_epoch.0.into(),
-        found.state.into(),
-        open.into(),
-        (found.timeout_ms / 1000).into(),
-        found.partitions.iter().map(ToString::to_string).collect::<Vec<_>>().into(),
+    table.row(cells![
+        id,
+        found.producer_id.0,
+        found.producer_epoch.0,
+        found.state,
+        open,
+        found.timeout_ms / 1000,
+        found.partitions.iter().map(ToString::to_string).collect::<Vec<_>>()
     ]);
     output.print(&table)
 }
@@ -139,13 +139,13 @@ async fn hanging(
     let mut table = Table::new(&["topic", "partition", "producer id", "epoch", "first offset", "idle seconds"]);
     for Suspects { partition: (name, index), open, .. } in suspects {
         for one in open {
-            table.row([
-                name.clone().into(),
-                index.into(),
-                one.producer_id.into(),
-                one.producer_epoch.into(),
-                one.first_offset.into(),
-                (one.idle_ms(position::now()) / 1000).into(),
+            table.row(cells![
+                name.clone(),
+                index,
+                one.producer_id,
+                one.producer_epoch,
+                one.first_offset,
+                one.idle_ms(position::now()) / 1000
             ]);
         }
     }

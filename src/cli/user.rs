@@ -5,7 +5,7 @@
 //! * only the salted hash of a password is sent to the cluster.
 
 use super::input::password_input;
-use super::output::{Table, report_done};
+use super::output::{Table, cells, report_done};
 use super::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use clap::Subcommand;
@@ -55,7 +55,7 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 let mut table = Table::new(&["user", "mechanism", "iterations"]);
                 for (user, mechanism, iterations) in users(cluster).await? {
                     let name = MECHANISMS.iter().find(|(code, _)| *code == mechanism).map(|(_, name)| *name);
-                    table.row([user.into(), name.into(), iterations.into()]);
+                    table.row(cells![user, name, iterations]);
                 }
                 arguments.output.print(&table)?;
             }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: no replica is elected whose log is worse than the one that was shown.
 
-use crate::cli::output::{Output, Table};
+use crate::cli::output::{Output, Table, cells};
 use crate::cli::{Confirmation, FAILED, Failure, printable, units, usage};
 use crate::client::{Cluster, Destination, Error, LeaderlessPartition, check, topic_name};
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
@@ -157,13 +157,13 @@ fn table(offline: &[Offline]) -> Table {
     let mut table = Table::new(&["topic", "partition", "best replicas", "log end", "missing replicas", "known loss"]);
     for one in offline {
         let best = one.best();
-        table.row([
-            one.partition.name.clone().into(),
-            one.partition.index.0.into(),
+        table.row(cells![
+            one.partition.name.clone(),
+            one.partition.index.0,
             Value::from_iter(best.iter().map(|log| log.broker.0)),
-            best.first().map(|log| log.end.offset.0).into(),
-            one.missing().into(),
-            one.known_loss().into(),
+            best.first().map(|log| log.end.offset.0),
+            one.missing(),
+            one.known_loss()
         ]);
     }
     table

@@ -11,7 +11,7 @@ mod recover;
 mod throttle;
 mod unregister;
 
-use super::output::{Output, Table};
+use super::output::{Output, Table, cells};
 use super::{ConnectionOptions, Failure, run_to_end, with_cluster};
 use crate::client::{Cluster, Destination, check, text};
 use crate::types::parse_duration;
@@ -123,12 +123,12 @@ async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure
     let leader = leader.map_or(found.controller_id, |partition| partition.leader_id).0;
     let mut about = Table::new(&["id", "controller", "topics", "partitions"]);
     let id = found.cluster_id.map(|id| id.to_string());
-    about.row([id.into(), leader.into(), found.topics.len().into(), partitions.into()]);
+    about.row(cells![id, leader, found.topics.len(), partitions]);
     let mut controllers = Table::new(&["controller", "address", "state"]);
     for node in quorum.into_iter().flat_map(|quorum| quorum.nodes) {
         let address = node.listeners.first().map(|listener| format!("{}:{}", listener.host, listener.port));
         let state = if node.node_id.0 == leader { "active" } else { "standby" };
-        controllers.row([node.node_id.0.into(), address.into(), state.into()]);
+        controllers.row(cells![node.node_id.0, address, state]);
     }
     let mut brokers = Table::new(&["broker", "address", "rack", "data bytes", "free bytes", "directory"]);
     for broker in found.brokers {
@@ -140,14 +140,7 @@ async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure
             let bytes: i64 = partitions.map(|partition| partition.partition_size).sum();
             let free = Some(directory.usable_bytes).filter(|bytes| *bytes >= 0);
             let path = directory.log_dir.to_string();
-            brokers.row([
-                id.into(),
-                address.clone().into(),
-                rack.clone().into(),
-                bytes.into(),
-                free.into(),
-                path.into(),
-            ]);
+            brokers.row(cells![id, address.clone(), rack.clone(), bytes, free, path]);
         }
     }
     let mut tables = vec![("cluster", about), ("brokers", brokers)];
@@ -168,12 +161,7 @@ async fn features(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Fai
     for feature in response.supported_features {
         let level = response.finalized_features.iter().find(|finalized| finalized.name == feature.name);
         let level = level.map_or(0, |level| level.max_version_level);
-        table.row([
-            feature.name.to_string().into(),
-            level.into(),
-            feature.min_version.into(),
-            feature.max_version.into(),
-        ]);
+        table.row(cells![feature.name.to_string(), level, feature.min_version, feature.max_version]);
     }
     output.print(&table)?;
     Ok(ExitCode::SUCCESS)
@@ -191,12 +179,7 @@ async fn quorum(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failu
             .iter()
             .map(|node| (node, if node.replica_id == leader { "leader" } else { "voter" }));
         for (node, role) in voters.chain(partition.observers.iter().map(|node| (node, "observer"))) {
-            table.row([
-                node.replica_id.0.into(),
-                role.into(),
-                node.log_end_offset.into(),
-                (end - node.log_end_offset).into(),
-            ]);
+            table.row(cells![node.replica_id.0, role, node.log_end_offset, end - node.log_end_offset]);
         }
     }
     output.print(&table)?;

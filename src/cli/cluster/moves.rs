@@ -3,7 +3,7 @@
 use super::elect::AFTER_LOSS;
 use super::nodes::{partition_states, topic_setting};
 use super::throttle;
-use crate::cli::output::{Output, Table};
+use crate::cli::output::{Output, Table, cells};
 use crate::cli::units::plural;
 use crate::cli::{Confirmation, Failure, usage};
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
@@ -102,7 +102,7 @@ pub(super) async fn run_cancel(
         for one in &selected {
             let (topic, index) = one.partition.clone();
             let from = one.replicas_without(&one.adding);
-            table.row([topic.into(), index.into(), from.into(), one.replicas_without(&one.removing).into()]);
+            table.row(cells![topic, index, from, one.replicas_without(&one.removing)]);
         }
         output.print(&table)?;
     }

@@ -1,7 +1,7 @@
 //! `klamm cluster nodes` and `klamm cluster ready-to-restart`.
 
 use super::controllers::members;
-use crate::cli::output::{Output, Table};
+use crate::cli::output::{Output, Table, cells};
 use crate::cli::{FAILED, Failure, usage};
 use crate::client::{Cluster, Destination, Error, Partition, check, text};
 use crate::tools::balance::{BrokerState, Overview, PartitionState};
@@ -106,17 +106,17 @@ pub(in crate::cli) async fn list(cluster: &mut Cluster, output: Output) -> Resul
         "free bytes",
     ]);
     for node in overview.nodes() {
-        table.row([
-            node.id.into(),
-            node.roles.into(),
-            node.state.into(),
-            node.metadata_lag.into(),
-            node.replicas.into(),
-            node.leaders.into(),
-            node.out_of_sync.into(),
-            node.lag_bytes.into(),
-            node.data_bytes.into(),
-            node.free_bytes.into(),
+        table.row(cells![
+            node.id,
+            node.roles,
+            node.state,
+            node.metadata_lag,
+            node.replicas,
+            node.leaders,
+            node.out_of_sync,
+            node.lag_bytes,
+            node.data_bytes,
+            node.free_bytes
         ]);
     }
     output.print(&table)?;

@@ -4,7 +4,7 @@
 
 use super::moves::{self, CHANGES_PER_REQUEST};
 use super::{nodes, throttle};
-use crate::cli::output::{Output, Table};
+use crate::cli::output::{Output, Table, cells};
 use crate::cli::units::plural;
 use crate::cli::{Confirmation, FAILED, Failure, usage};
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
@@ -181,7 +181,7 @@ fn checked_plan(overview: &Overview, arguments: &Arguments) -> Result<Vec<Move>,
 fn table(moves: &[Move]) -> Table {
     let mut table = Table::new(&["topic", "partition", "from", "to", "bytes"]);
     for Move { partition: (topic, index), from, to, bytes } in moves.iter().cloned() {
-        table.row([topic.into(), index.into(), from.into(), to.into(), bytes.into()]);
+        table.row(cells![topic, index, from, to, bytes]);
     }
     table
 }

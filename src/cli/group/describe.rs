@@ -3,7 +3,7 @@
 use crate::cli::Failure;
 use crate::cli::input::position;
 use crate::cli::output::group_lag::{add_times_if_allowed, report_gaps, seconds};
-use crate::cli::output::{Output, Table, share_group};
+use crate::cli::output::{Output, Table, cells, share_group};
 use crate::client::Cluster;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::types::{GroupKind, TimestampMs};
@@ -13,7 +13,7 @@ pub(in crate::cli) async fn describe(cluster: &mut Cluster, output: Output, name
     let admin = cluster.admin();
     let group = admin.describe_group(name).await?;
     let mut about = Table::new(&["group", "state", "assignor", "members"]);
-    about.row([name.into(), group.state.clone().into(), group.assignor.clone().into(), group.members.len().into()]);
+    about.row(cells![name, group.state.clone(), group.assignor.clone(), group.members.len()]);
     let mut lag = admin.lag(&group).await?;
     let mut partitions = partitions(&group, &lag);
     let statuses = if group.kind == GroupKind::Share { admin.share_statuses(name).await } else { ShareStatuses::new() };
@@ -38,11 +38,11 @@ pub(in crate::cli) async fn describe(cluster: &mut Cluster, output: Output, name
 fn members(group: &Group) -> Table {
     let mut table = Table::new(&["member", "client", "host", "partitions"]);
     for member in &group.members {
-        table.row([
-            member.id.as_str().into(),
-            member.client_id.as_str().into(),
-            member.address.as_str().into(),
-            member.partitions.len().into(),
+        table.row(cells![
+            member.id.as_str(),
+            member.client_id.as_str(),
+            member.address.as_str(),
+            member.partitions.len()
         ]);
     }
     table
@@ -54,12 +54,12 @@ fn partitions(group: &Group, lag: &GroupLag) -> Table {
         GroupKind::Share => Table::new(&["topic", "partition", "start", "end", "lag"]),
     };
     for lag in &lag.partitions {
-        table.row([
-            lag.partition.topic.as_str().into(),
-            lag.partition.partition.0.into(),
-            lag.committed.map(|offset| offset.0).into(),
-            lag.end.map(|offset| offset.0).into(),
-            lag.records().into(),
+        table.row(cells![
+            lag.partition.topic.as_str(),
+            lag.partition.partition.0,
+            lag.committed.map(|offset| offset.0),
+            lag.end.map(|offset| offset.0),
+            lag.records()
         ]);
     }
     if group.kind != GroupKind::Share {
@@ -77,7 +77,7 @@ fn oldest_records(statuses: &ShareStatuses) -> Table {
     let mut table = Table::new(&["topic", "partition", "offset", "reason"]);
     for (name, status) in statuses {
         if let Some(reason) = share_group::explain(status, position::now()) {
-            table.row([name.topic.as_str().into(), name.partition.0.into(), status.start_offset.into(), reason.into()]);
+            table.row(cells![name.topic.as_str(), name.partition.0, status.start_offset, reason]);
         }
     }
     table

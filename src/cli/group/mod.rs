@@ -5,7 +5,7 @@ mod offsets;
 mod offsets_file;
 
 use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
-use super::output::{Output, Table, named, report_done};
+use super::output::{Output, Table, cells, named, report_done};
 use super::units::plural;
 use super::{ClusterCommand, Confirmation, Failure, printable, with_cluster};
 use crate::client::Cluster;
@@ -146,7 +146,7 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
 async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
     let mut table = Table::new(&["group", "state", "kind"]);
     for (name, group) in cluster.admin().all_groups().await? {
-        table.row([name.into(), group.state.into(), group.protocol_type.into()]);
+        table.row(cells![name, group.state, group.protocol_type]);
     }
     output.print(&table)
 }

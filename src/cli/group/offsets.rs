@@ -4,7 +4,7 @@ use super::offsets_file;
 use crate::cli::input::position::{Position, offsets_at};
 use crate::cli::input::previewed::PreviewedTopics;
 use crate::cli::output::group_lag::check_exists;
-use crate::cli::output::{Output, Table, report_done};
+use crate::cli::output::{Output, Table, cells, report_done};
 use crate::cli::units::{counted, plural};
 use crate::cli::{Confirmation, Failure, printable, usage};
 use crate::client::admin::Group;
@@ -106,7 +106,7 @@ pub(super) async fn export(
         return Ok(io::stdout().write_all(offsets_file::format(&committed).as_bytes())?);
     }
     let mut table = Table::new(&["topic", "partition", "offset"]);
-    committed.into_iter().for_each(|((topic, index), offset)| table.row([topic.into(), index.into(), offset.into()]));
+    committed.into_iter().for_each(|((topic, index), offset)| table.row(cells![topic, index, offset]));
     output.print(&table)
 }
 
@@ -159,7 +159,7 @@ async fn reset(
     let mut table = Table::new(&["topic", "partition", "from", "to"]);
     for ((topic, index), target) in targets {
         let from = committed.get(&(topic.clone(), *index)).copied();
-        table.row([topic.clone().into(), (*index).into(), from.into(), (*target).into()]);
+        table.row(cells![topic.clone(), *index, from, *target]);
     }
     output.print(&table)?;
     let mut preview = format!("This resets the committed offsets of group {}.", printable(group));

@@ -7,7 +7,7 @@ mod trend;
 use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
 use super::input::position;
 use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, seconds};
-use super::output::{Output, Table, share_group};
+use super::output::{Output, Table, cells, share_group};
 use super::{ConnectionOptions, FAILED, Failure, printable, units, with_cluster};
 use crate::client::admin::{Admin, GroupLag, PartitionLag, ShareStatuses};
 use crate::config::Unit;
@@ -252,19 +252,19 @@ fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
     for group in all {
         let name = group.lag.id.as_str();
         if arguments.groups.is_empty() {
-            table.row([name.into(), group.records().into(), group.lag.partitions.len().into()]);
+            table.row(cells![name, group.records(), group.lag.partitions.len()]);
             rows.push((name, group.seconds()));
             statuses.push(group.statuses.values().collect());
             continue;
         }
         for lag in &group.lag.partitions {
-            table.row([
-                name.into(),
-                lag.partition.topic.as_str().into(),
-                lag.partition.partition.0.into(),
-                lag.committed.map(|offset| offset.0).into(),
-                lag.end.map(|offset| offset.0).into(),
-                lag.records().into(),
+            table.row(cells![
+                name,
+                lag.partition.topic.as_str(),
+                lag.partition.partition.0,
+                lag.committed.map(|offset| offset.0),
+                lag.end.map(|offset| offset.0),
+                lag.records()
             ]);
             rows.push((name, seconds(lag, group.at)));
             statuses.push(group.statuses.get(&lag.partition).into_iter().collect());

@@ -44,6 +44,12 @@ enum OutputFormat {
     Json,
 }
 
+/// The cells of a [row](Table::row), from values of different types.
+macro_rules! cells {
+    ($($cell:expr),+ $(,)?) => { [$(serde_json::Value::from($cell)),+] };
+}
+pub(super) use cells;
+
 /// Rows with named columns.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
@@ -202,8 +208,8 @@ mod tests {
     #[test]
     fn tables_and_json_have_the_same_rows() {
         let mut table = Table::new(&["topic", "log end"]);
-        table.row(["orders\u{1b}[2J".into(), 7.into()]);
-        table.row(["p".into(), Value::Null]);
+        table.row(cells!["orders\u{1b}[2J", 7]);
+        table.row(cells!["p", Value::Null]);
         assert_eq!(table.to_text(), "TOPIC            LOG END\norders\\u{1b}[2J        7\np                      -\n");
         let expected = serde_json::json!([{"topic": "orders\u{1b}[2J", "log_end": 7}, {"topic": "p", "log_end": null}]);
         assert_eq!(table.to_json(), expected);

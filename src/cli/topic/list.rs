@@ -3,7 +3,7 @@
 use crate::cli::cluster::nodes;
 use crate::cli::input::position::starts_and_ends;
 use crate::cli::input::subscription::pattern;
-use crate::cli::output::{Output, Table};
+use crate::cli::output::{Output, Table, cells};
 use crate::cli::units::counted;
 use crate::cli::{Failure, printable};
 use crate::client::{Cluster, Error, Isolation, Partition};
@@ -69,7 +69,7 @@ pub(in crate::cli) async fn run(cluster: &mut Cluster, arguments: &Arguments, ou
     let mut table = Table::new(&["topic", "partitions", "replicas"]);
     for topic in &topics {
         let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min().unwrap_or(0);
-        table.row([name_of(topic).into(), topic.partitions.len().into(), replicas.into()]);
+        table.row(cells![name_of(topic), topic.partitions.len(), replicas]);
     }
     if let Some((records, bytes)) = &sizes {
         table.column("records", topics.iter().map(|topic| sum(topic, records).into()));

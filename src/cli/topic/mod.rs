@@ -7,7 +7,7 @@ mod list;
 use super::input::position::{Position, offsets_at};
 use super::input::previewed::PreviewedTopics;
 use super::input::subscription::pattern;
-use super::output::{Output, Table, named, report_done};
+use super::output::{Output, Table, cells, named, report_done};
 use super::settings::{self, ResourceType, alter, settings_of};
 use super::units::{counted, plural};
 use super::{ClusterCommand, Confirmation, FAILED, Failure, UNREACHABLE, printable, usage, with_cluster};
@@ -220,14 +220,14 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
         let key = (name.to_owned(), partition.partition_index);
         let (start, end) = (starts.get(&key).copied(), ends.get(&key).copied());
         let leader = Some(partition.leader_id.0).filter(|id| *id >= 0);
-        partitions.row([
-            partition.partition_index.into(),
-            leader.into(),
+        partitions.row(cells![
+            partition.partition_index,
+            leader,
             ids(&partition.replica_nodes),
             ids(&partition.isr_nodes),
-            start.into(),
-            end.into(),
-            end.zip(start).map(|(end, start)| end - start).into(),
+            start,
+            end,
+            end.zip(start).map(|(end, start)| end - start)
         ]);
     }
     if output.is_for_people() {

@@ -4,7 +4,7 @@
 
 mod survey;
 
-use crate::cli::output::{Output, Table};
+use crate::cli::output::{Output, Table, cells};
 use crate::cli::units::plural;
 use crate::cli::{ConnectionOptions, FAILED, Failure, printable};
 use crate::client::{Error, Settings};
@@ -69,14 +69,7 @@ fn table(diagnosis: &Diagnosis) -> Table {
             _ => is_among(cause, suspects),
         };
         let causes: Value = diagnosis.causes.iter().filter(explains).map(describe).collect();
-        table.row([
-            topic.clone().into(),
-            (*index).into(),
-            problem.into(),
-            missing.clone().into(),
-            state.into(),
-            causes,
-        ]);
+        table.row(cells![topic.clone(), *index, problem, missing.clone(), state, causes]);
     }
     let suspects: BTreeSet<i32> = diagnosis.partitions.iter().flat_map(|ill| &ill.suspects).copied().collect();
     let suspects = Vec::from_iter(suspects);
@@ -84,7 +77,7 @@ fn table(diagnosis: &Diagnosis) -> Table {
     {
         let problem = describe(cause);
         let no_replicas = Value::Array(Vec::new());
-        table.row([Value::Null, Value::Null, problem.clone().into(), no_replicas, Value::Null, vec![problem].into()]);
+        table.row(cells![Value::Null, Value::Null, problem.clone(), no_replicas, Value::Null, vec![problem]]);
     }
     table
 }
