@@ -4,7 +4,10 @@
 //!
 //! Source: `ConsumerProtocolSubscription.json`, `ConsumerProtocolAssignment.json`.
 
+use super::modern::Partitions;
 use crate::coordinator::runtime::record_table::reader;
+use crate::metadata::ClusterImage;
+use crate::types::PartitionIndex;
 use crate::wire::codec::{DecodeError, Format, Writer};
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -57,6 +60,17 @@ pub(super) fn read_assignment(assignment: &[u8]) -> Result<(PartitionsByName, bo
     let partitions = reader.read()?;
     let user_data = reader.nullable_bytes("the user data")?;
     Ok((partitions, user_data.is_some_and(|data| !data.is_empty())))
+}
+
+/// The partitions of those topics that exist.
+pub(super) fn partitions_by_id(named: &PartitionsByName, image: &ClusterImage) -> Partitions {
+    let mut partitions = Partitions::new();
+    for (name, indexes) in named.iter().filter(|(_, indexes)| !indexes.is_empty()) {
+        if let Some(topic) = image.topic(name) {
+            partitions.entry(topic.id).or_default().extend(indexes.iter().copied().map(PartitionIndex));
+        }
+    }
+    partitions
 }
 
 /// Writes an assignment in the version of a client's subscription.

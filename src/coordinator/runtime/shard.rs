@@ -52,8 +52,8 @@ pub(in crate::coordinator) trait Shard: fmt::Debug + Default + Send + 'static {
     /// Applies a record after the append or at replay. `producer` is set if the record belongs to a transaction.
     fn apply(&mut self, record: Self::Record, producer: Option<ProducerId>, now: Now);
 
-    /// Applies the end of a producer's transaction.
-    fn end_transaction(&mut self, marker: &EndMarker, now: Now);
+    /// Applies the end of a producer's transaction, if producers write to the topic.
+    fn end_transaction(&mut self, _marker: &EndMarker, _now: Now) {}
 
     /// All ids in this shard.
     fn ids(&self) -> Vec<Self::Id>;
@@ -62,7 +62,7 @@ pub(in crate::coordinator) trait Shard: fmt::Debug + Default + Send + 'static {
     fn next_deadline(&mut self, id: &Self::Id) -> Option<Instant>;
 
     /// Called after each operation with the log end offset and the high watermark.
-    fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset);
+    fn update_offsets(&mut self, _log_end: Offset, _high_watermark: Offset) {}
 }
 
 /// An id whose hash selects a partition.

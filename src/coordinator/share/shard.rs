@@ -13,7 +13,6 @@ use super::state::{Delivery, ShareKey, ShareState, combine, joined};
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::{Now, Shard};
 use crate::metadata::ClusterImage;
-use crate::record::EndMarker;
 use crate::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use rangemap::RangeMap;
 use std::collections::HashMap;
@@ -68,8 +67,6 @@ impl Shard for ShareStates {
         }
     }
 
-    fn end_transaction(&mut self, _: &EndMarker, _: Now) {}
-
     fn ids(&self) -> Vec<ShareKey> {
         self.states.keys().cloned().collect()
     }
@@ -77,8 +74,6 @@ impl Shard for ShareStates {
     fn next_deadline(&mut self, _: &ShareKey) -> Option<Instant> {
         None
     }
-
-    fn update_offsets(&mut self, _: Offset, _: Offset) {}
 }
 
 impl ShareStates {

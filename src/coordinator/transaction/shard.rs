@@ -3,8 +3,7 @@
 use super::schema::TransactionRecord;
 use super::state::{Transaction, TransactionState};
 use crate::coordinator::runtime::shard::{JavaHash, Now, Shard};
-use crate::record::EndMarker;
-use crate::types::{Offset, ProducerId, ProducerIdAndEpoch, TimestampMs, TransactionalId};
+use crate::types::{ProducerId, ProducerIdAndEpoch, TimestampMs, TransactionalId};
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -81,8 +80,6 @@ impl Shard for Transactions {
         self.0.insert(id, Entry { transaction, deadline });
     }
 
-    fn end_transaction(&mut self, _marker: &EndMarker, _now: Now) {}
-
     fn ids(&self) -> Vec<TransactionalId> {
         self.0.keys().cloned().collect()
     }
@@ -91,8 +88,6 @@ impl Shard for Transactions {
         let deadline = self.0.get_mut(id)?.deadline.as_mut()?;
         (!std::mem::replace(&mut deadline.is_reported, true)).then_some(deadline.at)
     }
-
-    fn update_offsets(&mut self, _log_end: Offset, _high_watermark: Offset) {}
 }
 
 impl Transactions {

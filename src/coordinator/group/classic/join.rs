@@ -22,18 +22,15 @@ impl ClassicGroup {
         sender: ReplySender<JoinReply>,
         cx: &mut ClassicGroupContext<'_>,
     ) {
-        let error_reply = if !self.has_room_for(&request.member_id, cx.config.size_max as usize) {
+        if !self.has_room_for(&request.member_id, cx.config.size_max as usize) {
             self.remove(&request.member_id);
-            Some(JoinReply::refused(GroupError::MaxSizeReached, MemberId::default()))
+            cx.reply_to_join(sender, JoinReply::refused(GroupError::MaxSizeReached, MemberId::default()));
         } else if !self.supports(&request) {
-            Some(JoinReply::refused(GroupError::InconsistentProtocol, request.member_id.clone()))
+            cx.reply_to_join(sender, JoinReply::refused(GroupError::InconsistentProtocol, request.member_id));
+        } else if request.member_id.is_some() {
+            self.join_with_id(request, sender, cx);
         } else {
-            None
-        };
-        match error_reply {
-            Some(error_reply) => cx.reply_to_join(sender, error_reply),
-            None if request.member_id.is_some() => self.join_with_id(request, sender, cx),
-            None => self.join_without_id(request, sender, cx),
+            self.join_without_id(request, sender, cx);
         }
     }
 

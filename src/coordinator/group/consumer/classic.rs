@@ -13,12 +13,11 @@ use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatReque
 use crate::coordinator::group::classic::{
     CONSUMERS, Claim, JoinReply, JoinRequest, LeavingMember, Protocol, SyncReply, SyncRequest,
 };
-use crate::coordinator::group::consumer_protocol::{assignment, read_subscription};
+use crate::coordinator::group::consumer_protocol::{assignment, partitions_by_id, read_subscription};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::Partitions;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::metadata::ClusterImage;
-use crate::types::{Generation, MemberEpoch, MemberId, PartitionIndex};
+use crate::types::{Generation, MemberEpoch, MemberId};
 use bytes::Bytes;
 use tracing::info;
 
@@ -38,12 +37,6 @@ impl ConsumerGroup {
         let Some(first) = request.protocols.first() else { return Err(GroupError::InconsistentProtocol.into()) };
         let subscription = read_subscription(&first.metadata)
             .map_err(|_| DetailedGroupError::from(GroupError::InconsistentProtocol))?;
-        let mut owned = Partitions::new();
-        for (topic, partitions) in subscription.owned.iter().filter(|(_, partitions)| !partitions.is_empty()) {
-            if let Some(topic) = cx.image.topic(topic) {
-                owned.entry(topic.id).or_default().extend(partitions.iter().copied().map(PartitionIndex));
-            }
-        }
         let heartbeat = HeartbeatRequest {
             member_id: request.member_id.clone(),
             action: HeartbeatAction::Join,
@@ -53,7 +46,7 @@ impl ConsumerGroup {
             topics: Some(subscription.topics),
             expression: Some("".into()),
             assignor: None,
-            owned: Some(owned),
+            owned: Some(partitions_by_id(&subscription.owned, cx.image)),
             client_id: request.client_id.clone(),
             client_host: request.client_host.clone(),
         };

@@ -12,10 +12,9 @@ use super::member::ConsumerMember;
 use super::record::{ClassicMember, ConsumerGroupRecord, SubscribedTopics, Subscription};
 use super::{ConsumerGroup, ConsumerGroupContext};
 use crate::coordinator::group::classic::{CONSUMERS, ClassicGroup, StoredGroup, StoredMember};
-use crate::coordinator::group::consumer_protocol::{PartitionsByName, read_assignment, read_subscription};
+use crate::coordinator::group::consumer_protocol::{partitions_by_id, read_assignment, read_subscription};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::modern::{GroupMetadata, Partitions, TargetMetadata};
-use crate::metadata::ClusterImage;
 use crate::types::{Generation, GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -100,16 +99,6 @@ fn assigned_since(epoch: MemberEpoch, partitions: impl Iterator<Item = (TopicId,
 
 fn each(partitions: &Partitions) -> impl Iterator<Item = (TopicId, PartitionIndex)> {
     partitions.iter().flat_map(|(topic, partitions)| partitions.iter().map(|index| (*topic, *index)))
-}
-
-fn partitions_by_id(named: &PartitionsByName, image: &ClusterImage) -> Partitions {
-    let mut partitions = Partitions::new();
-    for (name, indexes) in named.iter().filter(|(_, indexes)| !indexes.is_empty()) {
-        if let Some(topic) = image.topic(name) {
-            partitions.entry(topic.id).or_default().extend(indexes.iter().copied().map(PartitionIndex));
-        }
-    }
-    partitions
 }
 
 impl ConsumerGroup {

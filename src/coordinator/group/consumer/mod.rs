@@ -24,6 +24,10 @@ mod heartbeat;
 mod leave;
 mod member;
 mod message;
+#[cfg(test)]
+#[allow(dead_code)]
+#[path = "../../../../tests/support/random.rs"]
+mod random;
 pub(in crate::coordinator) mod record;
 #[cfg(test)]
 mod tests;

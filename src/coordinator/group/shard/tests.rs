@@ -25,6 +25,17 @@ fn context(config: &GroupsConfig, now: Now) -> ShardContext<'_> {
     ShardContext { config, image: &IMAGE, now }
 }
 
+fn new_commit(topic: &str, offset: i64, now: Now) -> Commit {
+    let committed = CommittedOffset {
+        offset: Offset(offset),
+        leader_epoch: None,
+        metadata: "".into(),
+        committed_at: now.time,
+        expires_at: None,
+    };
+    Commit { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(0), committed }
+}
+
 struct World {
     shard: Groups,
     log: Vec<Record>,
@@ -52,17 +63,12 @@ impl World {
     }
 
     fn commit(&mut self, group: &str, topic: &str, offset: i64) {
-        let committed = CommittedOffset {
-            offset: Offset(offset),
-            leader_epoch: None,
-            metadata: "".into(),
-            committed_at: self.now.time,
-            expires_at: None,
-        };
-        let commit = Commit { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(0), committed };
-        let outcomes = self
-            .change(|shard, config, now| shard.commit(&group.into(), &nobody(), vec![commit], &context(config, now)));
-        assert_eq!(outcomes, Ok(vec![Ok(())]));
+        assert_eq!(self.commit_all(group, vec![new_commit(topic, offset, self.now)]), [Ok(())]);
+    }
+
+    fn commit_all(&mut self, group: &str, commits: Vec<Commit>) -> Outcomes {
+        self.change(|shard, config, now| shard.commit(&group.into(), &nobody(), commits, &context(config, now)))
+            .unwrap()
     }
 
     fn offset(&self, group: &str, topic: &str) -> Option<i64> {
@@ -166,17 +172,9 @@ fn retention_begins_when_the_group_becomes_empty() {
 #[test]
 fn an_expiry_time_set_by_the_client_replaces_the_retention() {
     let mut world = World::new();
-    let committed = CommittedOffset {
-        offset: Offset(5),
-        leader_epoch: None,
-        metadata: "".into(),
-        committed_at: world.now.time,
-        expires_at: Some(TimestampMs(60_000)),
-    };
-    let commit = Commit { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0), committed };
-    world
-        .change(|shard, config, now| shard.commit(&"g".into(), &nobody(), vec![commit], &context(config, now)))
-        .unwrap();
+    let mut commit = new_commit("t", 5, world.now);
+    commit.committed.expires_at = Some(TimestampMs(60_000));
+    world.commit_all("g", vec![commit]);
     assert_eq!(world.expire("g"), 0);
     world.reload();
     world.pass(MINUTE);
@@ -187,21 +185,10 @@ fn an_expiry_time_set_by_the_client_replaces_the_retention() {
 fn metadata_that_is_too_long_fails_only_its_own_offset() {
     let mut world = World::new();
     world.config.offset_metadata_length_max = 3;
-    let commit = |topic: &str, metadata: &str| Commit {
-        topic: TopicName::new(topic).unwrap(),
-        partition: PartitionIndex(0),
-        committed: CommittedOffset {
-            offset: Offset(1),
-            leader_epoch: None,
-            metadata: metadata.into(),
-            committed_at: TimestampMs(0),
-            expires_at: None,
-        },
-    };
-    let commits = vec![commit("t", "four"), commit("u", "öäü")];
-    let outcomes = world
-        .change(|shard, config, now| shard.commit(&"g".into(), &nobody(), commits, &context(config, now)))
-        .unwrap();
+    let mut commits = vec![new_commit("t", 1, world.now), new_commit("u", 1, world.now)];
+    commits[0].committed.metadata = "four".into();
+    commits[1].committed.metadata = "öäü".into();
+    let outcomes = world.commit_all("g", commits);
     assert_eq!(outcomes, [Err(GroupError::MetadataTooLarge), Ok(())]);
     assert_eq!((world.offset("g", "t"), world.offset("g", "u")), (None, Some(1)));
 }
@@ -258,14 +245,7 @@ fn offsets_in_open_transactions_do_not_expire_and_do_not_restore_a_deleted_group
     world.config.offset_retention = 10 * MINUTE;
     world.commit("g", "t", 5);
     let in_transaction = |world: &mut World, producer: i64, topic: &str, offset: i64| {
-        let (topic, partition) = (TopicName::new(topic).unwrap(), PartitionIndex(0));
-        let committed = CommittedOffset {
-            offset: Offset(offset),
-            leader_epoch: None,
-            metadata: "".into(),
-            committed_at: world.now.time,
-            expires_at: None,
-        };
+        let Commit { topic, partition, committed } = new_commit(topic, offset, world.now);
         let record = Record::Offset { group: "g".into(), topic, partition, committed: Some(committed) };
         world.shard.apply(record, Some(ProducerId(producer)), world.now);
     };
@@ -336,23 +316,12 @@ fn with_two_consumers() -> (World, ClusterImage) {
     (world, image)
 }
 
-fn commit_of(topic: &str, offset: i64) -> Commit {
-    let committed = CommittedOffset {
-        offset: Offset(offset),
-        leader_epoch: None,
-        metadata: "".into(),
-        committed_at: TimestampMs(0),
-        expires_at: None,
-    };
-    Commit { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(0), committed }
-}
-
 #[test]
 fn a_late_commit_does_not_move_the_offset_of_another_member_backwards() {
     let (mut world, image) = with_two_consumers();
     let commit = |world: &mut World, member: &str, offset| {
         let claim = Claim { member_id: member.into(), instance_id: None, generation: Generation(3) };
-        let commits = vec![commit_of("u", offset)];
+        let commits = vec![new_commit("u", offset, world.now)];
         let decide = |shard: &mut Groups, config: &GroupsConfig, now| {
             shard.commit(&"g".into(), &claim, commits, &ShardContext { config, image: &image, now })
         };
@@ -364,7 +333,7 @@ fn a_late_commit_does_not_move_the_offset_of_another_member_backwards() {
     assert_eq!(commit(&mut world, "a", 9), Ok(()));
     assert_eq!(commit(&mut world, "b", 6), Ok(()), "the reader of the partition may move backwards");
 
-    let Commit { topic, partition, committed } = commit_of("u", 20);
+    let Commit { topic, partition, committed } = new_commit("u", 20, world.now);
     let record = Record::Offset { group: "g".into(), topic, partition, committed: Some(committed) };
     world.shard.apply(record, Some(ProducerId(1)), world.now);
     assert_eq!(
@@ -381,7 +350,7 @@ fn producers_commit_offsets_of_consumer_groups_without_naming_a_member() {
         let (member_id, instance_id) = (member.into(), instance.map(Arc::from));
         let claim = Claim { member_id, instance_id, generation: Generation(epoch) };
         let cx = ShardContext { config: &world.config, image: &image, now: world.now };
-        let change = world.shard.commit_in_transaction(&"g".into(), &claim, vec![commit_of("t", 5)], &cx);
+        let change = world.shard.commit_in_transaction(&"g".into(), &claim, vec![new_commit("t", 5, cx.now)], &cx);
         change.and_then(|change| change.reply[0])
     };
     assert_eq!(commit("", None, -1), Ok(()));

@@ -1,13 +1,9 @@
 use super::*;
+use crate::coordinator::group::consumer::random::{self, Random};
 use crate::types::PartitionIndex;
-use random::Random;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
-
-#[allow(dead_code)]
-#[path = "../../../../../tests/support/random.rs"]
-mod random;
 
 /// Assignments of Kafka's assignors. `tests/golden/Assignments.java` writes them, with the same [`Case`].
 const KAFKA: &str = include_str!("../../../../../tests/golden/kafka-4.3-assignments.tsv");

@@ -1,27 +1,12 @@
 //! A randomized test: members are slow, lose responses, leave, crash and return, while no partition may have two readers.
 
 use super::*;
+use random::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CASES: u64 = 100;
 const STEPS: usize = 120;
 const TOPICS: [&str; 3] = ["t", "u", "v"];
-
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) % end as u64) as usize
-    }
-
-    fn one_in(&mut self, many: usize) -> bool {
-        self.below(many) == 0
-    }
-}
 
 /// A client that reads its partitions until it receives a new assignment.
 #[derive(Debug, Default)]
@@ -90,28 +75,24 @@ fn check_alone(clients: &BTreeMap<String, Client>, seed: u64) {
 
 #[test]
 fn a_partition_never_has_two_readers_and_finally_has_one() {
-    let first = std::env::var("KLAMM_TEST_SEED").map_or_else(
-        |_| std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis() as u64,
-        |seed| seed.parse().unwrap(),
-    );
-    println!("KLAMM_TEST_SEED={first}");
+    let first = random::seed();
     (first..first + CASES).for_each(run);
 }
 
 fn run(seed: u64) {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed, 0);
     let mut world = World::new(&[("t", 5), ("u", 3)]);
     let mut clients: BTreeMap<String, Client> = BTreeMap::new();
     for step in 0..STEPS {
         let ids: Vec<String> = clients.keys().cloned().collect();
-        match random.below(20) {
+        match random.below(20_u8) {
             0 | 1 if ids.len() < 6 => {
                 let topics = TOPICS.into_iter().filter(|_| !random.one_in(3)).collect();
                 let instance = random.one_in(3).then(|| Arc::from(format!("i{step}")));
                 clients.insert(format!("m{step}"), Client { topics, instance, ..Client::default() });
             }
             2 if !ids.is_empty() => {
-                let id = &ids[random.below(ids.len())];
+                let id = random.pick(&ids);
                 let client = clients.remove(id).unwrap();
                 // Otherwise the client crashes without leaving.
                 if client.is_in && random.one_in(2) {
@@ -126,16 +107,16 @@ fn run(seed: u64) {
                 }
             }
             3 if random.one_in(3) => {
-                let topic = TOPICS[random.below(TOPICS.len())];
+                let topic = *random.pick(&TOPICS);
                 let count = world.image.topic(topic).map_or(0, |topic| topic.partitions.len() as i32);
                 world.put_topic(topic, count + 1);
             }
             4 if random.one_in(3) => world.reload(),
-            5..10 => world.pass(Duration::from_millis(random.below(2000) as u64)),
+            5..10 => world.pass(Duration::from_millis(random.below(2000))),
             _ if ids.is_empty() => {}
-            10..13 => clients.get_mut(&ids[random.below(ids.len())]).unwrap().follow(),
+            10..13 => clients.get_mut(random.pick(&ids)).unwrap().follow(),
             _ => {
-                let id = &ids[random.below(ids.len())];
+                let id = random.pick(&ids);
                 let client = clients.get_mut(id).unwrap();
                 let response = world.heartbeat(&client.heartbeat(id, &mut random));
                 if !random.one_in(5) {
