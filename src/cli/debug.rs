@@ -186,9 +186,9 @@ impl Report {
         self.secrets.hide("sasl.password", &settings.login.password);
         let cluster = &mut Cluster::connect(settings).await?;
         self.cluster_id = cluster.metadata(Some(Vec::new())).await?.cluster_id.map(|id| id.to_string());
-        let of_broker = |id| (format!("settings-of-broker-{id}.txt"), format!("config show broker {id}"));
+        let broker_command = |id| (format!("settings-of-broker-{id}.txt"), format!("config show broker {id}"));
         let commands = COMMANDS.into_iter().map(|(file, command)| (file.to_owned(), command.to_owned()));
-        for (file, command) in commands.chain(cluster.brokers().into_iter().map(of_broker)) {
+        for (file, command) in commands.chain(cluster.brokers().into_iter().map(broker_command)) {
             let mut own = Command::new(std::env::current_exe()?);
             let output = own.args(command.split(' ')).args(connection.as_arguments()).stdin(Stdio::null()).output()?;
             let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -262,8 +262,9 @@ fn flatten(name: &str, value: &toml::Value, into: &mut Vec<(String, String)>) {
 
 /// A password on a line of its own, or the rest of a login module whose line lacks a backslash, is parsed as a setting, too.
 fn is_setting(Property { name, value, .. }: &Property) -> bool {
-    let is_of_name = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || "._-".contains(letter);
-    is_known_name(name) || name.contains('.') && name.chars().all(is_of_name) && !value.is_empty()
+    let is_name_letter =
+        |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || "._-".contains(letter);
+    is_known_name(name) || name.contains('.') && name.chars().all(is_name_letter) && !value.is_empty()
 }
 
 /// The last whole lines of a file or of standard input.

@@ -76,13 +76,13 @@ async fn list(cluster: &mut Cluster, output: Output) -> Result<(), Failure> {
     check(response.error_code, response.error_message.as_deref(), "could not list quotas")?;
     let mut table = Table::new(&["user", "client id", "ip", "quota", "value"]);
     for entry in response.entries.unwrap_or_default() {
-        let of = |kind: &str| {
+        let entity_name = |kind: &str| {
             let part = entry.entity.iter().find(|part| part.entity_type.as_str() == kind)?;
             Some(part.entity_name.as_ref().map_or(DEFAULT.to_owned(), |name| name.to_string()))
         };
         for value in &entry.values {
             let name = value.key.to_string();
-            table.row(cells![of("user"), of("client-id"), of("ip"), name, value.value]);
+            table.row(cells![entity_name("user"), entity_name("client-id"), entity_name("ip"), name, value.value]);
         }
     }
     output.print(&table)

@@ -28,8 +28,8 @@ pub(super) fn reorder(root: &Command, words: Vec<OsString>) -> Vec<OsString> {
     let (mut command, mut path, mut shared) = (root, words[..words.len().min(1)].to_vec(), Vec::new());
     let mut at = path.len();
     while let Some(word) = words.get(at).and_then(|word| word.to_str()).filter(|_| command.has_subcommands()) {
-        let is_of_rpk = command.get_name() == "topic" && ["produce", "consume"].contains(&word);
-        if is_of_rpk {
+        let is_rpk_command = command.get_name() == "topic" && ["produce", "consume"].contains(&word);
+        if is_rpk_command {
             (command, _) = (root, path.pop());
         }
         if let Some(subcommand) = command.find_subcommand(word) {

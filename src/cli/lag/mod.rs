@@ -88,7 +88,7 @@ impl Limit {
     }
 
     /// Describes how a group exceeds the limit, if it does.
-    fn excess_of(self, group: &Reading) -> Option<String> {
+    fn describe_excess(self, group: &Reading) -> Option<String> {
         let (lag, max) = match self {
             Limit::Records(max) => (
                 Some(group.records()).filter(|lag| *lag > max).map(|lag| units::plural(lag, "record"))?,
@@ -131,8 +131,8 @@ impl Trends {
     fn add(&mut self, group: &GroupLag) {
         // This number grows with each record that the group finishes.
         let finished = |lag: &PartitionLag| {
-            let of_share_group = lag.end.zip(lag.unfinished).map(|(end, unfinished)| end.0 - unfinished);
-            of_share_group.or(lag.position().map(|offset| offset.0))
+            let in_share_group = lag.end.zip(lag.unfinished).map(|(end, unfinished)| end.0 - unfinished);
+            in_share_group.or(lag.position().map(|offset| offset.0))
         };
         let committed = group.partitions.iter().filter_map(finished).fold(0, i64::saturating_add);
         let sample = Sample { at: self.started.elapsed(), committed, lag: group.records(None) };
@@ -192,7 +192,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
             if arguments.output.is_for_people() && !arguments.trend && !arguments.seconds && arguments.max.is_none() {
                 follow_up(&admin, &all, &mut trends).await?;
             }
-            let excesses: Vec<String> = all.iter().filter_map(|group| arguments.max?.excess_of(group)).collect();
+            let excesses: Vec<String> = all.iter().filter_map(|group| arguments.max?.describe_excess(group)).collect();
             excesses.iter().for_each(|excess| eprintln!("klamm: {}", printable(excess)));
             let is_complete =
                 has_all_groups && !all.iter().flat_map(|group| &group.lag.partitions).any(PartitionLag::is_offline);
@@ -280,12 +280,12 @@ fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
     if is_for_people && (arguments.trend || arguments.watch) {
         table.column("trend", rows.iter().map(|(name, _)| trends.describe(name).into()));
     } else if arguments.trend {
-        let of_rows = || rows.iter().map(|(name, _)| trends.histories[*name].trend());
-        table.column("trend", of_rows().map(|trend| trend.map(|trend| trend.direction.name()).into()));
+        let row_trends = || rows.iter().map(|(name, _)| trends.histories[*name].trend());
+        table.column("trend", row_trends().map(|trend| trend.map(|trend| trend.direction.name()).into()));
         let rounded = |rate: f64| (rate * 10.0).round() / 10.0;
         table.column(
             "lag per second",
-            of_rows().map(|trend| Value::from(trend.map(|trend| rounded(trend.records_per_second)))),
+            row_trends().map(|trend| Value::from(trend.map(|trend| rounded(trend.records_per_second)))),
         );
     }
     table

@@ -134,9 +134,9 @@ fn each_batch(
                 .strip_suffix("-stray")
                 .and_then(|name| name.rsplit_once('.'))
                 .map_or(&*directory, |parts| parts.0);
-            let of = name.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
+            let partition = name.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
             let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", segment.display()));
-            read(&segment, |batch| show(of.unwrap_or((&directory, -1)), batch)).map_err(named)?;
+            read(&segment, |batch| show(partition.unwrap_or((&directory, -1)), batch)).map_err(named)?;
         }
     }
     Ok(())

@@ -150,13 +150,13 @@ impl Output {
         !self.is_json() && io::stdout().is_terminal()
     }
 
-    fn text(self, table: &Table) -> String {
+    fn render(self, table: &Table) -> String {
         if self.is_for_people() { table.to_readable_text() } else { table.to_text() }
     }
 
     /// Prints a table.
     pub(super) fn print(self, table: &Table) -> Result<(), Failure> {
-        write(if self.is_json() { document(&table.to_json()) } else { self.text(table) })
+        write(if self.is_json() { document(&table.to_json()) } else { self.render(table) })
     }
 
     /// Prints several tables, each with its name.
@@ -167,7 +167,7 @@ impl Output {
         }
         let shown = tables.iter().filter(|(_, table)| !table.is_empty());
         let shown: Vec<String> =
-            shown.map(|(name, table)| format!("{}\n{}", heading(name), self.text(table))).collect();
+            shown.map(|(name, table)| format!("{}\n{}", heading(name), self.render(table))).collect();
         write(shown.join("\n"))
     }
 }

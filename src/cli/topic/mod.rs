@@ -232,8 +232,8 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
     }
     if output.is_for_people() {
         let bytes = list::bytes(cluster).await.unwrap_or_default();
-        let of = |index| bytes.get(&(name.to_owned(), index)).copied().into();
-        partitions.column("bytes", found.iter().map(|partition| of(partition.partition_index)));
+        let size = |index| bytes.get(&(name.to_owned(), index)).copied().into();
+        partitions.column("bytes", found.iter().map(|partition| size(partition.partition_index)));
     }
     let settings = settings::table(settings_of(cluster, ResourceType::Topic, name).await?, all);
     output.print_all(&[("partitions", partitions), ("settings", settings)])?;

@@ -155,7 +155,7 @@ impl ShareStates {
         (is_useful && fits).then(|| self.states.iter().map(record).collect())
     }
 
-    /// Notes that the log ends with the records of [`snapshots`](ShareStates::snapshots).
+    /// Records that the log ends with the records of [`snapshots`](ShareStates::snapshots).
     pub(super) fn mark_pruned(&mut self) {
         self.has_history = false;
     }

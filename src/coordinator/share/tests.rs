@@ -117,9 +117,9 @@ fn backoffs_and_the_log_epoch_survive_snapshots_and_requests_but_not_a_reset() {
     let mut ranges = vec![state_range(0, 1, 0, 1).unwrap(), state_range(2, 2, 2, 1).unwrap()];
     ranges[0].1.backoff_ends = Some(TimestampMs(9000));
     let written = ShareState { log_epoch: Some(LeaderEpoch(4)), ..change(4, 0, ranges) };
-    let of_kafka = change(4, 0, vec![state_range(0, 1, 0, 1).unwrap(), state_range(2, 2, 2, 1).unwrap()]);
-    assert!(of_kafka.extension().is_empty());
-    assert_eq!(of_kafka.with_extension(&written.extension()), written);
+    let without_extension = change(4, 0, vec![state_range(0, 1, 0, 1).unwrap(), state_range(2, 2, 2, 1).unwrap()]);
+    assert!(without_extension.extension().is_empty());
+    assert_eq!(without_extension.with_extension(&written.extension()), written);
     for epoch in 4..9 {
         let leader_epoch = LeaderEpoch(epoch);
         world.write(ShareState { leader_epoch, ..written.clone() }).unwrap();

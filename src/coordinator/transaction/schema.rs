@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn transactions_survive_a_round_trip_and_truncated_ones_are_refused() {
-        let of = |topic: &str, index| TopicPartition {
+        let partition = |topic: &str, index| TopicPartition {
             topic: TopicName::new(topic).unwrap(),
             partition: PartitionIndex(index),
         };
@@ -173,7 +173,7 @@ mod tests {
             next_id: ProducerId::NONE,
             timeout_ms: 60_000,
             state: TransactionState::PrepareCommit,
-            partitions: [of("t", 0), of("t", 5), of("u", 1)].into(),
+            partitions: [partition("t", 0), partition("t", 5), partition("u", 1)].into(),
             started_at: TimestampMs(5),
             updated_at: TimestampMs(6),
             protocol: TransactionProtocol::V2,
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(TransactionRecord::read(&key, None), Ok(Some(TransactionRecord { transaction: None, ..record })));
         assert_eq!(TransactionRecord::read(&[0, 9], None), Ok(None));
 
-        let many = (0..5000).map(|number| of(&format!("t{number}"), 0));
+        let many = (0..5000).map(|number| partition(&format!("t{number}"), 0));
         let transaction = Transaction { partitions: many.collect(), ..transaction };
         let record = TransactionRecord { id: "mover".into(), transaction: Some(transaction) };
         let start = thread_time();

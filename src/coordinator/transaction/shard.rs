@@ -109,10 +109,10 @@ impl Transactions {
 
     /// The transactional ids and their states by producer.
     pub(super) fn by_producer(&self) -> Vec<(ProducerId, (TransactionalId, Transaction))> {
-        let of = |(id, entry): (&TransactionalId, &Entry)| {
+        let with_producer = |(id, entry): (&TransactionalId, &Entry)| {
             (entry.transaction.producer.id, (id.clone(), entry.transaction.clone()))
         };
-        self.0.iter().map(of).collect()
+        self.0.iter().map(with_producer).collect()
     }
 
     pub(super) fn list(&self) -> Vec<ListedTransaction> {

@@ -136,7 +136,7 @@ impl SharePartition {
         !self.retired.is_cancelled()
     }
 
-    /// Notes that a member fetches from it. Returns false if it retires instead, because its state may have been changed while the group
+    /// Records that a member fetches from it. Returns false if it retires instead, because its state may have been changed while the group
     /// was empty.
     pub(super) fn resume(&self) -> bool {
         let mut state = self.state.lock();
@@ -146,7 +146,7 @@ impl SharePartition {
         !self.retired.is_cancelled()
     }
 
-    /// Notes that the group has no sessions. It retires as soon as it has nothing left to write.
+    /// Records that the group has no sessions. It retires as soon as it has nothing left to write.
     pub(super) fn suspend(&self) {
         let mut state = self.state.lock();
         state.is_unused = true;

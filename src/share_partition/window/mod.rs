@@ -185,7 +185,7 @@ impl Window {
         self.changes.iter().map(|(offsets, delivery)| (offsets.start.max(start)..offsets.end, *delivery)).collect()
     }
 
-    /// Notes that the `count` ranges that [`changes`](Window::changes) has last returned are stored.
+    /// Records that the `count` ranges that [`changes`](Window::changes) has last returned are stored.
     pub(super) fn mark_stored(&mut self, count: usize) {
         self.changes.drain(..count);
     }

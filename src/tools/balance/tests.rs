@@ -29,8 +29,8 @@ fn rebalance(overview: &mut Overview, goals: &Goals) -> u64 {
     moves.iter().map(|one| one.bytes).sum()
 }
 
-fn spread(overview: &Overview, of: fn(&NodeSummary) -> u64) -> f64 {
-    let values: Vec<u64> = overview.nodes().iter().map(of).collect();
+fn spread(overview: &Overview, measure: fn(&NodeSummary) -> u64) -> f64 {
+    let values: Vec<u64> = overview.nodes().iter().map(measure).collect();
     *values.iter().max().unwrap() as f64 / *values.iter().min().unwrap() as f64 - 1.0
 }
 

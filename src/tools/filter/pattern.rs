@@ -57,19 +57,19 @@ impl Pattern {
     }
 }
 
-fn size(tree: &Hir, of_class: fn(&Class) -> usize) -> usize {
+fn size(tree: &Hir, class_size: fn(&Class) -> usize) -> usize {
     match tree.kind() {
         HirKind::Empty | HirKind::Look(_) => 1,
         HirKind::Literal(literal) => literal.0.len(),
-        HirKind::Class(class) => of_class(class),
+        HirKind::Class(class) => class_size(class),
         HirKind::Repetition(repetition) => {
             let count = repetition.max.unwrap_or(repetition.min).max(1);
-            size(&repetition.sub, of_class).saturating_mul(count as usize)
+            size(&repetition.sub, class_size).saturating_mul(count as usize)
         }
         // Each group adds to the memory of every state.
-        HirKind::Capture(capture) => size(&capture.sub, of_class).saturating_add(8),
+        HirKind::Capture(capture) => size(&capture.sub, class_size).saturating_add(8),
         HirKind::Concat(parts) | HirKind::Alternation(parts) => {
-            parts.iter().fold(0, |sum: usize, part| sum.saturating_add(size(part, of_class)))
+            parts.iter().fold(0, |sum: usize, part| sum.saturating_add(size(part, class_size)))
         }
     }
 }

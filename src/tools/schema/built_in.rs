@@ -1,7 +1,7 @@
 //! The Protobuf files that Confluent's registry has built in, so that schemas import them without a reference.
 
 /// The text of such a file.
-pub(super) fn text(name: &str) -> Option<String> {
+pub(super) fn file_content(name: &str) -> Option<String> {
     let google = name.strip_prefix("google/type/").and_then(|name| name.strip_suffix(".proto"));
     let (package, text) = match google {
         Some(name) => ("package google.type;", GOOGLE_TYPES.iter().find(|(known, _)| *known == name)?.1),

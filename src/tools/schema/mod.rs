@@ -1,4 +1,4 @@
-//! Records in Confluent's format, converted to and from JSON with the schemas of a registry. `cli` and `admin` use it.
+//! Records in Confluent's format, converted to and from JSON with the schemas of a registry. `cli` and `http` use it.
 //!
 //! Such a key or value is a zero byte, the id of its schema in four bytes, and data in Avro, Protobuf or JSON. A header can name
 //! the schema instead.

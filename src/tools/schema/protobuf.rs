@@ -261,7 +261,7 @@ impl FileResolver for Imports {
             return Ok(file);
         }
         let Some(text) = self.texts.get(name) else {
-            let text = built_in::text(name).ok_or_else(|| protox::Error::file_not_found(name))?;
+            let text = built_in::file_content(name).ok_or_else(|| protox::Error::file_not_found(name))?;
             return File::from_source(name, &text);
         };
         let file = match serialized(text) {

@@ -41,7 +41,7 @@ pub(in crate::cli) async fn run(connection: &ConnectionOptions, output: Output) 
     let printed = if output.is_json() {
         output.print(&table(&diagnosis))
     } else {
-        io::stdout().write_all(text(&diagnosis, output).as_bytes()).map_err(Failure::from)
+        io::stdout().write_all(report(&diagnosis, output).as_bytes()).map_err(Failure::from)
     };
     // A reader that closes the pipe early must not turn the result into a success.
     if diagnosis.is_healthy() { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
@@ -82,7 +82,7 @@ fn table(diagnosis: &Diagnosis) -> Table {
     table
 }
 
-fn text(diagnosis: &Diagnosis, output: Output) -> String {
+fn report(diagnosis: &Diagnosis, output: Output) -> String {
     if diagnosis.is_healthy() && output.is_for_people() {
         return "all partitions have a leader, and all replicas are in sync\n".into();
     }

@@ -108,11 +108,11 @@ async fn find_waiting(survey: &mut Survey, view: &View) {
 
 /// Asks the brokers of a view. If its source is out of contact with the controllers, also returns the address of a broker that is not.
 async fn ask_nodes(view: &View, settings: &Settings) -> (Survey, Option<String>) {
-    let of_brokers = view.brokers.iter().map(|(id, listed)| async move {
+    let requests = view.brokers.iter().map(|(id, listed)| async move {
         let (report, quorum) = join(ask_broker(*id, view, settings), ask_quorum(&listed.address, view, settings)).await;
         (*id, listed, report, quorum)
     });
-    let (responses, quorum) = join(join_all(of_brokers), ask_quorum(&view.address, view, settings)).await;
+    let (responses, quorum) = join(join_all(requests), ask_quorum(&view.address, view, settings)).await;
     let mut survey =
         Survey { brokers: BTreeMap::new(), partitions: view.partitions.clone(), quorum, ..Survey::default() };
     let in_contact = responses.iter().find(|(.., report, quorum)| {
@@ -212,12 +212,12 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
 
 /// The partitions whose replica on this broker is offline.
 fn offline_at(id: i32, metadata: &MetadataResponse) -> Vec<(String, i32)> {
-    let of_topics = metadata.topics.iter().flat_map(|topic| {
+    let by_topic = metadata.topics.iter().flat_map(|topic| {
         let offline =
             topic.partitions.iter().filter(move |one| one.offline_replicas.iter().any(|broker| broker.0 == id));
         offline.filter_map(|partition| Some((topic.name.as_ref()?.to_string(), partition.partition_index)))
     });
-    of_topics.collect()
+    by_topic.collect()
 }
 
 /// Those of these partitions whose logs the broker can use.

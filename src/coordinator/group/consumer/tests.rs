@@ -65,10 +65,10 @@ impl World {
     }
 
     fn partitions(&self, all: &[(&str, &[i32])]) -> Partitions {
-        let of = |(name, partitions): &(&str, &[i32])| {
+        let with_id = |(name, partitions): &(&str, &[i32])| {
             (self.image.topic(name).unwrap().id, partitions.iter().copied().map(PartitionIndex).collect())
         };
-        all.iter().map(of).collect()
+        all.iter().map(with_id).collect()
     }
 
     fn apply(&mut self, records: impl IntoIterator<Item = ConsumerGroupRecord>) {
@@ -367,8 +367,8 @@ fn members_commit_offsets_of_partitions_that_they_have_had_since_their_epoch() {
     let old = *kept[&topic].first().unwrap();
     let new = *world.group.members["a"].current.assigned[&topic].iter().find(|(_, since)| since.0 == 4).unwrap().0;
     assert_eq!(commit(&world, "a", 4, new), Ok(()));
-    let of_another = *world.group.members["b"].current.assigned[&topic].first_key_value().unwrap().0;
-    assert_eq!(commit(&world, "a", 4, of_another), Err(GroupError::StaleMemberEpoch), "another member reads it");
+    let assigned_to_b = *world.group.members["b"].current.assigned[&topic].first_key_value().unwrap().0;
+    assert_eq!(commit(&world, "a", 4, assigned_to_b), Err(GroupError::StaleMemberEpoch), "another member reads it");
     assert_eq!(commit(&world, "a", 3, old), Ok(()), "the response with epoch 4 may have been lost");
     assert_eq!(commit(&world, "a", 3, new), Err(GroupError::StaleMemberEpoch));
     assert_eq!(commit(&world, "a", 5, old), Err(GroupError::StaleMemberEpoch));

@@ -210,7 +210,7 @@ fn a_new_group_has_the_same_record_as_in_kafka() {
 fn reads_without_waiting_return_replicated_offsets() {
     let mut world = World::new();
     let group = GroupId::from("g");
-    let of = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
+    let key = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex(0) };
     let mut end = 0;
     let mut done = |world: &mut World, safe: i64| {
         end += 1;
@@ -227,10 +227,10 @@ fn reads_without_waiting_return_replicated_offsets() {
     world.change(|shard, _, _| shard.delete_group(&group)).unwrap();
     done(&mut world, 1);
     let seen = |world: &World, safe: i64| {
-        let one = world.shard.replicated_offsets(&group, std::slice::from_ref(&of), Offset(safe)).remove(0);
+        let one = world.shard.replicated_offsets(&group, std::slice::from_ref(&key), Offset(safe)).remove(0);
         let all = world.shard.all_replicated_offsets(&group, Offset(safe));
-        let of_all = all.get("t").and_then(|partitions| partitions.get(&of.partition)).cloned();
-        assert_eq!(one, of_all, "both ways to read an offset return the same");
+        let among_all = all.get("t").and_then(|partitions| partitions.get(&key.partition)).cloned();
+        assert_eq!(one, among_all, "both ways to read an offset return the same");
         one.map(|committed| committed.offset.0)
     };
     assert_eq!([1, 2, 3, 4, 5].map(|safe| seen(&world, safe)), [Some(5), Some(6), Some(6), Some(7), None]);

@@ -1,7 +1,7 @@
 //! The members of a share group (KIP-932), and the partitions that each of them fetches from.
 //!
 //! Several members may have the same partition, so there is no rebalance: a member gets its target assignment with its next heartbeat.
-//! Which member gets which record is decided by the partition's leader, in the module `share`.
+//! Which member gets which record is decided by the partition's leader, in the module `share_partition`.
 //!
 //! Invariant, beside those of a [`ModernGroup`]: a partition is assigned only when its state is initialized.
 //!

@@ -125,13 +125,17 @@ fn an_interrupted_deletion_finds_its_partitions_again() {
 fn only_partitions_that_are_newer_than_the_groups_first_use_count_as_added() {
     let mut world = World::new();
     let id = world.image.topic("jobs").unwrap().id;
-    let of = |indexes: std::ops::Range<i32>| Partitions::from([(id, indexes.map(PartitionIndex).collect())]);
-    assert_eq!(world.group.added(&of(0..4), &world.image), Partitions::new());
-    world.apply(world.group.begin_reset(&of(0..1), &world.image).0);
-    world.apply(vec![world.group.complete_initialization(&of(0..1), &world.image)]);
-    assert_eq!(world.group.added(&of(1..6), &world.image), of(4..6));
-    world.apply(world.group.begin_initialization(&of(1..6), &world.image).0);
-    assert_eq!(world.group.added(&of(1..6), &world.image), of(4..6), "also after an attempt that failed");
+    let partitions = |indexes: std::ops::Range<i32>| Partitions::from([(id, indexes.map(PartitionIndex).collect())]);
+    assert_eq!(world.group.added(&partitions(0..4), &world.image), Partitions::new());
+    world.apply(world.group.begin_reset(&partitions(0..1), &world.image).0);
+    world.apply(vec![world.group.complete_initialization(&partitions(0..1), &world.image)]);
+    assert_eq!(world.group.added(&partitions(1..6), &world.image), partitions(4..6));
+    world.apply(world.group.begin_initialization(&partitions(1..6), &world.image).0);
+    assert_eq!(
+        world.group.added(&partitions(1..6), &world.image),
+        partitions(4..6),
+        "also after an attempt that failed"
+    );
 }
 
 #[test]

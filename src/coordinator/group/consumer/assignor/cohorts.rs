@@ -13,7 +13,7 @@ pub(super) struct Cohorts {
     pub topics: Vec<Topic>,
     pub cohorts: Vec<Cohort>,
     /// The cohort of each member.
-    pub of_members: Vec<usize>,
+    pub member_cohorts: Vec<usize>,
     pub topic_numbers: HashMap<TopicId, usize>,
 }
 
@@ -32,8 +32,8 @@ pub(super) struct Cohort {
 
 impl Cohorts {
     pub fn new(members: &BTreeMap<MemberId, Subscriber>, partition_counts: &HashMap<TopicId, i32>) -> Cohorts {
-        let (topics, cohorts, of_members) = (Vec::new(), Vec::new(), Vec::with_capacity(members.len()));
-        let mut found = Cohorts { topics, cohorts, of_members, topic_numbers: HashMap::new() };
+        let (topics, cohorts, member_cohorts) = (Vec::new(), Vec::new(), Vec::with_capacity(members.len()));
+        let mut found = Cohorts { topics, cohorts, member_cohorts, topic_numbers: HashMap::new() };
         let mut numbers = HashMap::new();
         // Most members share their set of topics with others. Comparing addresses first avoids comparing the sets.
         let mut numbers_by_address = HashMap::new();
@@ -42,7 +42,7 @@ impl Cohorts {
                 .entry(Arc::as_ptr(topics))
                 .or_insert_with(|| *numbers.entry(&**topics).or_insert_with(|| found.add(topics, partition_counts)));
             found.cohorts[cohort].members.push(member);
-            found.of_members.push(cohort);
+            found.member_cohorts.push(cohort);
         }
         for Cohort { members, topics } in &found.cohorts {
             for &topic in topics {

@@ -16,9 +16,9 @@ pub(super) fn assign(
     members: &BTreeMap<MemberId, Subscriber>,
     partition_counts: &HashMap<TopicId, i32>,
 ) -> BTreeMap<MemberId, Partitions> {
-    let Cohorts { topics, mut cohorts, of_members, .. } = Cohorts::new(members, partition_counts);
+    let Cohorts { topics, mut cohorts, member_cohorts, .. } = Cohorts::new(members, partition_counts);
     let mut rests: Vec<Rest> = topics.iter().map(Rest::all).collect();
-    let mut in_order: Vec<_> = members.iter().zip(of_members).collect();
+    let mut in_order: Vec<_> = members.iter().zip(member_cohorts).collect();
     in_order.sort_by_key(|((id, member), _)| (member.instance.is_none(), &member.instance, *id));
     let mut assignment = BTreeMap::new();
     for ((id, _), cohort) in in_order {

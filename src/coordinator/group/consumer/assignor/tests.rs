@@ -211,18 +211,18 @@ fn changing_groups_stay_complete_and_balanced_with_few_moves() {
 /// A member joins, leaves or changes its subscription, or a topic is created, grows or is deleted.
 fn change(members: &mut Members, counts: &mut HashMap<TopicId, i32>, random: &mut Random) {
     let ids: Vec<MemberId> = members.keys().cloned().collect();
-    let of_somebody = members[random.pick(&ids)].topics.clone();
+    let subscription = members[random.pick(&ids)].topics.clone();
     let topic = topic(random.below(6));
     match random.below(5) {
         0 if ids.len() > 1 => drop(members.remove(random.pick(&ids))),
-        1 => members.get_mut(random.pick(&ids)).unwrap().topics = of_somebody,
+        1 => members.get_mut(random.pick(&ids)).unwrap().topics = subscription,
         2 => *counts.entry(topic).or_default() += 1 + random.below(5),
         3 => {
             counts.remove(&topic);
             members.values_mut().for_each(|member| drop(member.owned.remove(&topic)));
         }
         _ => {
-            let new = Subscriber { instance: None, topics: of_somebody, owned: Partitions::new() };
+            let new = Subscriber { instance: None, topics: subscription, owned: Partitions::new() };
             members.insert(MemberId::from(format!("n{}", random.next()).as_str()), new);
         }
     }

@@ -96,7 +96,11 @@ impl Group {
             members: cohort.members.clone(),
         };
         Group {
-            members: found.of_members.iter().map(|&cohort| Member { cohort, load: 0, held: BTreeMap::new() }).collect(),
+            members: found
+                .member_cohorts
+                .iter()
+                .map(|&cohort| Member { cohort, load: 0, held: BTreeMap::new() })
+                .collect(),
             cohorts: found.cohorts.iter().map(cohort).collect(),
             topics: found.topics.iter().zip(subscribers).map(topic).collect(),
         }
