@@ -244,8 +244,10 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 for warning in warnings(name, resource.pattern(), user, host).into_iter().chain(unused) {
                     eprintln!("klamm: warning: {}", printable(warning));
                 }
-                let (verb, operations) = (if *deny { "may not" } else { "may" }, operation.join(", "));
-                let (kind, rest) = (self::name(&RESOURCE_TYPES, kind), if resource.prefix { "*" } else { "" });
+                let verb = if *deny { "may not" } else { "may" };
+                let operations = operation.join(", ");
+                let kind = self::name(&RESOURCE_TYPES, kind);
+                let rest = if resource.prefix { "*" } else { "" };
                 report_done(format_args!("{} {verb} {operations}: {kind} {name}{rest}", principal(user)));
             }
             Command::Delete { resource, user, confirmation } => {

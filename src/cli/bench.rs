@@ -189,7 +189,9 @@ async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> R
     }
     let acks = if cluster.settings().acks == 0 { 1 } else { cluster.settings().acks };
     let interval = arguments.rate.map(|rate| Duration::from_secs_f64(count as f64 / rate));
-    let (began, mut latencies, mut due) = (Instant::now(), Vec::new(), Instant::now());
+    let began = Instant::now();
+    let mut latencies = Vec::new();
+    let mut due = Instant::now();
     for (index, leader) in leaders.iter().cycle() {
         if began.elapsed() >= arguments.time {
             break;
@@ -285,7 +287,8 @@ async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<(Table, ExitCode
     let (starts, mut ends) = position::starts_and_ends(cluster, &partitions, cluster.settings().isolation).await?;
     ends.retain(|partition, end| starts[partition] < *end);
     let began = Instant::now();
-    let (mut records, mut bytes) = (0_u64, 0_u64);
+    let mut records = 0_u64;
+    let mut bytes = 0_u64;
     if !ends.is_empty() {
         let mut reader = Reader::new(cluster, starts.into_iter().filter(|(p, _)| ends.contains_key(p)).collect())
             .await?
@@ -318,7 +321,9 @@ async fn end_to_end(cluster: &mut Cluster, topic: &str, count: usize, size: usiz
     let partition = usable_partitions(cluster, topic).await?.0.swap_remove(0);
     let end = cluster.offsets([(partition.clone(), OffsetSpec::End)], cluster.settings().isolation).await?;
     let mut reader = Reader::new(cluster, end.clone()).await?;
-    let (value, mut position, mut latencies) = (payload(size), end[&partition], Vec::with_capacity(count));
+    let value = payload(size);
+    let mut position = end[&partition];
+    let mut latencies = Vec::with_capacity(count);
     let began = Instant::now();
     for _ in 0..count {
         let from = Instant::now();

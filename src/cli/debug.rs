@@ -196,7 +196,10 @@ impl Report {
         }
         let overview = nodes::partitions(cluster).await?;
         let lines = overview.partitions.iter().map(|((topic, index), state)| {
-            let (leader, replicas, isr, sizes) = (state.leader, &state.replicas, &state.isr, &state.sizes);
+            let leader = state.leader;
+            let replicas = &state.replicas;
+            let isr = &state.isr;
+            let sizes = &state.sizes;
             format!("{topic} {index}: leader {leader}, replicas {replicas:?}, ISR {isr:?}, bytes {sizes:?}\n")
         });
         self.add("partitions.txt", lines.collect());

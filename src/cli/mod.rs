@@ -231,7 +231,8 @@ fn fail(code: u8, error: impl Display) -> ExitCode {
 
 /// An error about a directory, preceded by the directory's path unless the error contains it.
 fn with_path(directory: &Path, error: impl Display) -> String {
-    let (name, text) = (directory.display().to_string(), error.to_string());
+    let name = directory.display().to_string();
+    let text = error.to_string();
     if text.contains(&name) { text } else { format!("{name}: {text}") }
 }
 

@@ -133,9 +133,10 @@ fn set(profile: &str, changes: &[String]) -> Result<(), Failure> {
     {
         changes.insert(0, ("security.protocol".into(), Some(protocol)));
     }
-    let (text, existing) = match path.exists() {
-        true => (read_text(&path).map_err(|error| usage(error.to_string()))?, properties(profile)?),
-        false => Default::default(),
+    let (text, existing) = if path.exists() {
+        (read_text(&path).map_err(|error| usage(error.to_string()))?, properties(profile)?)
+    } else {
+        Default::default()
     };
     let is_changed = |name: &str| changes.iter().any(|(changed, _)| changed.eq_ignore_ascii_case(name));
     let mut result = String::new();

@@ -42,7 +42,8 @@ pub(super) fn size(bytes: u64) -> String {
 }
 
 fn scaled(number: u64, step: f64, units: &[&str; 7]) -> String {
-    let (mut number, mut unit) = (number as f64, 0);
+    let mut number = number as f64;
+    let mut unit = 0;
     while number.round() >= step && unit + 1 < units.len() {
         (number, unit) = (number / step, unit + 1);
     }

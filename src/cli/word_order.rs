@@ -25,7 +25,9 @@ const SHARED: [&str; 11] = [
 /// Reorders `words`, which start with the name of the program. Also expands `topics` to `topics list`, and accepts rpk's `topic produce`
 /// and `topic consume`.
 pub(super) fn reorder(root: &Command, words: Vec<OsString>) -> Vec<OsString> {
-    let (mut command, mut path, mut shared) = (root, words[..words.len().min(1)].to_vec(), Vec::new());
+    let mut command = root;
+    let mut path = words[..words.len().min(1)].to_vec();
+    let mut shared = Vec::new();
     let mut at = path.len();
     while let Some(word) = words.get(at).and_then(|word| word.to_str()).filter(|_| command.has_subcommands()) {
         let is_rpk_command = command.get_name() == "topic" && ["produce", "consume"].contains(&word);

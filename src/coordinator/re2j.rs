@@ -237,7 +237,8 @@ impl<'a> Parser<'a> {
             return Ok(());
         }
         let mut flags = self.flags;
-        let (mut is_set, mut has_flag) = (true, false);
+        let mut is_set = true;
+        let mut has_flag = false;
         loop {
             let next = self.next();
             match next {
@@ -291,7 +292,8 @@ impl<'a> Parser<'a> {
             return Ok(None);
         };
         let parse = |text: &str| text.parse().ok().filter(|count| *count <= REPEAT_MAX).ok_or("invalid repeat count");
-        let (min, max) = (parse(min)?, if max.is_empty() { None } else { Some(parse(max)?) });
+        let min = parse(min)?;
+        let max = if max.is_empty() { None } else { Some(parse(max)?) };
         if max.is_some_and(|max| max < min) {
             return Err("invalid repeat count".into());
         }

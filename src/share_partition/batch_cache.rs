@@ -136,8 +136,10 @@ mod tests {
 
     #[test]
     fn a_batch_is_found_by_its_owner_and_offsets_until_it_expires() {
-        let (cache, now) = (BatchCache::default(), Instant::now());
-        let (owner, other) = (cache.new_owner(), cache.new_owner());
+        let cache = BatchCache::default();
+        let now = Instant::now();
+        let owner = cache.new_owner();
+        let other = cache.new_owner();
         let read = read(100, 1);
         cache.add(owner, &read, &read.all[0], now).unwrap();
         assert_eq!(
@@ -151,7 +153,8 @@ mod tests {
 
     #[test]
     fn the_oldest_batches_of_any_owner_make_room() {
-        let (cache, now) = (BatchCache::default(), Instant::now());
+        let cache = BatchCache::default();
+        let now = Instant::now();
         let read = read(0, 100_000);
         let owners = [(); 4].map(|()| cache.new_owner());
         for owner in owners {

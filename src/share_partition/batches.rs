@@ -92,8 +92,10 @@ fn try_read(partition: &Partition, read: &Read) -> Result<Option<Batches>, Share
 
 /// `aborted` has the producers and first offsets of aborted transactions, in ascending order.
 fn split(bytes: &[u8], aborted: &[(ProducerId, Offset)]) -> Result<Vec<Batch>, Malformed> {
-    let (mut batches, mut at) = (Vec::new(), 0);
-    let (mut aborted, mut aborting) = (aborted.iter().peekable(), HashSet::new());
+    let mut batches = Vec::new();
+    let mut at = 0;
+    let mut aborted = aborted.iter().peekable();
+    let mut aborting = HashSet::new();
     while at < bytes.len() {
         let info = *BatchView::parse(&bytes[at..])?.info();
         while let Some((producer, _)) = aborted.next_if(|(_, first)| *first <= info.last_offset()) {
@@ -146,7 +148,8 @@ impl Batches {
     /// A copy of a batch with only the acquired records, as compaction would leave it; `None` if it is damaged.
     pub(super) fn reduced(&self, batch: &Batch, acquired: &[AcquiredRange]) -> Option<Bytes> {
         let view = self.view(batch);
-        let (mut records, mut actions) = (view.records(DECOMPRESSED_BYTES_MAX).ok()?, Vec::new());
+        let mut records = view.records(DECOMPRESSED_BYTES_MAX).ok()?;
+        let mut actions = Vec::new();
         let mut acquired = acquired.iter().peekable();
         while let Some(record) = records.next_head() {
             let offset = batch.offsets.start.plus(record.ok()?.offset_delta.into());

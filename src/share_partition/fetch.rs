@@ -41,7 +41,8 @@ impl SharePartitions {
         }
         let mut waiter: Option<Waiter> = None;
         loop {
-            let (mut budget, mut results) = (limits.budget, Vec::with_capacity(shares.len()));
+            let mut budget = limits.budget;
+            let mut results = Vec::with_capacity(shares.len());
             for share in &shares {
                 results.push(match share {
                     Some(_) if budget.records <= 0 => Ok(AcquiredRecords::default()),

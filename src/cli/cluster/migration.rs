@@ -5,9 +5,10 @@
 //! * a takeover removes Kafka's leader last. Klamm does not vote, so the last of Kafka's controllers could not be elected.
 
 use super::controllers::{add_voter, find, members, remove_voter};
-use crate::cli::{Failure, usage};
+use crate::cli::{FAILED, Failure, usage};
 use crate::client::{Cluster, Connection, Destination, Settings, check, text};
 use crate::config::parse_voters;
+use crate::tools::balance::is_caught_up;
 use crate::wire::api::{FORCE_TAKEOVER, SUCCESSORS_TAG};
 use crate::wire::messages::add_raft_voter_request::Listener;
 use crate::wire::messages::{AddRaftVoterRequest, EnvelopeRequest};
@@ -72,10 +73,10 @@ pub(super) async fn take_over(cluster: &mut Cluster, arguments: &TakeOver) -> Re
 }
 
 fn check_caught_up(quorum: &PartitionData, replica: &ReplicaState) -> Result<(), Failure> {
-    match crate::tools::balance::is_caught_up(quorum, replica) {
-        true => Ok(()),
-        false => Err(usage(format!("controller {} is down or behind; see its log", replica.replica_id.0))),
+    if is_caught_up(quorum, replica) {
+        return Ok(());
     }
+    Err(usage(format!("controller {} is down or behind; see its log", replica.replica_id.0)))
 }
 
 /// Asks each of Klamm's controllers to finish the takeover. Only the one that leads it can.
@@ -95,7 +96,7 @@ pub(super) async fn force_take_over(settings: &Settings, arguments: &TakeOver) -
             Err(error) => eprintln!("klamm: controller {id}: {error}"),
         }
     }
-    Ok(ExitCode::from(crate::cli::FAILED))
+    Ok(ExitCode::from(FAILED))
 }
 
 pub(super) async fn hand_over(cluster: &mut Cluster, ids: &[i32]) -> Result<ExitCode, Failure> {
@@ -116,14 +117,15 @@ async fn until_one_leads(
     ids: &[i32],
     step: impl AsyncFn(&mut Cluster, &PartitionData) -> Result<(), Failure>,
 ) -> Result<ExitCode, Failure> {
-    let (deadline, mut reported) = (Instant::now() + PATIENCE, String::new());
+    let deadline = Instant::now() + PATIENCE;
+    let mut reported = String::new();
     loop {
         let attempt = timeout(STEP_TIMEOUT, async {
             let quorum = members(cluster).await?;
-            match ids.contains(&quorum.leader_id.0) {
-                true => Ok(Some(quorum.leader_id.0)),
-                false => step(cluster, &quorum).await.map(|()| None),
+            if ids.contains(&quorum.leader_id.0) {
+                return Ok(Some(quorum.leader_id.0));
             }
+            step(cluster, &quorum).await.map(|()| None)
         });
         let obstacle = match attempt.await {
             Ok(Ok(Some(leader))) => {
@@ -136,7 +138,7 @@ async fn until_one_leads(
         };
         if Instant::now() >= deadline {
             eprintln!("klamm: {obstacle}. docs/operations/migration.md says how to continue");
-            return Ok(ExitCode::from(crate::cli::FAILED));
+            return Ok(ExitCode::from(FAILED));
         }
         if obstacle != reported {
             eprintln!("waiting: {obstacle}");

@@ -85,7 +85,8 @@ enum Command {
 }
 
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
-    let (output, command) = (arguments.output, arguments.command.clone().unwrap_or(Command::Nodes));
+    let output = arguments.output;
+    let command = arguments.command.clone().unwrap_or(Command::Nodes);
     if let Command::TakeOver(forced @ migration::TakeOver { force: true, .. }) = &command {
         return run_to_end(async { migration::force_take_over(&arguments.connection.settings()?, forced).await });
     }
@@ -133,7 +134,8 @@ async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure
     let mut brokers = Table::new(&["broker", "address", "rack", "data bytes", "free bytes", "directory"]);
     for broker in found.brokers {
         let id = broker.node_id.0;
-        let (address, rack) = (format!("{}:{}", broker.host, broker.port), broker.rack.map(|rack| rack.to_string()));
+        let address = format!("{}:{}", broker.host, broker.port);
+        let rack = broker.rack.map(|rack| rack.to_string());
         let directories = cluster.admin().log_directories(id).await?.results;
         for directory in directories {
             let partitions = directory.topics.iter().flat_map(|topic| &topic.partitions);

@@ -169,7 +169,8 @@ pub(super) async fn cancel(
     moves: &[Ongoing],
     confirmation: Confirmation,
 ) -> Result<bool, Failure> {
-    let (count, targets) = (plural(moves.len(), "move"), moves.iter().flat_map(|one| &one.adding).copied().collect());
+    let count = plural(moves.len(), "move");
+    let targets = moves.iter().flat_map(|one| &one.adding).copied().collect();
     let mut preview = format!("This cancels {count}, and removes the new replicas on {}.", brokers(&targets));
     let unclean = find_unclean(cluster, moves).await?;
     if !unclean.is_empty() {

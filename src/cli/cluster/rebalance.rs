@@ -154,9 +154,11 @@ async fn elect_preferred_leaders(cluster: &mut Cluster, partitions: &[&Partition
 
 /// Reads the cluster, and how fast each partition grows.
 async fn sample(cluster: &mut Cluster) -> Result<Overview, Failure> {
-    let (since, before) = (Instant::now(), nodes::partitions(cluster).await?);
+    let since = Instant::now();
+    let before = nodes::partitions(cluster).await?;
     sleep(SAMPLE_TIME).await;
-    let (seconds, mut overview) = (since.elapsed().as_secs_f64(), nodes::overview(cluster).await?);
+    let seconds = since.elapsed().as_secs_f64();
+    let mut overview = nodes::overview(cluster).await?;
     for (name, partition) in &mut overview.partitions {
         let grown = before.partitions.get(name).map_or(0, |before| partition.bytes().saturating_sub(before.bytes()));
         partition.bytes_per_second = (grown as f64 / seconds) as u64;
@@ -165,7 +167,8 @@ async fn sample(cluster: &mut Cluster) -> Result<Overview, Failure> {
 }
 
 fn checked_plan(overview: &Overview, arguments: &Arguments) -> Result<Vec<Move>, Failure> {
-    let (drained, replicas_min) = (arguments.drain.iter().copied().collect(), arguments.replicas.unwrap_or(0).into());
+    let drained = arguments.drain.iter().copied().collect();
+    let replicas_min = arguments.replicas.unwrap_or(0).into();
     let goals = Goals { drained, replicas_min, bytes_max: arguments.max_bytes.map(|size| size.0) };
     let moves = plan(overview, &goals).map_err(usage)?;
     // `min.insync.replicas` is capped by the number of replicas, and a move raises that number at its start.

@@ -38,7 +38,8 @@ pub(in crate::cli) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let flags = Flags { data_dir: arguments.data_dir.clone(), ..Flags::default() };
     let config = BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &flags);
     let config = config.map_err(|error| usage(error.to_string()))?;
-    let (path, metadata_dir) = (&config.data_dir, config.metadata_folder());
+    let path = &config.data_dir;
+    let metadata_dir = config.metadata_folder();
     if !matches!(Quorum::find(&metadata_dir).map_err(failed(path))?, Found::Log(_)) {
         return Err(failed(path)(
             "it is not the data directory of a controller. If the node has a metadata.log.dir, use --config",

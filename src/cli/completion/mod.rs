@@ -66,7 +66,8 @@ pub(super) fn run(mut root: Command, line: &str, replaced: Option<&str>) -> Exit
         words.push(option.to_owned());
         start = value;
     }
-    let (words, option) = (words.get(1..).unwrap_or_default(), &typed[..typed.len() - start.len()]);
+    let words = words.get(1..).unwrap_or_default();
+    let option = &typed[..typed.len() - start.len()];
     let found =
         wanted(&root, words).filter(|_| !start.starts_with('-')).map(|(kind, connection)| names(&connection, kind));
     let Some(names) = found.or_else(|| after_shared_option(&root, words, &typed)) else { return ExitCode::FAILURE };
@@ -79,7 +80,9 @@ pub(super) fn run(mut root: Command, line: &str, replaced: Option<&str>) -> Exit
 
 /// The kind of name that follows `words`, and the cluster that they select.
 fn wanted(root: &Command, words: &[String]) -> Option<(NameKind, ConnectionOptions)> {
-    let (mut command, mut positionals, mut connection) = (root, Vec::new(), vec!["klamm".to_owned()]);
+    let mut command = root;
+    let mut positionals = Vec::new();
+    let mut connection = vec!["klamm".to_owned()];
     let mut words = words.iter();
     let argument = loop {
         let Some(word) = words.next() else {
@@ -122,7 +125,8 @@ fn wanted(root: &Command, words: &[String]) -> Option<(NameKind, ConnectionOptio
 /// The commands or options that can follow `words`, if these start with a shared option.
 fn after_shared_option(root: &Command, words: &[String], typed: &str) -> Option<Vec<String>> {
     shared_option(words.first().filter(|_| !typed.contains('='))?)?;
-    let (mut command, mut words) = (root, words.iter());
+    let mut command = root;
+    let mut words = words.iter();
     while let Some(word) = words.next() {
         match shared_option(word) {
             Some((_, None)) => _ = words.next()?,
@@ -149,7 +153,9 @@ fn is_named(arg: &Arg, word: &str) -> bool {
 
 /// Splits a line as a shell does, without expanding anything. The last word is empty if the line ends with a blank.
 fn split(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut letters = line.chars();
     while let Some(letter) = letters.next() {
         match (letter, quote) {

@@ -64,13 +64,15 @@ async fn read_ranges(
     while !ranges.is_empty() {
         let chunk = reader.next(cluster).await?;
         let Some(end) = ranges.get(&chunk.partition).map(|range| range.end) else { continue };
-        let ((topic, partition), tail) = (&chunk.partition, tails.entry(chunk.partition.clone()).or_default());
+        let (topic, partition) = &chunk.partition;
+        let tail = tails.entry(chunk.partition.clone()).or_default();
         let mut failure = None;
         chunk.each(|offset, batch, record| {
             if offset.0 >= end {
                 return ControlFlow::Break(());
             }
-            let (timestamp, mut output) = (record.timestamp(batch).0, Vec::new());
+            let timestamp = record.timestamp(batch).0;
+            let mut output = Vec::new();
             let shown = PrintedRecord { topic, partition: *partition, offset: offset.0, timestamp, record };
             match renderer.write(&mut output, &shown) {
                 Ok(is_match) => tail.extend(is_match.then_some((timestamp, output))),

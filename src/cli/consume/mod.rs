@@ -192,7 +192,8 @@ impl Printer {
     fn write(&mut self, chunk: &Chunk) -> Result<(), Failure> {
         let (topic, partition) = &chunk.partition;
         let end = self.ends.as_ref().and_then(|ends| ends.get(&chunk.partition)).copied().unwrap_or(i64::MAX);
-        let (mut written, mut next) = (Ok(()), chunk.next_offset);
+        let mut written = Ok(());
+        let mut next = chunk.next_offset;
         let read = chunk.each(|offset, batch, record| {
             if offset.0 >= end || self.left == Some(0) {
                 next = offset.0;
@@ -304,7 +305,8 @@ async fn read_as_member(
         starts.rejoin(committed.clone());
         let mut reader = printer.begin(cluster, &mut starts, &partitions).await?;
         let mut done = committed;
-        let (mut heartbeat_at, mut commit_at) = (Instant::now() + HEARTBEAT_INTERVAL, Instant::now() + COMMIT_INTERVAL);
+        let mut heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
+        let mut commit_at = Instant::now() + COMMIT_INTERVAL;
         let mut state = MemberState::Stable;
         let mut must_stop = false;
         while state == MemberState::Stable && !must_stop && !printer.is_done() {

@@ -46,8 +46,8 @@ impl Renderer {
             value: self.decode(shown, Part::Value, original.value)?,
             supplements: Default::default(),
         };
-        let (key, value) =
-            (json_or(decoded.key.as_ref(), original.key), json_or(decoded.value.as_ref(), original.value));
+        let key = json_or(decoded.key.as_ref(), original.key);
+        let value = json_or(decoded.value.as_ref(), original.value);
         let record = RecordView { key, value, ..*original };
         let searched = RecordView {
             key: bare_json(decoded.key.as_ref()).or(key),

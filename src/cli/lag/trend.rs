@@ -55,7 +55,8 @@ impl History {
 
     /// `None` until there are enough samples.
     pub(super) fn trend(&self) -> Option<Trend> {
-        let (first, last) = (*self.0.front()?, *self.0.back()?);
+        let first = *self.0.front()?;
+        let last = *self.0.back()?;
         if last.lag == 0 {
             return Some(Trend { direction: Direction::CaughtUp, records_per_second: 0.0, lag: 0 });
         }
@@ -66,7 +67,8 @@ impl History {
             _ if last.at - first.at >= MEASURING_TIME_MAX => (first, last),
             _ => return None,
         };
-        let (change, consumed) = ((to.lag - from.lag) as f64, (to.committed - from.committed) as f64);
+        let change = (to.lag - from.lag) as f64;
+        let consumed = (to.committed - from.committed) as f64;
         let direction = match commits.last() {
             Some(commit) if last.at - commit.at >= MEASURING_TIME_MAX => Direction::Stalled,
             None => Direction::Stalled,
@@ -93,7 +95,8 @@ impl Direction {
 impl Trend {
     /// The trend in words, with its speed.
     pub(in crate::cli) fn describe(&self) -> String {
-        let (name, speed) = (self.direction.name(), self.records_per_second.abs());
+        let name = self.direction.name();
+        let speed = self.records_per_second.abs();
         let rate = if speed < 10.0 { format!("{speed:.1}") } else { units::count(speed.round() as u64) };
         match self.direction {
             Direction::CaughtUp | Direction::Steady => name.to_owned(),

@@ -59,7 +59,8 @@ pub(in crate::cli) fn inspect(arguments: &Inspect) -> ExitCode {
             };
             let codec = info.attributes.compression().map_or("unknown".into(), |codec| format!("{codec:?}").to_lowercase());
             let crc = if batch.verify_crc() { "ok" } else { "WRONG" };
-            let (first, last) = (info.base_offset.0, info.last_offset().0);
+            let first = info.base_offset.0;
+            let last = info.last_offset().0;
             if !arguments.json {
                 let numbers = [first, last, info.record_count.into(), info.size_bytes.into()].map(|n| n.to_string());
                 let [first, last, records, bytes] = numbers;
@@ -95,7 +96,8 @@ pub(super) fn cat(arguments: &Cat) -> ExitCode {
     let written = each_batch(&arguments.paths, |(topic, partition), batch| {
         let info = batch.info();
         if !batch.verify_crc() {
-            let (first, last) = (info.base_offset, info.last_offset());
+            let first = info.base_offset;
+            let last = info.last_offset();
             eprintln!("klamm: {topic}-{partition}: skipped offsets {first} to {last}: {}", Malformed::Checksum);
             is_damaged = true;
             return Ok(());

@@ -65,7 +65,8 @@ fn verify(arguments: &Verify) -> Result<ExitCode, String> {
     let (directory, names) = directory_and_names(arguments)?;
     let verifier = Verifier::open(&directory).map_err(|error| error.to_string())?;
     let selected = select(&verifier, names)?;
-    let (mut out, mut progress) = (Output::default(), VerifyProgress::new(selected.len()));
+    let mut out = Output::default();
+    let mut progress = VerifyProgress::new(selected.len());
     let mut rows: Vec<(String, VerifierSummary)> = Vec::new();
     let mut total = VerifierSummary::default();
     if names.is_empty() {

@@ -69,7 +69,8 @@ impl Format {
         if text == "json" {
             return Ok(Format::Json);
         }
-        let (mut pieces, mut plain) = (Vec::new(), Vec::new());
+        let mut pieces = Vec::new();
+        let mut plain = Vec::new();
         let mut rest = text;
         while let Some(at) = rest.find(['%', '\\']) {
             plain.extend_from_slice(&rest.as_bytes()[..at]);

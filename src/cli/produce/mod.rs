@@ -203,7 +203,8 @@ impl Input<'_> {
             let searched = rest.len().saturating_sub(delimiter.len() - 1);
             let block = block?;
             rest.extend_from_slice(if std::mem::take(&mut is_first) { without_bom(&block)? } else { &block });
-            let (mut from, mut search_from) = (0, searched);
+            let mut from = 0;
+            let mut search_from = searched;
             while let Some(at) = finder.find(&rest[search_from..]).map(|at| search_from + at) {
                 let record = &rest[from..at];
                 let is_line = self.arguments.delimiter.is_none();
@@ -246,7 +247,8 @@ impl Input<'_> {
             },
         };
         let value = Some(value).filter(|value| !(self.arguments.null && value.is_empty()));
-        let (headers, partition) = (&self.headers[..], self.arguments.partition);
+        let headers = &self.headers[..];
+        let partition = self.arguments.partition;
         let message = Message { key, value, headers, timestamp: position::now(), partition };
         self.write(cluster, producer, message, &[None, None]).await
     }

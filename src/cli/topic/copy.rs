@@ -120,13 +120,15 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
                 return ControlFlow::Break(());
             }
             let headers = record.headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
-            let (key, value) = (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec));
+            let key = record.key.map(<[u8]>::to_vec);
+            let value = record.value.map(<[u8]>::to_vec);
             records.push((key, value, headers.collect::<Vec<_>>(), record.timestamp(batch).0));
             ControlFlow::Continue(())
         })?;
         for (key, value, headers, timestamp) in &records {
             let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
-            let (key, value) = (key.as_deref(), value.as_deref());
+            let key = key.as_deref();
+            let value = value.as_deref();
             let message = Message { key, value, headers: &[], timestamp: *timestamp, partition: None };
             producer.write_with_raw_headers(cluster, &message, &headers).await?;
         }

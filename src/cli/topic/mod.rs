@@ -195,7 +195,8 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
         eprintln!("klamm: no leader for {}; see klamm cluster health", counted(offline, "partition"));
         code = ExitCode::from(FAILED);
     }
-    let (mut starts, mut ends) = (HashMap::new(), HashMap::new());
+    let mut starts = HashMap::new();
+    let mut ends = HashMap::new();
     for leader in leaders.into_iter().filter(|leader| leader.0 >= 0) {
         let led = || topic.partitions.iter().filter(|partition| partition.leader_id == leader);
         for (found, moment) in [(&mut starts, OffsetSpec::Start), (&mut ends, OffsetSpec::End)] {
@@ -218,7 +219,8 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
     found.sort_by_key(|partition| partition.partition_index);
     for partition in &found {
         let key = (name.to_owned(), partition.partition_index);
-        let (start, end) = (starts.get(&key).copied(), ends.get(&key).copied());
+        let start = starts.get(&key).copied();
+        let end = ends.get(&key).copied();
         let leader = Some(partition.leader_id.0).filter(|id| *id >= 0);
         partitions.row(cells![
             partition.partition_index,

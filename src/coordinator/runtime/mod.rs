@@ -120,7 +120,8 @@ pub(super) struct Runtime<S: Shard> {
 impl<S: Shard> Runtime<S> {
     /// Creates a runtime. It has no shards before [`host`](Runtime::host).
     pub(super) fn new(clock: Clock, partitions: Arc<PartitionManager>, replication_timeout: Duration) -> Runtime<S> {
-        let (slots, hosting) = (ArcSwap::default(), Mutex::default());
+        let slots = ArcSwap::default();
+        let hosting = Mutex::default();
         Runtime { clock, partitions, replication_timeout, slots, hosting, timers: Timers::default() }
     }
 
@@ -174,14 +175,16 @@ impl<S: Shard> Runtime<S> {
         let content = if is_empty { Content::Ready(S::default()) } else { Content::Loading };
         let slot = Arc::new(Slot { partition, epoch, content: DiskMutex::new(content) });
         if !is_empty {
-            let (runtime, filled) = (self.clone(), slot.clone());
+            let runtime = self.clone();
+            let filled = slot.clone();
             loading.push((slot.clone(), tokio::task::spawn_blocking(move || runtime.fill(&filled))));
         }
         slot
     }
 
     fn fill(&self, slot: &Slot<S>) {
-        let (TopicPartition { topic, partition }, since) = (slot.partition.topic_partition(), Instant::now());
+        let TopicPartition { topic, partition } = slot.partition.topic_partition();
+        let since = Instant::now();
         let mut shard: S = match journal::load(&slot.partition, self.now()) {
             Ok(shard) => shard,
             Err(error) => {

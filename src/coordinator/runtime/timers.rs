@@ -88,7 +88,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn deadlines_are_reported_on_time_and_in_order() {
-        let (timers, now) = (Timers::<&str>::default(), Instant::now());
+        let timers = Timers::<&str>::default();
+        let now = Instant::now();
         timers.add(now + 3 * SECOND, "late");
         timers.add(now + SECOND, "early");
         assert_eq!((timers.next().await, now.elapsed()), (Wake::Due("early"), SECOND));
@@ -103,9 +104,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_pause_is_reported_before_deadlines_even_if_it_ends_in_time() {
-        let (timers, now) = (Timers::<&str>::default(), Instant::now());
+        let timers = Timers::<&str>::default();
+        let now = Instant::now();
         for (deadline, paused) in [(10_000, 14_000), (30_000, 29_900), (50_000, 60_000)] {
-            let (deadline, paused) = (now + Duration::from_millis(deadline), now + Duration::from_millis(paused));
+            let deadline = now + Duration::from_millis(deadline);
+            let paused = now + Duration::from_millis(paused);
             timers.add(deadline, "first");
             timers.add(deadline, "second");
             let pause = async {

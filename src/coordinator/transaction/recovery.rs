@@ -38,7 +38,8 @@ impl TransactionCoordinator {
             };
             for producer in partition.producers().into_iter().filter(is_unknown) {
                 let TopicPartition { topic, partition } = topic_partition;
-                let (producer_id, offset) = (producer.id, producer.transaction_start);
+                let producer_id = producer.id;
+                let offset = producer.transaction_start;
                 if offset.is_some() {
                     warn!(%topic, %partition, %producer_id, ?offset, "aborting an open transaction that its coordinator does not know");
                 } else {

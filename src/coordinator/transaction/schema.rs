@@ -179,7 +179,8 @@ mod tests {
             protocol: TransactionProtocol::V2,
         };
         let record = TransactionRecord { id: "mover".into(), transaction: Some(transaction.clone()) };
-        let (key, value) = (record.key(), record.value().unwrap());
+        let key = record.key();
+        let value = record.value().unwrap();
         assert_eq!(TransactionRecord::read(&key, Some(&value)), Ok(Some(record.clone())));
         for length in 0..value.len() {
             assert!(TransactionRecord::read(&key, Some(&value[..length])).is_err(), "cut to {length}");

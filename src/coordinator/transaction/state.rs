@@ -346,10 +346,8 @@ impl Transaction {
             return Err(TransactionError::ProducerFenced);
         }
         let prepare = || {
-            let next_id = match is_exhausted(current) {
-                true => new_id.ok_or(TransactionError::NeedsProducerId)?,
-                false => ProducerId::NONE,
-            };
+            let next_id =
+                if is_exhausted(current) { new_id.ok_or(TransactionError::NeedsProducerId)? } else { ProducerId::NONE };
             let prepared = self.prepared(end, self.producer.at(current.0.saturating_add(1)), producer.epoch, now);
             let started_at = if self.state == TransactionState::Ongoing { self.started_at } else { now };
             Ok(EndOutcome::Prepared(Transaction { next_id, started_at, ..prepared }))
@@ -385,7 +383,8 @@ impl Transaction {
             TransactionEnd::Commit => TransactionState::PrepareCommit,
             TransactionEnd::Abort => TransactionState::PrepareAbort,
         };
-        let (previous_id, protocol) = (self.producer.id, TransactionProtocol::V2);
+        let previous_id = self.producer.id;
+        let protocol = TransactionProtocol::V2;
         Transaction { producer, last_epoch, previous_id, state, protocol, updated_at: now, ..self.clone() }
     }
 

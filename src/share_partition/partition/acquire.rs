@@ -156,7 +156,8 @@ impl SharePartition {
         window.skip_deleted(self.partition.log_start());
         window.wake_due(self.cx.clock.now());
         if !window.can_admit() && !std::mem::replace(was_full, true) {
-            let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
+            let group = &self.key.group;
+            let TopicPartition { topic, partition } = self.partition.topic_partition();
             warn!(%group, %topic, %partition, offset = %window.next(), "too many records wait; later ones are not delivered until fewer do");
         }
         let Some(wanted) = window.wanted(round.floor, self.bound(settings).1) else { return Ok(None) };
@@ -236,7 +237,8 @@ impl SharePartition {
                 continue;
             }
             if window.totals.invalid_times == 0 {
-                let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
+                let group = &self.key.group;
+                let TopicPartition { topic, partition } = self.partition.topic_partition();
                 warn!(%group, %topic, %partition, %offset, "delivering records with an invalid delivery time at once; write whole milliseconds since 1970");
             }
             window.totals.invalid_times += 1;
@@ -251,7 +253,8 @@ impl SharePartition {
         let Some(Candidate { offset, .. }) = candidates.iter().find(|record| record.due.0 > deleted_at) else {
             return false;
         };
-        let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
+        let group = &self.key.group;
+        let TopicPartition { topic, partition } = self.partition.topic_partition();
         warn!(%group, %topic, %partition, %offset, "retention may delete a delayed record before it is due; raise retention.ms of the topic");
         true
     }

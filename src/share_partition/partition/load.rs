@@ -49,7 +49,8 @@ impl SharePartition {
     }
 
     async fn first_offset(&self) -> Option<Offset> {
-        let (positions, first_offset) = (self.partition.positions(), self.settings().first_offset);
+        let positions = self.partition.positions();
+        let first_offset = self.settings().first_offset;
         let age = match first_offset {
             FirstOffset::Earliest => return Some(positions.log_start),
             FirstOffset::Latest => return Some(positions.high_watermark.offset),
@@ -85,7 +86,8 @@ impl SharePartition {
                 Err(error) => return Err(error),
             }
         }
-        let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
+        let group = &self.key.group;
+        let TopicPartition { topic, partition } = self.partition.topic_partition();
         warn!(%group, %topic, %partition, offset = %end, "share group was ahead of the log; delivering all records from this offset");
         Ok((start, fitted))
     }

@@ -262,7 +262,8 @@ impl SharePartition {
         }
         let state_epoch = state.state_epoch;
         let window = state.window.as_mut().ok_or(StateError::FencedLeaderEpoch)?;
-        let (start, finished) = (Some(window.start()), i32::try_from(window.finished()).unwrap_or(i32::MAX));
+        let start = Some(window.start());
+        let finished = i32::try_from(window.finished()).unwrap_or(i32::MAX);
         let change = ShareState {
             state_epoch,
             leader_epoch: self.leader_epoch,

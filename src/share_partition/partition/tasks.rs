@@ -96,8 +96,8 @@ impl SharePartition {
             let stored = self.store(version).await;
             if let Err(error) = stored {
                 if !has_failed && !self.retired.is_cancelled() {
-                    let (group, TopicPartition { topic, partition }) =
-                        (&self.key.group, self.partition.topic_partition());
+                    let group = &self.key.group;
+                    let TopicPartition { topic, partition } = self.partition.topic_partition();
                     warn!(%group, %topic, %partition, %error, "could not store acknowledgements; check the replicas of __share_group_state");
                 }
                 sleep(RETRY_PAUSE).await;
@@ -154,7 +154,8 @@ impl SharePartition {
 
     /// Logs each new reason why dead letters cannot be written, and keeps it for the status while records are held.
     fn report_dead_letters(&self, error: Option<&String>, holds: bool) {
-        let (group, TopicPartition { topic, partition }) = (&self.key.group, self.partition.topic_partition());
+        let group = &self.key.group;
+        let TopicPartition { topic, partition } = self.partition.topic_partition();
         let before = std::mem::replace(&mut self.state.lock().dead_letter_error, error.filter(|_| holds).cloned());
         match error {
             Some(error) if !holds => {

@@ -187,7 +187,8 @@ impl Window {
         if start >= log_start {
             return;
         }
-        let (finished, unadmitted) = (self.finished_ahead.within(start..log_start), length(&(self.next..log_start)));
+        let finished = self.finished_ahead.within(start..log_start);
+        let unadmitted = length(&(self.next..log_start));
         let unadmitted = unadmitted - finished.map(|(offsets, ())| length(&offsets)).sum::<i64>();
         self.totals.deleted += (self.discard(start..log_start) + unadmitted).unsigned_abs();
         self.skip(self.next..log_start);
@@ -248,7 +249,8 @@ impl Window {
             }
             let offsets =
                 offsets.start..offsets.start.plus(length(&offsets).min(suspects_max.unwrap_or(left)).min(left));
-            let (count, deliveries) = (length(&offsets), deliveries.saturating_add(1));
+            let count = length(&offsets);
+            let deliveries = deliveries.saturating_add(1);
             self.available.take(offsets.clone());
             let lock =
                 Lock { member: demand.member.clone(), deliveries, until: now.instant + self.settings.lock_duration };

@@ -72,7 +72,8 @@ impl Window {
         current.clone().try_for_each(|(offsets, kind)| self.check(member, offsets, kind))?;
         for (offsets, kind) in current {
             for (offsets, lock) in self.acquired.take(offsets) {
-                let (count, deliveries) = (length(&offsets).unsigned_abs(), lock.deliveries);
+                let count = length(&offsets).unsigned_abs();
+                let deliveries = lock.deliveries;
                 match kind {
                     AckType::Gap => self.finish(offsets, deliveries, RecordState::Archived),
                     AckType::Accept => {

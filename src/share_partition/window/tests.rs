@@ -31,10 +31,8 @@ struct World {
 
 impl World {
     fn new(settings: Arc<ShareGroupSettings>) -> World {
-        let (window, now) = (
-            Window::new(Offset::ZERO, Vec::new(), settings, Arc::default()),
-            Now { instant: Instant::now(), time: TimestampMs(0) },
-        );
+        let window = Window::new(Offset::ZERO, Vec::new(), settings, Arc::default());
+        let now = Now { instant: Instant::now(), time: TimestampMs(0) };
         World {
             window,
             log: Vec::new(),
@@ -71,8 +69,8 @@ impl World {
     /// Acquires as a fetch does, and returns each offset with its delivery count.
     fn fetch(&mut self, member: &str, records: i64, mode: AcquireMode) -> Vec<(Offset, i16)> {
         let member = MemberId::from(member);
-        let (mut demand, mut floor) =
-            (Demand { member: &member, mode, records, acquired: Vec::new(), company: Company::Alone }, Offset::ZERO);
+        let mut demand = Demand { member: &member, mode, records, acquired: Vec::new(), company: Company::Alone };
+        let mut floor = Offset::ZERO;
         self.window.skip_deleted(self.log_start);
         self.window.wake_due(self.now.time);
         while demand.records > 0
@@ -180,7 +178,8 @@ impl History {
     }
 
     fn release(&mut self, is_released: impl Fn(Offset, usize, Instant) -> bool) {
-        let (Model { held, deliveries, decided }, limit) = (&mut self.model, self.world.window.settings.deliveries_max);
+        let Model { held, deliveries, decided } = &mut self.model;
+        let limit = self.world.window.settings.deliveries_max;
         held.retain(|offset, (member, until)| {
             let is_released = is_released(*offset, *member, *until);
             decided.extend((is_released && deliveries[offset] >= limit).then_some(*offset));
@@ -192,7 +191,8 @@ impl History {
         let fetched = self.world.fetch(MEMBERS[member], records, mode);
         assert!(mode == AcquireMode::WholeBatches || fetched.len() as i64 <= records);
         for &(offset, deliveries) in &fetched {
-            let (world, model) = (&self.world, &mut self.model);
+            let world = &self.world;
+            let model = &mut self.model;
             assert!(!model.decided.contains(&offset), "{offset} is finished");
             assert_eq!(model.held.insert(offset, (member, world.now.instant + LOCK)), None, "{offset} has two owners");
             let before = model.deliveries.insert(offset, deliveries).unwrap_or(0);

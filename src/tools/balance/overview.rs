@@ -154,7 +154,8 @@ impl Overview {
             Some((quorum.high_watermark - end).max(0))
         });
         let free_bytes = self.brokers.get(&id).and_then(|broker| broker.free_bytes);
-        let (data_bytes, lag_bytes) = (free_bytes.map(|_| 0), free_bytes.map(|_| 0));
+        let data_bytes = free_bytes.map(|_| 0);
+        let lag_bytes = free_bytes.map(|_| 0);
         NodeSummary { id, roles, state, metadata_lag, lag_bytes, data_bytes, free_bytes, ..NodeSummary::default() }
     }
 
@@ -166,7 +167,8 @@ impl Overview {
             self.is_caught_up(voter)
                 && (!self.brokers.contains_key(&voter.replica_id.0) || self.is_up(voter.replica_id.0))
         };
-        let (left, voters) = (others.iter().filter(is_healthy).count(), self.voters().len());
+        let left = others.iter().filter(is_healthy).count();
+        let voters = self.voters().len();
         if self.quorum.is_none() {
             obstacles.push("no controller is active".into());
         } else if !own.is_empty() && left <= voters / 2 {

@@ -131,7 +131,8 @@ impl<'a> Planner<'a> {
 
     /// The best broker for another replica: in another rack than `staying` if possible, and with the lowest load.
     fn target(&self, partition: &PartitionState, replicas: &[i32], staying: &[i32]) -> Option<i32> {
-        let (added, bytes) = (self.load(partition), partition.bytes() as f64);
+        let added = self.load(partition);
+        let bytes = partition.bytes() as f64;
         let free = self.brokers.iter().filter(|(id, (_, room))| !replicas.contains(id) && *room >= bytes);
         let rated = free.map(|(id, (load, _))| (self.shares_rack(*id, staying), weighted(added, *load), *id));
         rated.min_by(|one, two| one.0.cmp(&two.0).then(one.1.total_cmp(&two.1))).map(|(.., id)| id)
@@ -157,7 +158,8 @@ impl<'a> Planner<'a> {
         goals: &Goals,
     ) -> Option<()> {
         for place in 0..replicas.len().max(goals.replicas_min) {
-            let (current, staying) = (replicas.get(place).copied(), self.staying(replicas, place));
+            let current = replicas.get(place).copied();
+            let staying = self.staying(replicas, place);
             let target = match current.filter(|id| !goals.drained.contains(id)) {
                 None => Some(self.target(partition, replicas, &staying)?),
                 Some(id) if self.shares_rack(id, &replicas[..place]) => {
@@ -186,7 +188,8 @@ impl<'a> Planner<'a> {
         let mut places: Vec<usize> = (0..replicas.len()).collect();
         places.sort_by(|one, two| pressure(two).total_cmp(&pressure(one)));
         for place in places {
-            let (from, staying) = (replicas[place], self.staying(replicas, place));
+            let from = replicas[place];
+            let staying = self.staying(replicas, place);
             let (Some(to), Some((source, _))) = (self.target(partition, replicas, &staying), self.brokers.get(&from))
             else {
                 continue;

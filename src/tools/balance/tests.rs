@@ -14,7 +14,8 @@ fn cluster(brokers: i32, replicas: &[i32], megabytes: &[u64]) -> Overview {
 }
 
 fn partition(replicas: &[i32], bytes: u64) -> PartitionState {
-    let (isr, sizes) = (replicas.to_vec(), replicas.iter().map(|id| (*id, bytes)).collect());
+    let isr = replicas.to_vec();
+    let sizes = replicas.iter().map(|id| (*id, bytes)).collect();
     PartitionState { leader: replicas[0], replicas: replicas.to_vec(), isr, min_isr: 2, sizes, bytes_per_second: 0 }
 }
 

@@ -190,7 +190,8 @@ impl Schema {
 
     fn list_messages(&self, messages: Vec<MessageDescriptor>, parents: &[usize], all: &mut Vec<Message>) {
         for (index, descriptor) in self.declared(messages.into_iter()).enumerate() {
-            let (children, indexes) = (descriptor.child_messages().collect(), [parents, &[index]].concat());
+            let children = descriptor.child_messages().collect();
+            let indexes = [parents, &[index]].concat();
             all.push(Message { descriptor, indexes: indexes.clone(), opaque: self.opaque.clone() });
             self.list_messages(children, &indexes, all);
         }

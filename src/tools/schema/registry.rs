@@ -144,7 +144,8 @@ mod tests {
 
     #[test]
     fn failures_expire_and_are_limited() {
-        let (mut cache, now) = (Cache::default(), Instant::now());
+        let mut cache = Cache::default();
+        let now = Instant::now();
         cache.failures.insert(key(1), (now, Error::NotFound("schema 1".into())));
         assert!(matches!(cache.get(&key(1), now), Some(Err(Error::NotFound(_)))));
         assert!(cache.get(&key(2), now).is_none());

@@ -66,7 +66,8 @@ fn avro_values_have_the_bytes_of_the_specification() {
         (r#"{"type":"map","values":"int"}"#, r#"{"z":1,"a":2}"#, b"\x04\x02z\x02\x02a\x04\0"),
         (r#"{"type":"long","logicalType":"timestamp-micros"}"#, r#""1970-01-01T00:00:00.000002Z""#, b"\x04"),
     ] {
-        let (schema, json) = (record_of(kind), format!(r#"{{"a":{json}}}"#));
+        let schema = record_of(kind);
+        let json = format!(r#"{{"a":{json}}}"#);
         assert_eq!(avro_bytes(&schema, &json).as_deref(), Ok(bytes), "{kind} {json}");
         assert_eq!(avro_json(&avro_schema(&schema), bytes), Ok(json));
     }

@@ -170,7 +170,8 @@ impl ClassicGroup {
         if self.is_leader(former) {
             stored.leader = Some(member.id.clone());
         }
-        let (former, former_leader) = (former.clone(), self.leader.clone());
+        let former = former.clone();
+        let former_leader = self.leader.clone();
         let returning = Box::new(ReturningMember { former, former_leader, member, may_skip_assignment });
         cx.append = Some((stored, ClassicGroupCompletion::StaticMember(returning)));
     }
@@ -191,13 +192,13 @@ impl ClassicGroup {
         self.schedule(member.expires_at);
         let id = member.id.clone();
         self.members[&id] = member;
-        let reply = match may_skip_assignment {
-            true if self.is_leader(&id) => {
-                JoinReply { members: self.joined_members(), skip_assignment: true, ..self.joined(&id) }
-            }
-            true => self.joined(&id),
+        let reply = if !may_skip_assignment {
             // An old client that becomes the leader would assign partitions, but the other members do not join again.
-            false => JoinReply { leader: former_leader.unwrap_or_default(), ..self.joined(&id) },
+            JoinReply { leader: former_leader.unwrap_or_default(), ..self.joined(&id) }
+        } else if self.is_leader(&id) {
+            JoinReply { members: self.joined_members(), skip_assignment: true, ..self.joined(&id) }
+        } else {
+            self.joined(&id)
         };
         cx.reply_to_join(sender, reply);
     }

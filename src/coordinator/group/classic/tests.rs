@@ -107,7 +107,8 @@ impl World {
     }
 
     fn beat(&mut self, member: &MemberId) -> Result<(), GroupError> {
-        let (claim, now) = (self.claim(member), self.now);
+        let claim = self.claim(member);
+        let now = self.now;
         self.group.heartbeat(&claim, now)
     }
 
@@ -119,9 +120,11 @@ impl World {
     /// A stable group with two members. The first one is the leader.
     fn with_two_members() -> (World, MemberId, MemberId) {
         let mut world = World::new();
-        let (first, second) = (world.come("a"), world.come("b"));
+        let first = world.come("a");
+        let second = world.come("b");
         world.pass(Duration::ZERO);
-        let (first, second) = (joined(first).member_id, joined(second).member_id);
+        let first = joined(first).member_id;
+        let second = joined(second).member_id;
         let waiting = world.sync(&second, &[]);
         assert_eq!(synced(world.sync(&first, &[(&first, "x"), (&second, "y")])), "x");
         assert_eq!(synced(waiting), "y");
@@ -190,7 +193,8 @@ fn the_initial_delay_collects_members_and_the_first_one_leads() {
     world.pass(2 * SECOND);
     waits(&mut first);
     world.pass(2 * SECOND);
-    let (first, second) = (joined(first), joined(second));
+    let first = joined(first);
+    let second = joined(second);
     assert_eq!((first.generation, second.generation), (Generation(1), Generation(1)));
     assert_eq!((&first.leader, &second.leader), (&first.member_id, &first.member_id));
     let members: Vec<_> = first.members.iter().map(|member| member.id.clone()).collect();
@@ -239,7 +243,9 @@ fn a_new_member_makes_all_others_join_again() {
     let first = world.join(request("a", first.as_str()));
     waits(&mut third);
     let second = world.join(request("b", second.as_str()));
-    let (first, second, third) = (joined(first), joined(second), joined(third));
+    let first = joined(first);
+    let second = joined(second);
+    let third = joined(third);
     assert_eq!([first.generation, second.generation, third.generation], [Generation(2); 3]);
     assert_eq!((first.leader == first.member_id, first.members.len()), (true, 3));
 }
@@ -313,7 +319,8 @@ fn a_session_ends_on_time() {
 #[test]
 fn a_member_that_disconnects_while_it_waits_may_return_until_its_session_ends() {
     let (mut world, first, second) = World::with_two_members();
-    let (third, lost) = (world.come("c"), world.come("d"));
+    let third = world.come("c");
+    let lost = world.come("d");
     world.pass(6 * SECOND);
     world.beat(&second).unwrap_err();
     drop((world.join(request("a", first.as_str())), lost));
@@ -347,9 +354,11 @@ fn a_waiting_request_keeps_its_member_alive_while_the_connection_is_open() {
 #[test]
 fn members_that_do_not_send_sync_group_in_time_are_removed() {
     let mut world = World::new();
-    let (first, second) = (world.come("a"), world.come("b"));
+    let first = world.come("a");
+    let second = world.come("b");
     world.pass(Duration::ZERO);
-    let (first, second) = (joined(first).member_id, joined(second).member_id);
+    let first = joined(first).member_id;
+    let second = joined(second).member_id;
     assert_eq!(synced(world.sync(&first, &[(&first, "x")])), "x");
     for _ in 0..12 {
         world.pass(5 * SECOND);
@@ -402,9 +411,11 @@ fn the_protocol_is_supported_by_all_members_and_preferred_by_most() {
 fn a_static_member_returns_to_its_assignment_and_its_former_id_is_fenced() {
     let mut world = World::new();
     let fixed = JoinRequest { instance_id: Some("one".into()), takes_id_first: true, ..request("a", "") };
-    let (first, other) = (world.join(fixed.clone()), world.come("b"));
+    let first = world.join(fixed.clone());
+    let other = world.come("b");
     world.pass(Duration::ZERO);
-    let (first, other) = (joined(first).member_id, joined(other).member_id);
+    let first = joined(first).member_id;
+    let other = joined(other).member_id;
     drop(world.sync(&other, &[]));
     assert_eq!(synced(world.sync(&first, &[(&first, "x"), (&other, "y")])), "x");
 

@@ -82,7 +82,8 @@ impl World {
         let unresolved = self.group.unresolved(request.expression.as_ref(), &self.image);
         let resolved = resolve(unresolved, &self.image, |topic| !topic.starts_with("secret"), self.now.time)?;
         let World { group, image, now, config, .. } = self;
-        let (image, config) = (image.clone(), config.clone());
+        let image = image.clone();
+        let config = config.clone();
         let cx = ConsumerGroupContext {
             now: *now,
             config: &config,
@@ -112,7 +113,9 @@ impl World {
             may_skip_assignment: false,
             reason: None,
         };
-        let (image, config, now) = (self.image.clone(), self.config.clone(), self.now);
+        let image = self.image.clone();
+        let config = self.config.clone();
+        let now = self.now;
         let cx = ConsumerGroupContext { now, config: &config, times: config.times, image: &image, resolved: &[] };
         let result = self.group.join_classic(&request, &cx)?;
         Ok(self.finish(result, &cx))
@@ -134,7 +137,8 @@ impl World {
         let ends_at = self.now.instant + time;
         while let Some(due) = self.group.due().filter(|due| *due <= ends_at) {
             self.move_to(due.max(self.now.instant));
-            let (image, config) = (self.image.clone(), self.config.clone());
+            let image = self.image.clone();
+            let config = self.config.clone();
             let cx = ConsumerGroupContext {
                 now: self.now,
                 config: &config,

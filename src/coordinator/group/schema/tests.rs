@@ -77,7 +77,8 @@ fn records_of_unknown_group_types_are_skipped() {
 #[test]
 fn truncated_records_are_refused() {
     for record in [offset_record(Some(committed(None))), Record::Group { group: "g".into(), stored: None }] {
-        let (key, value) = (record.key(), record.value().unwrap_or_default());
+        let key = record.key();
+        let value = record.value().unwrap_or_default();
         for length in 0..key.len() {
             assert!(Record::read(&key[..length], None).is_err());
         }

@@ -250,7 +250,8 @@ fn offsets_in_open_transactions_do_not_expire_and_do_not_restore_a_deleted_group
         world.shard.apply(record, Some(ProducerId(producer)), world.now);
     };
     let commit = |world: &mut World, producer: i64| {
-        let (producer_id, producer_epoch) = (ProducerId(producer), ProducerEpoch(0));
+        let producer_id = ProducerId(producer);
+        let producer_epoch = ProducerEpoch(0);
         let marker = EndMarker {
             producer_id,
             producer_epoch,
@@ -277,7 +278,8 @@ fn with_two_consumers() -> (World, ClusterImage) {
     let mut image = ClusterImage::new(ClusterId::random());
     let mut records = Vec::new();
     for name in ["t", "u"] {
-        let (name, id) = (TopicName::new(name).unwrap(), TopicId::random());
+        let name = TopicName::new(name).unwrap();
+        let id = TopicId::random();
         records.push(TopicRecord { name, topic_id: id }.into());
         records.push(PartitionRegistration::on(BrokerId(1)).to_record(id, PartitionIndex(0)).into());
     }
@@ -296,7 +298,8 @@ fn with_two_consumers() -> (World, ClusterImage) {
         client_id: "c".into(),
         client_host: "/127.0.0.1".into(),
     };
-    let (first, second) = (joining("a", "t"), joining("b", "u"));
+    let first = joining("a", "t");
+    let second = joining("b", "u");
     let id = GroupId::from("g");
     let broker = BrokerConfig::default();
     let mut epoch = MemberEpoch::FIRST;
@@ -347,7 +350,8 @@ fn a_late_commit_does_not_move_the_offset_of_another_member_backwards() {
 fn producers_commit_offsets_of_consumer_groups_without_naming_a_member() {
     let (mut world, image) = with_two_consumers();
     let mut commit = |member: &str, instance: Option<&str>, epoch| {
-        let (member_id, instance_id) = (member.into(), instance.map(Arc::from));
+        let member_id = member.into();
+        let instance_id = instance.map(Arc::from);
         let claim = Claim { member_id, instance_id, generation: Generation(epoch) };
         let cx = ShardContext { config: &world.config, image: &image, now: world.now };
         let change = world.shard.commit_in_transaction(&"g".into(), &claim, vec![new_commit("t", 5, cx.now)], &cx);

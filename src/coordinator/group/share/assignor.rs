@@ -37,13 +37,15 @@ pub(super) fn assign(
 fn distribute(members: &[usize], partitions: &[TopicAndIndex], before: &[&Partitions]) -> Vec<Vec<usize>> {
     let sharing = members.len().div_ceil(partitions.len());
     let places = sharing * partitions.len();
-    let (share, mut larger_shares) = (places / members.len(), places % members.len());
+    let share = places / members.len();
+    let mut larger_shares = places % members.len();
     let position: HashMap<TopicAndIndex, usize> = partitions.iter().copied().zip(0..).collect();
     let mut holders = vec![Vec::new(); partitions.len()];
     let mut by_load = BTreeSet::new();
     for &member in members {
         let owned = before[member].iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index)));
-        let (mut load, load_max) = (0, share + usize::from(larger_shares > 0));
+        let mut load = 0;
+        let load_max = share + usize::from(larger_shares > 0);
         for &at in owned.filter_map(|partition| position.get(&partition)) {
             if load < load_max && holders[at].len() < sharing {
                 holders[at].push(member);
@@ -86,7 +88,8 @@ mod tests {
                     let holders = assigned.iter().filter(|owned| owned.values().any(|indexes| indexes.contains(&index)));
                     prop_assert_eq!(holders.count(), members.div_ceil(total as usize));
                 }
-                let (least, most) = (assigned.iter().map(count).min().unwrap(), assigned.iter().map(count).max().unwrap());
+                let least = assigned.iter().map(count).min().unwrap();
+                let most = assigned.iter().map(count).max().unwrap();
                 prop_assert!(least >= 1 && most <= least + 1, "{least} to {most}");
                 prop_assert_eq!(&again(&assigned), &assigned, "nothing moves without a reason");
             }

@@ -24,12 +24,13 @@ impl World {
     /// A group and the topic `jobs` with four partitions.
     fn new() -> World {
         let mut image = ClusterImage::new(ClusterId("c".into()));
-        let (name, partitions) = (TopicName::new("jobs").unwrap(), vec![PartitionRegistration::on(BrokerId(1)); 4]);
+        let name = TopicName::new("jobs").unwrap();
+        let partitions = vec![PartitionRegistration::on(BrokerId(1)); 4];
         let topic =
             Topic { name, id: TopicId::random(), created_at: TimestampMs(0), partitions, configs: BTreeMap::new() };
         image.apply(TimestampMs(0), &topic_records(&topic).collect::<Vec<_>>()).unwrap();
-        let (settings, now) =
-            (BrokerConfig::default().share_group(None), Now { instant: Instant::now(), time: TimestampMs(1) });
+        let settings = BrokerConfig::default().share_group(None);
+        let now = Now { instant: Instant::now(), time: TimestampMs(1) };
         World { group: ShareGroup::new("g".into()), image, settings, now }
     }
 

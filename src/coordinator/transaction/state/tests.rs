@@ -129,7 +129,8 @@ fn ending_a_transaction_increases_the_epoch_in_the_second_protocol() {
         Ok(EndOutcome::Already(producer)) => Ok(-producer.epoch.0),
         Err(error) => Err(error),
     };
-    let (fenced, invalid) = (Err(TransactionError::ProducerFenced), Err(TransactionError::InvalidState));
+    let fenced = Err(TransactionError::ProducerFenced);
+    let invalid = Err(TransactionError::InvalidState);
     for (known, expected) in [
         (&empty, [fenced, Ok(5), fenced, invalid]),
         (&aborted, [Ok(-4), Ok(5), invalid, invalid]),

@@ -89,7 +89,8 @@ pub(super) struct Decimal {
 impl Decimal {
     /// `None` for other and for invalid logical types, which the specification says to ignore.
     pub(super) fn from_json(json: &Value) -> Option<Decimal> {
-        let (precision, scale) = (json["precision"].as_u64()?, json["scale"].as_u64().unwrap_or(0));
+        let precision = json["precision"].as_u64()?;
+        let scale = json["scale"].as_u64().unwrap_or(0);
         let is_valid = json["logicalType"] == "decimal" && scale <= precision.min(SCALE_MAX);
         is_valid.then_some(Decimal { precision: usize::try_from(precision).ok()?, scale: scale as usize })
     }

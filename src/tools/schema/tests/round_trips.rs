@@ -44,7 +44,8 @@ static PROTO_CODEC: LazyLock<Codec> = LazyLock::new(|| Codec::new(Format::Protob
 
 #[test]
 fn the_original_is_carried_only_if_the_json_gives_other_bytes() {
-    let (avro, proto) = (&*AVRO_CODEC, &*PROTO_CODEC);
+    let avro = &*AVRO_CODEC;
+    let proto = &*PROTO_CODEC;
     let json_schema = Codec::new(Format::Json, "{}");
     for (what, codec, data, is_carried) in [
         ("one block", avro, &b"\x04\0\0\0"[..], false),

@@ -32,7 +32,9 @@ pub(super) struct Cohort {
 
 impl Cohorts {
     pub fn new(members: &BTreeMap<MemberId, Subscriber>, partition_counts: &HashMap<TopicId, i32>) -> Cohorts {
-        let (topics, cohorts, member_cohorts) = (Vec::new(), Vec::new(), Vec::with_capacity(members.len()));
+        let topics = Vec::new();
+        let cohorts = Vec::new();
+        let member_cohorts = Vec::with_capacity(members.len());
         let mut found = Cohorts { topics, cohorts, member_cohorts, topic_numbers: HashMap::new() };
         let mut numbers = HashMap::new();
         // Most members share their set of topics with others. Comparing addresses first avoids comparing the sets.

@@ -122,7 +122,9 @@ fn range_returns_the_same_assignments_as_kafka() {
 
 #[test]
 fn uniform_is_as_balanced_and_as_sticky_as_in_kafka() {
-    let (mut fewer, mut more, mut cases) = (0, 0, 0);
+    let mut fewer = 0;
+    let mut more = 0;
+    let mut cases = 0;
     for_each_of_kafkas(1, |case, kafkas, row| {
         let ours = Assignor::Uniform.assign(&case.members, &case.partition_counts);
         assert!(loads(&ours) <= loads(&kafkas), "{row}\n{ours:?}");
@@ -166,7 +168,8 @@ fn fewest_moves(members: &Members, partitions: usize) -> usize {
     };
     let mut owned: Vec<usize> = members.values().map(still).collect();
     owned.sort_unstable_by(|a, b| b.cmp(a));
-    let (each, rest) = (partitions / members.len(), partitions % members.len());
+    let each = partitions / members.len();
+    let rest = partitions % members.len();
     let too_many = |(at, owned): (usize, &usize)| owned.saturating_sub(each + usize::from(at < rest));
     owned.iter().enumerate().map(too_many).sum()
 }

@@ -42,7 +42,8 @@ fn classic() -> Subscription {
 /// Bytes that `MessageUtil.toVersionPrefixedBytes` of Kafka 4.3 returns for the same values.
 #[test]
 fn values_have_the_same_bytes_as_in_kafka() {
-    let (epoch, member) = (MemberEpoch(5), MemberId::from("m"));
+    let epoch = MemberEpoch(5);
+    let member = MemberId::from("m");
     let target = Partitions::from([(TOPIC, [PartitionIndex(0), PartitionIndex(3)].into())]);
     let current = CurrentAssignment {
         epoch,

@@ -22,10 +22,12 @@ struct Client {
 
 impl Client {
     fn heartbeat(&self, id: &str, random: &mut Random) -> HeartbeatRequest {
-        let request = match self.is_in {
-            false => join(id, &self.topics),
-            true if random.one_in(2) => reads(id, self.epoch, &self.reads),
-            true => beat(id, self.epoch),
+        let request = if !self.is_in {
+            join(id, &self.topics)
+        } else if random.one_in(2) {
+            reads(id, self.epoch, &self.reads)
+        } else {
+            beat(id, self.epoch)
         };
         HeartbeatRequest { instance: self.instance.clone(), ..request }
     }
