@@ -20,7 +20,7 @@ pub(super) async fn describe_quorum(cluster: &mut Cluster) -> Result<DescribeQuo
 }
 
 /// The leader, the voters and the observers.
-pub(in crate::cli) async fn members(cluster: &mut Cluster) -> Result<describe_quorum_response::PartitionData, Failure> {
+pub(crate) async fn members(cluster: &mut Cluster) -> Result<describe_quorum_response::PartitionData, Failure> {
     let found = describe_quorum(cluster).await?.topics.into_iter().flat_map(|topic| topic.partitions).next();
     let found = found.ok_or_else(|| Error::Usage(NOT_DESCRIBED.into()))?;
     check(found.error_code, found.error_message.as_deref(), NOT_DESCRIBED)?;
@@ -28,11 +28,11 @@ pub(in crate::cli) async fn members(cluster: &mut Cluster) -> Result<describe_qu
 }
 
 /// The replica with this id. After the loss of a disk, there may be an older one.
-pub(in crate::cli) fn find(replicas: &[ReplicaState], id: i32) -> Option<&ReplicaState> {
+pub(crate) fn find(replicas: &[ReplicaState], id: i32) -> Option<&ReplicaState> {
     replicas.iter().filter(|replica| replica.replica_id.0 == id).max_by_key(|replica| replica.last_fetch_timestamp)
 }
 
-pub(in crate::cli) async fn add(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {
+pub(crate) async fn add(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {
     let members = members(cluster).await?;
     if find(&members.current_voters, id).is_none() {
         let observer = find(&members.observers, id).ok_or_else(|| {
@@ -47,7 +47,7 @@ pub(in crate::cli) async fn add(cluster: &mut Cluster, id: i32) -> Result<ExitCo
     Ok(ExitCode::SUCCESS)
 }
 
-pub(in crate::cli) async fn remove(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {
+pub(crate) async fn remove(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {
     let members = members(cluster).await?;
     let Some(voter) = find(&members.current_voters, id) else {
         println!("node {id} is not a voter");

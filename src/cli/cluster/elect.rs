@@ -26,7 +26,7 @@ pub(super) const AFTER_LOSS: &str = "If records were lost, transactions may hang
      `klamm txn hanging` and `klamm lag` (docs/operations/recovery.md)";
 
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// Elect leaders only in this topic.
     topic: Option<String>,
     /// Elect only the leader of this partition.
@@ -46,11 +46,7 @@ struct Offline {
     logs: Vec<ReplicaLog>,
 }
 
-pub(in crate::cli) async fn run(
-    cluster: &mut Cluster,
-    arguments: &Arguments,
-    output: Output,
-) -> Result<ExitCode, Failure> {
+pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
     let mut offline = find_offline(cluster, arguments).await?;
     cluster.limit_timeout(RESPONSE_TIMEOUT);
     for broker in cluster.brokers().into_iter().map(BrokerId).filter(|_| !offline.is_empty()).collect::<Vec<_>>() {

@@ -26,7 +26,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct TakeOver {
+pub(crate) struct TakeOver {
     /// Klamm's controllers, each as ID@HOST:PORT, separated by commas.
     #[arg(required = true, value_delimiter = ',')]
     controllers: Vec<String>,

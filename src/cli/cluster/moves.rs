@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const METADATA_DELAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct CancelArguments {
+pub(crate) struct CancelArguments {
     /// Cancel only moves that add a replica on this broker.
     #[arg(long, value_name = "ID")]
     to: Option<i32>,
@@ -40,8 +40,8 @@ pub(in crate::cli) struct CancelArguments {
 
 /// A move in progress.
 #[derive(Clone, Debug)]
-pub(in crate::cli) struct Ongoing {
-    pub(in crate::cli) partition: Partition,
+pub(crate) struct Ongoing {
+    pub(crate) partition: Partition,
     /// The old and the new replicas.
     replicas: Vec<i32>,
     pub(super) adding: Vec<i32>,
@@ -231,7 +231,7 @@ pub(super) async fn cancel(
 }
 
 /// Starts moves, which are sorted by topic.
-pub(in crate::cli) async fn start(cluster: &mut Cluster, moves: &[Move]) -> Result<(), Failure> {
+pub(crate) async fn start(cluster: &mut Cluster, moves: &[Move]) -> Result<(), Failure> {
     let changes: Vec<_> = moves.iter().map(|one| (&one.partition, Some(one.to.as_slice()))).collect();
     reassign(cluster, &changes, "move").await
 }
@@ -262,7 +262,7 @@ async fn reassign(cluster: &mut Cluster, changes: &[(&Partition, Option<&[i32]>)
 }
 
 /// The moves in progress.
-pub(in crate::cli) async fn list(cluster: &mut Cluster) -> Result<Vec<Ongoing>, Error> {
+pub(crate) async fn list(cluster: &mut Cluster) -> Result<Vec<Ongoing>, Error> {
     let request = |_| ListPartitionReassignmentsRequest::default().with_topics(None);
     let response = cluster.ask(Destination::AnyBroker, request).await?;
     check(response.error_code, response.error_message.as_deref(), "could not list the moving partitions")?;
@@ -279,7 +279,7 @@ pub(in crate::cli) async fn list(cluster: &mut Cluster) -> Result<Vec<Ongoing>, 
 }
 
 /// Waits for all moves, also across the restart of a node, and reports what they wait for.
-pub(in crate::cli) async fn wait(cluster: &mut Cluster) -> Result<(), Failure> {
+pub(crate) async fn wait(cluster: &mut Cluster) -> Result<(), Failure> {
     let mut reported = String::new();
     let mut last_response = Instant::now();
     loop {

@@ -14,14 +14,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// `ConfigResource.Type`.
-pub(in crate::cli) const TOPIC: i8 = 2;
+pub(crate) const TOPIC: i8 = 2;
 /// A node that takes longer counts as down.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const OBSTACLES_SHOWN_MAX: usize = 10;
 
 /// Reads the brokers and the partitions with their sizes.
-pub(in crate::cli) async fn partitions(cluster: &mut Cluster) -> Result<Overview, Failure> {
+pub(crate) async fn partitions(cluster: &mut Cluster) -> Result<Overview, Failure> {
     let found = cluster.metadata(None).await?;
     let mut overview = Overview { partitions: partition_states(found.topics), ..Overview::default() };
     for broker in found.brokers {
@@ -37,7 +37,7 @@ pub(in crate::cli) async fn partitions(cluster: &mut Cluster) -> Result<Overview
 }
 
 /// Reads everything about a cluster but the rates of its partitions.
-pub(in crate::cli) async fn overview(cluster: &mut Cluster) -> Result<Overview, Failure> {
+pub(crate) async fn overview(cluster: &mut Cluster) -> Result<Overview, Failure> {
     let mut overview = partitions(cluster).await?;
     let topics = overview.partitions.keys().map(|(topic, _)| topic.as_str()).collect();
     let required = topic_setting(cluster, topics, "min.insync.replicas").await?;
@@ -91,7 +91,7 @@ pub(super) async fn topic_setting(
     Ok(values)
 }
 
-pub(in crate::cli) async fn list(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
+pub(crate) async fn list(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
     let overview = overview(cluster).await?;
     let mut table = Table::new(&[
         "node",

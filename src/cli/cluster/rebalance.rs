@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 const SAMPLE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// Move all replicas away from this broker, and cancel moves to it [repeatable]
     #[arg(long, value_name = "ID")]
     drain: Vec<i32>,
@@ -43,11 +43,7 @@ pub(in crate::cli) struct Arguments {
     confirmation: Confirmation,
 }
 
-pub(in crate::cli) async fn run(
-    cluster: &mut Cluster,
-    arguments: &Arguments,
-    output: Output,
-) -> Result<ExitCode, Failure> {
+pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
     if arguments.throttle.0 == 0 {
         return Err(usage("--throttle must be more than 0"));
     }

@@ -20,7 +20,7 @@ use std::process::ExitCode;
 const LISTED_MAX: usize = 20;
 
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// Recover the controller with this data directory.
     #[arg(long, value_name = "DIRECTORY", required_unless_present = "config")]
     data_dir: Option<String>,
@@ -34,7 +34,7 @@ pub(in crate::cli) struct Arguments {
     confirmation: Confirmation,
 }
 
-pub(in crate::cli) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let flags = Flags { data_dir: arguments.data_dir.clone(), ..Flags::default() };
     let config = BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &flags);
     let config = config.map_err(|error| usage(error.to_string()))?;

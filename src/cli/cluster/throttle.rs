@@ -27,7 +27,7 @@ pub(super) async fn throttled_topics(
 }
 
 /// Sets or removes the throttle of all running brokers for these topics.
-pub(in crate::cli) async fn set(
+pub(crate) async fn set(
     cluster: &mut Cluster,
     topics: &BTreeSet<String>,
     rate: Option<ByteSize>,

@@ -22,14 +22,14 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// Its node ID.
     id: i32,
     #[command(flatten)]
     confirmation: Confirmation,
 }
 
-pub(in crate::cli) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Arguments { id, confirmation } = *arguments;
     if is_running(cluster, id).await? {
         return Ok(refuse_running(id));

@@ -22,7 +22,7 @@ const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Partitions that had no leader.
 #[derive(Default)]
-pub(in crate::cli) struct Offline(BTreeSet<Partition>);
+pub(crate) struct Offline(BTreeSet<Partition>);
 
 impl FromIterator<Partition> for Offline {
     fn from_iter<I: IntoIterator<Item = Partition>>(partitions: I) -> Offline {
@@ -32,7 +32,7 @@ impl FromIterator<Partition> for Offline {
 
 impl Offline {
     /// Those of these partitions that have no leader.
-    pub(in crate::cli) async fn among(cluster: &mut Cluster, partitions: &[Partition]) -> Result<Offline, Failure> {
+    pub(crate) async fn among(cluster: &mut Cluster, partitions: &[Partition]) -> Result<Offline, Failure> {
         let deadline = Instant::now() + ELECTION_TIME;
         loop {
             let leaders = cluster.leaders(partitions.iter()).await?;
@@ -45,25 +45,25 @@ impl Offline {
         }
     }
 
-    pub(in crate::cli) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(in crate::cli) fn contains(&self, partition: &Partition) -> bool {
+    pub(crate) fn contains(&self, partition: &Partition) -> bool {
         self.0.contains(partition)
     }
 
-    pub(in crate::cli) fn iter(&self) -> impl Iterator<Item = &Partition> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Partition> {
         self.0.iter()
     }
 
     /// Those of these partitions that have a leader.
-    pub(in crate::cli) fn others(&self, partitions: &[Partition]) -> Vec<Partition> {
+    pub(crate) fn others(&self, partitions: &[Partition]) -> Vec<Partition> {
         partitions.iter().filter(|partition| !self.contains(partition)).cloned().collect()
     }
 
     /// Names the partitions on standard error, if there are any, with what follows for the command.
-    pub(in crate::cli) fn report(&self, consequence: &str) {
+    pub(crate) fn report(&self, consequence: &str) {
         if self.is_empty() {
             return;
         }
@@ -76,13 +76,13 @@ impl Offline {
     }
 
     /// The exit code of a command that has left out these partitions.
-    pub(in crate::cli) fn exit_code(&self) -> ExitCode {
+    pub(crate) fn exit_code(&self) -> ExitCode {
         if self.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
     }
 }
 
 /// All partitions of a topic, in their order.
-pub(in crate::cli) async fn partitions_of(cluster: &mut Cluster, topic: &str) -> Result<Vec<Partition>, Failure> {
+pub(crate) async fn partitions_of(cluster: &mut Cluster, topic: &str) -> Result<Vec<Partition>, Failure> {
     let count = cluster.current_topic(topic).await?.partitions.len();
     Ok((0..).take(count).map(|index| (topic.to_owned(), index)).collect())
 }
@@ -97,16 +97,13 @@ async fn internal_partitions(cluster: &mut Cluster, topic: &str) -> Result<Vec<P
 
 /// Waits for coordinators that are starting. A broker that restarts holds requests back, and then responds before it leads again,
 /// with empty lists and no error. So only a list after its first response and the election is complete.
-pub(in crate::cli) async fn await_group_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
+pub(crate) async fn await_group_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.admin().all_groups().await?;
     await_leaders(cluster, OFFSETS_TOPIC).await.map(drop)
 }
 
 /// Like [`await_group_coordinators`], for transactions. The next request of `admin` reports the brokers that have failed.
-pub(in crate::cli) async fn await_transaction_coordinators(
-    cluster: &mut Cluster,
-    admin: &Admin,
-) -> Result<(), Failure> {
+pub(crate) async fn await_transaction_coordinators(cluster: &mut Cluster, admin: &Admin) -> Result<(), Failure> {
     let _ = admin.all_transactions().await;
     await_leaders(cluster, TRANSACTIONS_TOPIC).await.map(drop)
 }
@@ -117,12 +114,12 @@ async fn await_leaders(cluster: &mut Cluster, topic: &str) -> Result<Offline, Fa
 }
 
 /// Finds and reports the partitions whose groups a list lacks, because they have no coordinator.
-pub(in crate::cli) async fn missing_groups(cluster: &mut Cluster) -> Result<Offline, Failure> {
+pub(crate) async fn missing_groups(cluster: &mut Cluster) -> Result<Offline, Failure> {
     report_missing(cluster, OFFSETS_TOPIC, "groups").await
 }
 
 /// Like [`missing_groups`], for transactions.
-pub(in crate::cli) async fn missing_transactions(cluster: &mut Cluster) -> Result<Offline, Failure> {
+pub(crate) async fn missing_transactions(cluster: &mut Cluster) -> Result<Offline, Failure> {
     report_missing(cluster, TRANSACTIONS_TOPIC, "transactions").await
 }
 
@@ -133,7 +130,7 @@ async fn report_missing(cluster: &mut Cluster, topic: &str, what: &str) -> Resul
 }
 
 /// Checks that the partition that stores a group has a leader.
-pub(in crate::cli) async fn check_coordinator(cluster: &mut Cluster, group: &str) -> Result<(), Failure> {
+pub(crate) async fn check_coordinator(cluster: &mut Cluster, group: &str) -> Result<(), Failure> {
     let partitions = internal_partitions(cluster, OFFSETS_TOPIC).await?;
     let hash = GroupId::from(group).java_hash().checked_abs().unwrap_or(0) as usize;
     let Some(at) = hash.checked_rem(partitions.len()) else { return Ok(()) };

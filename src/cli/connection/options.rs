@@ -16,19 +16,19 @@ use std::path::PathBuf;
 /// The section of the help for these options. clap prints it after a command's own options.
 const CONNECTION: &str = "Connection";
 /// Environment variables, and the settings that they override.
-pub(in crate::cli) const VARIABLES: [(&str, &str); 2] =
+pub(crate) const VARIABLES: [(&str, &str); 2] =
     [("KLAMM_BROKERS", "bootstrap.servers"), ("KLAMM_SCHEMA_REGISTRY", "schema.registry.url")];
 
 /// The addresses of the cluster, and the client settings for connecting to it.
 #[derive(Args, Clone, Debug, Default)]
-pub(in crate::cli) struct ConnectionOptions {
+pub(crate) struct ConnectionOptions {
     /// Connect to these brokers, separated by commas [env: KLAMM_BROKERS] [default: localhost:9092]
     #[arg(short, long, visible_alias = "bootstrap-server", aliases = ["bootstrap-servers", "broker-list"])]
     #[arg(value_name = "HOST:PORT", global = true, overrides_with = "brokers", help_heading = CONNECTION)]
     brokers: Option<String>,
     /// Set a client option of librdkafka or Java, such as security.protocol=SSL [repeatable]
     #[arg(short = 'X', value_name = "NAME=VALUE", global = true, help_heading = CONNECTION)]
-    pub(in crate::cli) settings: Vec<String>,
+    pub(crate) settings: Vec<String>,
     /// Use the cluster of this profile [env: KLAMM_PROFILE]
     #[arg(long, value_name = "PROFILE", global = true, overrides_with = "profile", help_heading = CONNECTION)]
     profile: Option<String>,
@@ -39,12 +39,12 @@ pub(in crate::cli) struct ConnectionOptions {
 
 impl ConnectionOptions {
     /// The name of the profile in use.
-    pub(in crate::cli) fn profile(&self) -> String {
+    pub(crate) fn profile(&self) -> String {
         self.profile.clone().unwrap_or_else(profile_files::current)
     }
 
     /// Merges the settings of all sources.
-    pub(in crate::cli) fn settings(&self) -> Result<Settings, Error> {
+    pub(crate) fn settings(&self) -> Result<Settings, Error> {
         let mut settings = Settings::default();
         if let Some(path) = profile_files::find(&self.profile())? {
             settings.load(&path)?;
@@ -74,7 +74,7 @@ impl ConnectionOptions {
     }
 
     /// On a terminal, names a profile that the command line does not show, and the settings without effect.
-    pub(in crate::cli) fn report(&self, settings: &Settings) {
+    pub(crate) fn report(&self, settings: &Settings) {
         let profile = self.profile();
         if self.profile.is_none() && profile != profile_files::DEFAULT && io::stdout().is_terminal() {
             eprintln!("klamm: profile {profile} ({})", crate::cli::printable(settings.brokers.join(",")));
@@ -85,7 +85,7 @@ impl ConnectionOptions {
     }
 
     /// What the command line itself sets, each as `NAME=VALUE`.
-    pub(in crate::cli) fn as_settings(&self) -> Result<Vec<String>, Error> {
+    pub(crate) fn as_settings(&self) -> Result<Vec<String>, Error> {
         let file = self.client_config.as_deref().map(read_properties).transpose();
         let file = file.map_err(|error| Error::Usage(error.to_string()))?.unwrap_or_default();
         let file = file.into_iter().map(|property| format!("{}={}", property.name, property.value));
@@ -94,7 +94,7 @@ impl ConnectionOptions {
     }
 
     /// The arguments that give another `klamm` the same options.
-    pub(in crate::cli) fn as_arguments(&self) -> Vec<OsString> {
+    pub(crate) fn as_arguments(&self) -> Vec<OsString> {
         let texts =
             [("--brokers", self.brokers.as_slice()), ("--profile", self.profile.as_slice()), ("-X", &self.settings)];
         let texts = texts
@@ -121,7 +121,7 @@ fn use_named_protocol(settings: &mut Settings, is_protocol_set: bool) -> Result<
 ///
 /// # Errors
 /// They have different ones.
-pub(in crate::cli) fn named_protocol<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Option<String>, Error> {
+pub(crate) fn named_protocol<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Option<String>, Error> {
     const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
     let names = addresses.filter_map(|address| Some(address.split_once("://")?.0.trim().to_ascii_uppercase()));
     let mut named: BTreeSet<String> = names.filter(|name| PROTOCOLS.contains(&name.as_str())).collect();

@@ -9,7 +9,7 @@
 use crate::client::Error;
 use std::path::PathBuf;
 
-pub(in crate::cli) const DEFAULT: &str = "default";
+pub(crate) const DEFAULT: &str = "default";
 const NAME_BYTES_MAX: usize = 100;
 
 fn directory() -> Result<PathBuf, Error> {
@@ -19,7 +19,7 @@ fn directory() -> Result<PathBuf, Error> {
 }
 
 /// The file of a profile, which need not exist.
-pub(in crate::cli) fn path(name: &str) -> Result<PathBuf, Error> {
+pub(crate) fn path(name: &str) -> Result<PathBuf, Error> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_allowed) || name.len() > NAME_BYTES_MAX {
         return Err(Error::Usage(format!(
@@ -31,7 +31,7 @@ pub(in crate::cli) fn path(name: &str) -> Result<PathBuf, Error> {
 }
 
 /// The file of a profile that exists. Only the default profile may have none.
-pub(in crate::cli) fn find(name: &str) -> Result<Option<PathBuf>, Error> {
+pub(crate) fn find(name: &str) -> Result<Option<PathBuf>, Error> {
     match path(name) {
         Ok(path) if path.exists() => Ok(Some(path)),
         _ if name == DEFAULT => Ok(None),
@@ -44,7 +44,7 @@ pub(in crate::cli) fn find(name: &str) -> Result<Option<PathBuf>, Error> {
 }
 
 /// The names of all profiles, with the default one first.
-pub(in crate::cli) fn all() -> Vec<String> {
+pub(crate) fn all() -> Vec<String> {
     let entries = directory().ok().and_then(|directory| std::fs::read_dir(directory.join("profiles")).ok());
     let name = |entry: std::fs::DirEntry| Some(entry.file_name().to_str()?.strip_suffix(".properties")?.to_owned());
     let mut names: Vec<String> = entries.into_iter().flatten().flatten().filter_map(name).collect();
@@ -55,18 +55,18 @@ pub(in crate::cli) fn all() -> Vec<String> {
 }
 
 /// The file with the name of the selected profile.
-pub(in crate::cli) fn selection_path() -> Result<PathBuf, Error> {
+pub(crate) fn selection_path() -> Result<PathBuf, Error> {
     Ok(directory()?.join("current-profile"))
 }
 
 /// The profile that `klamm profile use` has selected.
-pub(in crate::cli) fn selected() -> Option<String> {
+pub(crate) fn selected() -> Option<String> {
     let text = crate::config::read_text(&selection_path().ok()?).ok()?;
     Some(text.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
 /// The profile of a command without `--profile`.
-pub(in crate::cli) fn current() -> String {
+pub(crate) fn current() -> String {
     let named = std::env::var("KLAMM_PROFILE").ok().filter(|name| !name.is_empty());
     named.or_else(selected).unwrap_or_else(|| DEFAULT.to_owned())
 }

@@ -21,7 +21,7 @@ const GROWTH: i64 = 8;
 type Tail = VecDeque<(i64, Vec<u8>)>;
 
 /// Returns the output of the last `count` matching records, the oldest first.
-pub(in crate::cli) async fn read(
+pub(crate) async fn read(
     cluster: &mut Cluster,
     partitions: &[Partition],
     count: usize,

@@ -17,7 +17,7 @@ use std::io::Write;
 const WARNINGS_MAX: usize = 10;
 
 /// What to do with keys and values in Confluent's format.
-pub(in crate::cli) enum Schemas {
+pub(crate) enum Schemas {
     Keep,
     /// Keep the bytes, although the user has not asked for them.
     NoRegistry,
@@ -26,11 +26,11 @@ pub(in crate::cli) enum Schemas {
     Decode(Box<Registry>),
 }
 
-pub(in crate::cli) struct Renderer {
-    pub(in crate::cli) format: Format,
-    pub(in crate::cli) filters: Vec<Filter>,
-    pub(in crate::cli) null: &'static str,
-    pub(in crate::cli) schemas: Schemas,
+pub(crate) struct Renderer {
+    pub(crate) format: Format,
+    pub(crate) filters: Vec<Filter>,
+    pub(crate) null: &'static str,
+    pub(crate) schemas: Schemas,
     /// Whether control characters in records are escaped.
     pub(super) escapes: bool,
     /// The schemas that a warning has named.
@@ -39,7 +39,7 @@ pub(in crate::cli) struct Renderer {
 
 impl Renderer {
     /// Writes a record if it matches all conditions. Returns whether it does.
-    pub(in crate::cli) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
+    pub(crate) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
         let original = shown.record;
         let mut decoded = DecodedFields {
             key: self.decode(shown, Part::Key, original.key)?,

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const START: Position = Position::Spec(OffsetSpec::Start);
 
-pub(in crate::cli) struct Starts {
+pub(crate) struct Starts {
     from: Position,
     /// With patterns, the partitions that `from` applies to, sorted. Later ones are read from their start.
     first: Option<Vec<Partition>>,
@@ -23,7 +23,7 @@ pub(in crate::cli) struct Starts {
 }
 
 impl Starts {
-    pub(in crate::cli) fn new(from: Position, source: &Subscription) -> Starts {
+    pub(crate) fn new(from: Position, source: &Subscription) -> Starts {
         let first = source.has_patterns().then(|| source.partitions().to_vec());
         Starts { from, first, committed: BTreeMap::new(), pending: Vec::new(), check_at: Instant::now() }
     }
@@ -35,7 +35,7 @@ impl Starts {
     }
 
     /// The starts of those partitions that have a leader. Reports the others with `consequence`, and keeps them for later.
-    pub(in crate::cli) async fn find(
+    pub(crate) async fn find(
         &mut self,
         cluster: &mut Cluster,
         partitions: &[Partition],
@@ -57,7 +57,7 @@ impl Starts {
     }
 
     /// Forgets partitions that no longer exist. A new topic with the same name is read from its start.
-    pub(in crate::cli) fn retain(&mut self, exists: impl Fn(&Partition) -> bool) {
+    pub(crate) fn retain(&mut self, exists: impl Fn(&Partition) -> bool) {
         self.pending.retain(&exists);
         if let Some(first) = &mut self.first {
             first.retain(exists);
@@ -65,10 +65,7 @@ impl Starts {
     }
 
     /// If a check is due, the starts of the partitions that have got a leader.
-    pub(in crate::cli) async fn returned(
-        &mut self,
-        cluster: &mut Cluster,
-    ) -> Result<BTreeMap<Partition, i64>, Failure> {
+    pub(crate) async fn returned(&mut self, cluster: &mut Cluster) -> Result<BTreeMap<Partition, i64>, Failure> {
         if self.pending.is_empty() || Instant::now() < self.check_at {
             return Ok(BTreeMap::new());
         }

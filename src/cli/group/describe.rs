@@ -9,7 +9,7 @@ use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::types::{GroupKind, TimestampMs};
 use std::collections::HashMap;
 
-pub(in crate::cli) async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(), Failure> {
+pub(crate) async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(), Failure> {
     let admin = cluster.admin();
     let group = admin.describe_group(name).await?;
     let mut about = Table::new(&["group", "state", "assignor", "members"]);

@@ -17,7 +17,7 @@ use std::path::Path;
 
 /// Options of the commands that set offsets.
 #[derive(clap::Args, Clone, Copy, Debug)]
-pub(in crate::cli) struct ResetOptions {
+pub(crate) struct ResetOptions {
     /// Create the group as a share group if it does not exist.
     #[arg(long)]
     share: bool,
@@ -55,7 +55,7 @@ async fn partitions_of(cluster: &mut Cluster, topics: &[String]) -> Result<Vec<P
     Ok(partitions)
 }
 
-pub(in crate::cli) async fn seek(
+pub(crate) async fn seek(
     cluster: &mut Cluster,
     output: Output,
     group: &str,

@@ -6,18 +6,18 @@ use std::io::{self, BufRead, IsTerminal, Write};
 
 /// Options of commands that delete or overwrite data.
 #[derive(Args, Clone, Copy, Debug)]
-pub(in crate::cli) struct Confirmation {
+pub(crate) struct Confirmation {
     /// Skip the confirmation.
     #[arg(short, long)]
     yes: bool,
     /// Show what would change, but change nothing.
     #[arg(long, conflicts_with = "yes")]
-    pub(in crate::cli) dry_run: bool,
+    pub(crate) dry_run: bool,
 }
 
 impl Confirmation {
     /// Prints `preview`, then asks `question` unless `--yes` or `--dry-run` answers it. Returns whether to proceed.
-    pub(in crate::cli) fn confirm(self, preview: &str, question: &str) -> Result<bool, Failure> {
+    pub(crate) fn confirm(self, preview: &str, question: &str) -> Result<bool, Failure> {
         preview.trim_end().split('\n').for_each(|line| eprintln!("{}", printable(line)));
         if self.yes || self.dry_run {
             return Ok(self.yes);

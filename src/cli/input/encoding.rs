@@ -18,7 +18,7 @@ const SHOWN_CHARACTERS: usize = 80;
 
 /// The option that names a schema registry.
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct RegistryOption {
+pub(crate) struct RegistryOption {
     /// Use the schema registry at this URL [env: KLAMM_SCHEMA_REGISTRY]
     #[arg(long, alias = "schema-registry", value_name = "URL", help_heading = SCHEMAS)]
     registry: Option<String>,
@@ -26,7 +26,7 @@ pub(in crate::cli) struct RegistryOption {
 
 impl RegistryOption {
     /// `None` if neither the option nor the settings name a registry.
-    pub(in crate::cli) fn open(&self, settings: &Settings) -> Result<Option<Registry>, Failure> {
+    pub(crate) fn open(&self, settings: &Settings) -> Result<Option<Registry>, Failure> {
         let url = self.registry.as_ref().unwrap_or(&settings.registry.url).clone();
         let config = Some(RegistryConfig { url, ..settings.registry.clone() }).filter(|config| !config.url.is_empty());
         Ok(config.as_ref().map(Registry::new).transpose()?)
@@ -35,7 +35,7 @@ impl RegistryOption {
 
 /// The options of `klamm produce` for schemas.
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct EncodingOptions {
+pub(crate) struct EncodingOptions {
     #[command(flatten)]
     registry: RegistryOption,
     /// Encode values with this schema [default: TOPIC-value]
@@ -54,14 +54,14 @@ pub(in crate::cli) struct EncodingOptions {
 
 /// The encoders of keys and of values.
 #[derive(Default)]
-pub(in crate::cli) struct Encoders {
+pub(crate) struct Encoders {
     by_part: [Option<Encoder>; 2],
     conversion_warnings: [OnceLock<()>; 2],
 }
 
 impl EncodingOptions {
     /// Reads the schemas from the registry.
-    pub(in crate::cli) fn encoders(&self, settings: &Settings, topic: &str) -> Result<Encoders, Failure> {
+    pub(crate) fn encoders(&self, settings: &Settings, topic: &str) -> Result<Encoders, Failure> {
         if self.schema.is_none() && self.key_schema.is_none() {
             return match self.registry.registry {
                 Some(_) => Err(usage("--registry needs --schema or --key-schema")),
@@ -83,12 +83,12 @@ impl EncodingOptions {
 
 impl Encoders {
     /// Whether values must be JSON.
-    pub(in crate::cli) fn expects_json(&self) -> bool {
+    pub(crate) fn expects_json(&self) -> bool {
         self.by_part[1].as_ref().is_some_and(|encoder| !encoder.takes_a_string())
     }
 
     /// Checks that a decoded key or value has a schema, and warns once if it is another one.
-    pub(in crate::cli) fn check_covers(&self, decodings: &[Option<Decoding>; 2]) -> Result<(), Failure> {
+    pub(crate) fn check_covers(&self, decodings: &[Option<Decoding>; 2]) -> Result<(), Failure> {
         for (at, decoding) in decodings.iter().enumerate() {
             let Some(decoding) = decoding else { continue };
             let Some(encoder) = &self.by_part[at] else {
@@ -111,7 +111,7 @@ impl Encoders {
     }
 
     /// Checks that no header names a schema for a field that gets an id in front. Readers would take that id for data.
-    pub(in crate::cli) fn check_headers(&self, headers: &[(&str, Option<&[u8]>)]) -> Result<(), Failure> {
+    pub(crate) fn check_headers(&self, headers: &[(&str, Option<&[u8]>)]) -> Result<(), Failure> {
         for (encoder, part) in self.by_part.iter().zip([Part::Key, Part::Value]) {
             if encoder.is_some() && headers.iter().any(|(name, _)| *name == part.header()) {
                 let header = part.header();
@@ -124,7 +124,7 @@ impl Encoders {
     }
 
     /// Encodes a key and a value. Null stays null.
-    pub(in crate::cli) fn encode<'a>(
+    pub(crate) fn encode<'a>(
         &self,
         fields: [Option<&'a [u8]>; 2],
         decodings: &[Option<Decoding>; 2],

@@ -18,22 +18,22 @@ type Header = (String, Option<Vec<u8>>);
 
 /// A record to send.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::cli) struct JsonRecord {
-    pub(in crate::cli) key: Option<Vec<u8>>,
+pub(crate) struct JsonRecord {
+    pub(crate) key: Option<Vec<u8>>,
     /// `None` for a tombstone.
-    pub(in crate::cli) value: Option<Vec<u8>>,
-    pub(in crate::cli) headers: Vec<Header>,
+    pub(crate) value: Option<Vec<u8>>,
+    pub(crate) headers: Vec<Header>,
     /// Milliseconds since 1970.
-    pub(in crate::cli) timestamp: Option<i64>,
+    pub(crate) timestamp: Option<i64>,
     /// How the key and the value were decoded with a schema, if they were. Such a field is JSON text.
-    pub(in crate::cli) decodings: [Option<Decoding>; 2],
+    pub(crate) decodings: [Option<Decoding>; 2],
 }
 
 /// The schema with which a key or value was decoded, and what its JSON lacks.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::cli) struct Decoding {
-    pub(in crate::cli) id: Option<SchemaId>,
-    pub(in crate::cli) supplement: Supplement,
+pub(crate) struct Decoding {
+    pub(crate) id: Option<SchemaId>,
+    pub(crate) supplement: Supplement,
 }
 
 impl JsonRecord {
@@ -41,7 +41,7 @@ impl JsonRecord {
     ///
     /// # Errors
     /// The object is invalid. The message explains how to correct it.
-    pub(in crate::cli) fn parse(line: &[u8]) -> Result<JsonRecord, String> {
+    pub(crate) fn parse(line: &[u8]) -> Result<JsonRecord, String> {
         let mut object: Map<String, Value> = match serde_json::from_slice(line) {
             Ok(Value::Object(object)) => object,
             Ok(_) => return Err(r#"expected an object, such as {"key": "a", "value": "b"}"#.into()),

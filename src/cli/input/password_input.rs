@@ -7,7 +7,7 @@ use std::io::{self, BufRead, ErrorKind, IsTerminal};
 ///
 /// # Errors
 /// The password is empty, or is not in UTF-8.
-pub(in crate::cli) fn read(prompt: &str) -> Result<String, Failure> {
+pub(crate) fn read(prompt: &str) -> Result<String, Failure> {
     let password = if io::stdin().is_terminal() { rpassword::prompt_password(prompt)? } else { read_line()? };
     if password.is_empty() { Err(usage("the password is empty")) } else { Ok(password) }
 }

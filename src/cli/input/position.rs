@@ -1,7 +1,7 @@
 //! Positions in partitions, as users write them on the command line.
 
 use crate::cli::{Failure, usage};
-pub(in crate::cli) use crate::client::admin::Position;
+pub(crate) use crate::client::admin::Position;
 use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
 use crate::types::{TimestampMs, moment};
 use std::collections::{BTreeMap, HashMap};
@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Milliseconds since 1970.
-pub(in crate::cli) fn now() -> i64 {
+pub(crate) fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
@@ -18,7 +18,7 @@ impl Position {
     ///
     /// # Errors
     /// The text has none of these forms.
-    pub(in crate::cli) fn parse(text: &str) -> Result<Position, String> {
+    pub(crate) fn parse(text: &str) -> Result<Position, String> {
         let time = text.strip_prefix("s@").or_else(|| text.strip_prefix('@'));
         Ok(match text.trim() {
             "start" | "beginning" | "earliest" => Position::Spec(OffsetSpec::Start),
@@ -44,7 +44,7 @@ impl Position {
 ///
 /// # Errors
 /// The position is relative to a committed offset, or a partition has no leader.
-pub(in crate::cli) async fn offsets_at(
+pub(crate) async fn offsets_at(
     cluster: &mut Cluster,
     partitions: &[Partition],
     position: Position,
@@ -56,7 +56,7 @@ pub(in crate::cli) async fn offsets_at(
 }
 
 /// The start offsets of partitions, and their end offsets.
-pub(in crate::cli) async fn starts_and_ends(
+pub(crate) async fn starts_and_ends(
     cluster: &Cluster,
     partitions: &[Partition],
     isolation: Isolation,

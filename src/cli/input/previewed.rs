@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// The IDs of the topics in a preview.
-pub(in crate::cli) struct PreviewedTopics(BTreeMap<String, Uuid>);
+pub(crate) struct PreviewedTopics(BTreeMap<String, Uuid>);
 
 impl PreviewedTopics {
     /// Missing topics are left out.
-    pub(in crate::cli) async fn look_up(cluster: &mut Cluster, names: Vec<&str>) -> Result<PreviewedTopics, Failure> {
+    pub(crate) async fn look_up(cluster: &mut Cluster, names: Vec<&str>) -> Result<PreviewedTopics, Failure> {
         let found = cluster.metadata(Some(names)).await?.topics.into_iter().filter(|topic| !topic.topic_id.is_nil());
         Ok(PreviewedTopics(found.filter_map(|topic| Some((topic.name?.to_string(), topic.topic_id))).collect()))
     }
 
-    pub(in crate::cli) async fn check_unchanged(&self, cluster: &mut Cluster) -> Result<(), Failure> {
+    pub(crate) async fn check_unchanged(&self, cluster: &mut Cluster) -> Result<(), Failure> {
         let current = PreviewedTopics::look_up(cluster, self.0.keys().map(String::as_str).collect()).await?;
         match current.0.iter().find(|(name, id)| self.0.get(*name) != Some(id)) {
             Some((name, _)) => Err(usage(format!("{name} was deleted and created again: repeat the command"))),

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// How often patterns are matched against the topics of the cluster.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(in crate::cli) struct Subscription {
+pub(crate) struct Subscription {
     names: Vec<String>,
     patterns: Vec<Regex>,
     /// The selected partitions of each topic, or none for all.
@@ -24,13 +24,13 @@ pub(in crate::cli) struct Subscription {
 
 /// How to read the words that select topics.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::cli) enum Syntax {
+pub(crate) enum Syntax {
     /// Names, and patterns that start with `^`, as in kcat.
     Names,
     Patterns,
 }
 
-pub(in crate::cli) fn pattern(text: &str) -> Result<Regex, Failure> {
+pub(crate) fn pattern(text: &str) -> Result<Regex, Failure> {
     Regex::new(text).map_err(|error| {
         // The lines before the reason repeat the expression.
         let message = error.to_string();
@@ -43,7 +43,7 @@ pub(in crate::cli) fn pattern(text: &str) -> Result<Regex, Failure> {
 impl Subscription {
     /// # Errors
     /// A pattern is invalid. A named topic, or a selected partition of it, does not exist.
-    pub(in crate::cli) async fn new(
+    pub(crate) async fn new(
         cluster: &mut Cluster,
         words: &[String],
         syntax: Syntax,
@@ -69,22 +69,22 @@ impl Subscription {
         Ok(subscription)
     }
 
-    pub(in crate::cli) fn has_patterns(&self) -> bool {
+    pub(crate) fn has_patterns(&self) -> bool {
         !self.patterns.is_empty()
     }
 
     /// The selected partitions, sorted.
-    pub(in crate::cli) fn partitions(&self) -> &[Partition] {
+    pub(crate) fn partitions(&self) -> &[Partition] {
         &self.partitions
     }
 
-    pub(in crate::cli) fn topics(&self) -> Vec<String> {
+    pub(crate) fn topics(&self) -> Vec<String> {
         let mut topics: Vec<String> = self.partitions.iter().map(|(topic, _)| topic.clone()).collect();
         topics.dedup();
         topics
     }
 
-    pub(in crate::cli) fn refresh_at(&self) -> Instant {
+    pub(crate) fn refresh_at(&self) -> Instant {
         self.refresh_at
     }
 
@@ -92,7 +92,7 @@ impl Subscription {
     ///
     /// # Errors
     /// The cluster has not responded for the client's timeout.
-    pub(in crate::cli) async fn refresh(&mut self, cluster: &mut Cluster) -> Result<Option<Vec<Partition>>, Failure> {
+    pub(crate) async fn refresh(&mut self, cluster: &mut Cluster) -> Result<Option<Vec<Partition>>, Failure> {
         if !self.has_patterns() || Instant::now() < self.refresh_at {
             return Ok(None);
         }

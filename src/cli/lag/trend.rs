@@ -17,20 +17,20 @@ const STEADY_SHARE: f64 = 0.1;
 
 /// The sums of a group's partitions at one time.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::cli) struct Sample {
+pub(crate) struct Sample {
     /// The time since the command started.
-    pub(in crate::cli) at: Duration,
-    pub(in crate::cli) committed: i64,
-    pub(in crate::cli) lag: i64,
+    pub(crate) at: Duration,
+    pub(crate) committed: i64,
+    pub(crate) lag: i64,
 }
 
 /// The samples of one group.
 #[derive(Debug, Default)]
-pub(in crate::cli) struct History(VecDeque<Sample>);
+pub(crate) struct History(VecDeque<Sample>);
 
 /// How a lag develops.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(in crate::cli) struct Trend {
+pub(crate) struct Trend {
     pub(super) direction: Direction,
     /// The change of the lag.
     pub(super) records_per_second: f64,
@@ -38,7 +38,7 @@ pub(in crate::cli) struct Trend {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Direction {
+pub(crate) enum Direction {
     CaughtUp,
     Shrinking,
     Steady,
@@ -48,7 +48,7 @@ pub(in crate::cli) enum Direction {
 }
 
 impl History {
-    pub(in crate::cli) fn add(&mut self, sample: Sample) {
+    pub(crate) fn add(&mut self, sample: Sample) {
         self.0.retain(|earlier| sample.at - earlier.at <= WINDOW);
         self.0.push_back(sample);
     }
@@ -81,7 +81,7 @@ impl History {
 }
 
 impl Direction {
-    pub(in crate::cli) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Direction::CaughtUp => "caught up",
             Direction::Shrinking => "shrinking",
@@ -94,7 +94,7 @@ impl Direction {
 
 impl Trend {
     /// The trend in words, with its speed.
-    pub(in crate::cli) fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let name = self.direction.name();
         let speed = self.records_per_second.abs();
         let rate = if speed < 10.0 { format!("{speed:.1}") } else { units::count(speed.round() as u64) };

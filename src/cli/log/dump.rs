@@ -18,7 +18,7 @@ use std::process::ExitCode;
 /// Arguments of `klamm log inspect`.
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
 #[command(after_help = "Example:\n  klamm log inspect klamm-data/orders-0")]
-pub(in crate::cli) struct Inspect {
+pub(crate) struct Inspect {
     /// Segment files (.log) or partition directories.
     #[arg(required = true)]
     paths: Vec<PathBuf>,
@@ -36,7 +36,7 @@ code is then 1.
 Example:
   klamm log cat klamm-data/orders-0 -f '%o %k=%s\\n'"
 )]
-pub(in crate::cli) struct Cat {
+pub(crate) struct Cat {
     /// Segment files (.log) or partition directories.
     #[arg(required = true)]
     paths: Vec<PathBuf>,
@@ -46,7 +46,7 @@ pub(in crate::cli) struct Cat {
 }
 
 /// Prints the batches.
-pub(in crate::cli) fn inspect(arguments: &Inspect) -> ExitCode {
+pub(crate) fn inspect(arguments: &Inspect) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
     let heading = ["offset", "last", "records", "bytes", "codec", "producer", "kind", "crc"];
     let written = (!arguments.json).then(|| line(&mut out, heading.map(String::from))).transpose().and_then(|_| {

@@ -11,26 +11,26 @@ use std::io::{self, Write};
 
 /// A record with its position, ready to be printed.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::cli) struct PrintedRecord<'a> {
-    pub(in crate::cli) topic: &'a str,
-    pub(in crate::cli) partition: i32,
-    pub(in crate::cli) offset: i64,
-    pub(in crate::cli) timestamp: i64,
-    pub(in crate::cli) record: &'a RecordView<'a>,
+pub(crate) struct PrintedRecord<'a> {
+    pub(crate) topic: &'a str,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+    pub(crate) timestamp: i64,
+    pub(crate) record: &'a RecordView<'a>,
 }
 
 /// The key and the value of a record, if they were decoded with a schema.
 #[derive(Debug, Default)]
-pub(in crate::cli) struct DecodedFields {
-    pub(in crate::cli) key: Option<Decoded>,
-    pub(in crate::cli) value: Option<Decoded>,
+pub(crate) struct DecodedFields {
+    pub(crate) key: Option<Decoded>,
+    pub(crate) value: Option<Decoded>,
     /// Those of the key and the value. Only JSON has them.
-    pub(in crate::cli) supplements: [Supplement; 2],
+    pub(crate) supplements: [Supplement; 2],
 }
 
 /// An output format for records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Format {
+pub(crate) enum Format {
     /// Text with placeholders.
     Template(Vec<Piece>),
     /// One JSON object per line.
@@ -39,14 +39,14 @@ pub(in crate::cli) enum Format {
 
 /// A part of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Piece {
+pub(crate) enum Piece {
     Text(Vec<u8>),
     Field(Field),
 }
 
 /// A placeholder in a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Field {
+pub(crate) enum Field {
     Value,
     ValueLength,
     /// As a big-endian 32-bit number.
@@ -65,7 +65,7 @@ impl Format {
     ///
     /// # Errors
     /// An unknown placeholder or an invalid escape sequence.
-    pub(in crate::cli) fn parse(text: &str) -> Result<Format, String> {
+    pub(crate) fn parse(text: &str) -> Result<Format, String> {
         if text == "json" {
             return Ok(Format::Json);
         }
@@ -110,7 +110,7 @@ impl Format {
     }
 
     /// Whether the format shows text, and neither JSON nor lengths.
-    pub(in crate::cli) fn is_plain(&self) -> bool {
+    pub(crate) fn is_plain(&self) -> bool {
         let is_length = |piece: &Piece| {
             matches!(piece, Piece::Field(Field::ValueLength | Field::ValueLengthBinary | Field::KeyLength))
         };
@@ -118,7 +118,7 @@ impl Format {
     }
 
     /// Like [`write`](Format::write), but JSON contains decoded keys and values as JSON instead of as strings, and names their schemas.
-    pub(in crate::cli) fn write_decoded(
+    pub(crate) fn write_decoded(
         &self,
         out: &mut impl Write,
         shown: &PrintedRecord<'_>,
@@ -146,7 +146,7 @@ impl Format {
     }
 
     /// Like [`write_decoded`](Format::write_decoded), for a terminal. Control characters of the format itself keep their effect.
-    pub(in crate::cli) fn write_escaped(
+    pub(crate) fn write_escaped(
         &self,
         out: &mut impl Write,
         shown: &PrintedRecord<'_>,
@@ -174,7 +174,7 @@ impl Format {
     ///
     /// # Errors
     /// Writing to `out` fails.
-    pub(in crate::cli) fn write(&self, out: &mut impl Write, shown: &PrintedRecord<'_>, null: &str) -> io::Result<()> {
+    pub(crate) fn write(&self, out: &mut impl Write, shown: &PrintedRecord<'_>, null: &str) -> io::Result<()> {
         let PrintedRecord { record, .. } = shown;
         let Format::Template(pieces) = self else {
             serde_json::to_writer(&mut *out, &to_json(shown))?;

@@ -15,7 +15,7 @@ const QUOTA_WAIT: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// It does not exist. The message suggests a group with a similar name.
-pub(in crate::cli) async fn check_exists(admin: &Admin, group: &str) -> Result<(), Failure> {
+pub(crate) async fn check_exists(admin: &Admin, group: &str) -> Result<(), Failure> {
     let groups = admin.all_groups().await?;
     if groups.contains_key(group) {
         return Ok(());
@@ -35,7 +35,7 @@ fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Option<&'
 }
 
 /// Says on standard error in how many partitions the lag does not count from a committed offset, or is unknown.
-pub(in crate::cli) fn report_gaps(lag: &GroupLag) {
+pub(crate) fn report_gaps(lag: &GroupLag) {
     let group = printable(&lag.id);
     if let count @ 1.. = lag.uncommitted_partitions() {
         eprintln!(
@@ -63,14 +63,14 @@ pub(in crate::cli) fn report_gaps(lag: &GroupLag) {
 }
 
 /// The lag in seconds; `None` unless the times were added.
-pub(in crate::cli) fn seconds(lag: &PartitionLag, now: TimestampMs) -> Option<u64> {
+pub(crate) fn seconds(lag: &PartitionLag, now: TimestampMs) -> Option<u64> {
     lag.unread_since.and(lag.time(now)).map(|time| time.as_secs())
 }
 
 /// Adds the times of the first unread records, or leaves them unknown if a broker refuses or throttles the fetch.
 ///
 /// Call it after all other requests. A broker does not read from a throttled connection, so the remaining groups are skipped.
-pub(in crate::cli) async fn add_times_if_allowed(admin: &Admin, groups: Vec<&mut GroupLag>) -> Result<(), Error> {
+pub(crate) async fn add_times_if_allowed(admin: &Admin, groups: Vec<&mut GroupLag>) -> Result<(), Error> {
     let admin = admin.with_quota_wait(QUOTA_WAIT);
     for lag in groups {
         match admin.add_times(lag).await {

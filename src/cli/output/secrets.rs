@@ -8,7 +8,7 @@ use crate::config::is_known_name;
 use regex::Regex;
 use std::sync::LazyLock;
 
-pub(in crate::cli) const HIDDEN: &str = "(hidden)";
+pub(crate) const HIDDEN: &str = "(hidden)";
 const HIDDEN_LINE: &str = "(hidden line)";
 
 /// Parts of the names of settings that can contain a secret.
@@ -48,30 +48,30 @@ static NAME_OF_SETTING: LazyLock<Regex> =
     LazyLock::new(|| expression(r#"--override ([\w.-]+)\s*[:=]?\s*|([\w-]+(?:\.[\w-]+)+)\\?["']?\s*=\s*"#));
 
 /// Whether the name of this setting suggests that its value is a secret.
-pub(in crate::cli) fn is_secret(name: &str) -> bool {
+pub(crate) fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_file = name.ends_with(".location") || name.ends_with(".file");
     !is_file && (SECRET_WORDS.iter().any(|word| name.contains(word)) || name.ends_with("key"))
 }
 
 /// The text without the `USER:PASSWORD@` and the queries of its URLs.
-pub(in crate::cli) fn without_credentials(text: &str) -> String {
+pub(crate) fn without_credentials(text: &str) -> String {
     let text = CREDENTIALS_IN_URL.replace_all(text, format!("://{HIDDEN}@"));
     QUERY_IN_URL.replace_all(&text, format!("${{1}}{HIDDEN}")).into_owned()
 }
 
 /// The text without anything that has the shape of a secret.
-pub(in crate::cli) fn without_secrets(text: &str) -> String {
+pub(crate) fn without_secrets(text: &str) -> String {
     without_credentials(&SECRET_IN_TEXT.replace_all(text, format!("${{1}}${{2}}{HIDDEN}")))
 }
 
 /// The secrets that were found in settings. They are removed from logs, too.
 #[derive(Default)]
-pub(in crate::cli) struct Secrets(Vec<String>);
+pub(crate) struct Secrets(Vec<String>);
 
 impl Secrets {
     /// The value of a setting, or a placeholder if it can be a secret.
-    pub(in crate::cli) fn hide(&mut self, name: &str, value: &str) -> String {
+    pub(crate) fn hide(&mut self, name: &str, value: &str) -> String {
         self.0.extend(CREDENTIALS_IN_URL.captures_iter(value).map(|found| found[1].to_owned()));
         self.0.extend(QUERY_IN_URL.captures_iter(value).map(|found| found[2].to_owned()));
         if value.is_empty() || is_public(name) {
@@ -90,7 +90,7 @@ impl Secrets {
     }
 
     /// The log without lines that contain a known secret, and without the rest of a line after the name of a possible one.
-    pub(in crate::cli) fn remove_from_log(&self, log: &str) -> String {
+    pub(crate) fn remove_from_log(&self, log: &str) -> String {
         let known: Vec<&String> = self.0.iter().filter(|secret| secret.len() >= SEARCHED_BYTES_MIN).collect();
         let cleaned = |line: &str| {
             let shown = start_of_secret(line).map_or_else(|| line.to_owned(), |at| format!("{}{HIDDEN}", &line[..at]));

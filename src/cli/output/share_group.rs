@@ -5,7 +5,7 @@ use crate::cli::units;
 use crate::wire::share_status::ShareStatus;
 
 /// Adds the numbers of Klamm's brokers to a table. Each row has the sums of its statuses.
-pub(in crate::cli) fn add_columns(table: &mut Table, rows: &[Vec<&ShareStatus>]) {
+pub(crate) fn add_columns(table: &mut Table, rows: &[Vec<&ShareStatus>]) {
     let mut add = |name, number: fn(&ShareStatus) -> u64| {
         table.column(
             name,
@@ -19,7 +19,7 @@ pub(in crate::cli) fn add_columns(table: &mut Table, rows: &[Vec<&ShareStatus>])
 }
 
 /// Why the oldest record of a partition is not finished, and what else needs attention.
-pub(in crate::cli) fn explain(status: &ShareStatus, now_ms: i64) -> Option<String> {
+pub(crate) fn explain(status: &ShareStatus, now_ms: i64) -> Option<String> {
     let due = status.next_due_ms.and_then(|due| u64::try_from(due - now_ms).ok()).map(std::time::Duration::from_millis);
     let parts = [
         status.oldest.as_ref().map(ToString::to_string),

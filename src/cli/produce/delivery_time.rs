@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The options of `klamm produce` for delays.
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct DeliveryOptions {
+pub(crate) struct DeliveryOptions {
     /// Let share groups deliver the records after a delay such as +10min, or at a time such as 2026-12-24T18:30 (UTC).
     #[arg(long, value_name = "TIME", value_parser = DeliveryTime::parse)]
     deliver_at: Option<DeliveryTime>,
@@ -50,7 +50,7 @@ impl DeliveryTime {
 
 impl DeliveryOptions {
     /// The name and the value of the header for a record that is written now.
-    pub(in crate::cli) fn header(&self) -> Option<(&str, String)> {
+    pub(crate) fn header(&self) -> Option<(&str, String)> {
         Some((&self.deliver_header, self.deliver_at?.milliseconds(position::now()).to_string()))
     }
 

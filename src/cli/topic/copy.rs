@@ -31,7 +31,7 @@ original have no leader, it copies the others and exits with 1; copy the rest la
 Example:
   klamm topic copy orders orders-v2 -p 24"
 )]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// Topic to copy.
     from: String,
     /// Name of the copy, which is created if it does not exist.
@@ -47,7 +47,7 @@ pub(in crate::cli) struct Arguments {
     only: Vec<i32>,
 }
 
-pub(in crate::cli) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Arguments { from, to, changes, partitions, only } = arguments;
     if from == to {
         return Err(usage("cannot copy a topic to itself"));

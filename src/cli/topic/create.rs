@@ -9,21 +9,21 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 
 /// Timeout for changes that a controller makes.
-pub(in crate::cli) const TIMEOUT_MS: i32 = 30_000;
+pub(crate) const TIMEOUT_MS: i32 = 30_000;
 const VERSION_DEFAULTS: i16 = 4;
 const VERSION_TOPIC_STATES: i16 = 6;
 
 /// A topic to create. The cluster chooses what is `None`.
 #[derive(Clone, Copy)]
-pub(in crate::cli) struct NewTopic<'a> {
-    pub(in crate::cli) name: &'a str,
-    pub(in crate::cli) partitions: Option<i32>,
-    pub(in crate::cli) replicas: Option<i16>,
-    pub(in crate::cli) configs: &'a [String],
+pub(crate) struct NewTopic<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) partitions: Option<i32>,
+    pub(crate) replicas: Option<i16>,
+    pub(crate) configs: &'a [String],
 }
 
 /// Returns the number of partitions, which old brokers do not report.
-pub(in crate::cli) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Result<Option<usize>, Failure> {
+pub(crate) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Result<Option<usize>, Failure> {
     let config = |config: &String| {
         let config = without_unit(config);
         let (name, value) = config.split_once('=').ok_or_else(|| usage(format!("'{config}': expected NAME=VALUE")))?;
@@ -49,10 +49,7 @@ pub(in crate::cli) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) 
     Ok(partitions)
 }
 
-pub(in crate::cli) fn deletion_request<'a>(
-    names: impl IntoIterator<Item = &'a str>,
-    version: i16,
-) -> DeleteTopicsRequest {
+pub(crate) fn deletion_request<'a>(names: impl IntoIterator<Item = &'a str>, version: i16) -> DeleteTopicsRequest {
     let names = names.into_iter().map(topic_name);
     let request = DeleteTopicsRequest::default().with_timeout_ms(TIMEOUT_MS);
     if version < VERSION_TOPIC_STATES {

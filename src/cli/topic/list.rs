@@ -25,7 +25,7 @@ respond within two seconds.
 Example:
   klamm topic list --sort size"
 )]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// List only topics whose names match this regular expression.
     #[arg(value_name = "PATTERN")]
     pattern: Option<String>,
@@ -46,7 +46,7 @@ enum Order {
     Size,
 }
 
-pub(in crate::cli) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<(), Failure> {
+pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<(), Failure> {
     let wanted = arguments.pattern.as_deref().map(pattern).transpose()?;
     let mut topics = cluster.metadata(None).await?.topics;
     topics.retain(|topic| {
@@ -83,7 +83,7 @@ pub(super) fn name_of(topic: &MetadataResponseTopic) -> &str {
 }
 
 /// The size of each partition's largest replica.
-pub(in crate::cli) async fn bytes(cluster: &mut Cluster) -> Result<HashMap<Partition, u64>, Failure> {
+pub(crate) async fn bytes(cluster: &mut Cluster) -> Result<HashMap<Partition, u64>, Failure> {
     let partitions = nodes::partitions(cluster).await?.partitions.into_iter();
     Ok(partitions.filter_map(|(partition, state)| Some((partition, state.sizes.into_values().max()?))).collect())
 }

@@ -12,11 +12,11 @@ use crate::coordinator::runtime::shard::Unavailable;
 use crate::types::GroupId;
 
 /// The result of an operation on a group of any kind.
-pub(in crate::coordinator) type GroupResult<T> = CoordinatorResult<Record, T, GroupCompletion>;
+pub(crate) type GroupResult<T> = CoordinatorResult<Record, T, GroupCompletion>;
 
 /// What an operation on a group does after the append.
 #[derive(Debug)]
-pub(in crate::coordinator) enum GroupCompletion {
+pub(crate) enum GroupCompletion {
     None,
     /// Renews the session of a consumer group member.
     Renewal(SessionRenewal),
@@ -28,7 +28,7 @@ pub(in crate::coordinator) enum GroupCompletion {
 
 impl GroupCompletion {
     /// The outcome of the request. A failed append fails it, unless its client waits for a reply of the completion.
-    pub(in crate::coordinator) fn outcome(&self, appended: Result<(), Unavailable>) -> Result<(), Unavailable> {
+    pub(crate) fn outcome(&self, appended: Result<(), Unavailable>) -> Result<(), Unavailable> {
         match self {
             GroupCompletion::None | GroupCompletion::Renewal(_) | GroupCompletion::Downgrade => appended,
             GroupCompletion::Classic(_) => Ok(()),

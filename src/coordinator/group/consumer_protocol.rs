@@ -20,14 +20,14 @@ const VERSION_GENERATION: i16 = 2;
 const VERSION_RACK: i16 = 3;
 
 /// Partitions by topic name.
-pub(in crate::coordinator) type PartitionsByName = Vec<(Arc<str>, Vec<i32>)>;
+pub(crate) type PartitionsByName = Vec<(Arc<str>, Vec<i32>)>;
 
 /// The subscription of a classic consumer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator) struct ClassicSubscription {
-    pub(in crate::coordinator) topics: BTreeSet<Arc<str>>,
-    pub(in crate::coordinator) owned: PartitionsByName,
-    pub(in crate::coordinator) rack: Option<Arc<str>>,
+pub(crate) struct ClassicSubscription {
+    pub(crate) topics: BTreeSet<Arc<str>>,
+    pub(crate) owned: PartitionsByName,
+    pub(crate) rack: Option<Arc<str>>,
 }
 
 pub(super) fn read_subscription(metadata: &[u8]) -> Result<ClassicSubscription, DecodeError> {

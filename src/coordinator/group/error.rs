@@ -78,7 +78,7 @@ pub struct DetailedGroupError {
 }
 
 impl DetailedGroupError {
-    pub(in crate::coordinator) fn new(error: GroupError, message: String) -> DetailedGroupError {
+    pub(crate) fn new(error: GroupError, message: String) -> DetailedGroupError {
         DetailedGroupError { error, message }
     }
 }

@@ -21,13 +21,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The pause before expired members are removed again, if their tombstones could not be appended.
-pub(in crate::coordinator) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Partitions by topic. Topics without partitions are left out.
-pub(in crate::coordinator) type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
+pub(crate) type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 
 /// The state that one kind of group adds to a [`ModernGroup`].
-pub(in crate::coordinator) trait Variant: Debug + Default {
+pub(crate) trait Variant: Debug + Default {
     /// Kafka's name of the group type, for error messages.
     const NAME: &'static str;
     /// The epoch of a group without records.
@@ -38,7 +38,7 @@ pub(in crate::coordinator) trait Variant: Debug + Default {
 
 /// A group whose assignment the coordinator computes.
 #[derive(Debug)]
-pub(in crate::coordinator) struct ModernGroup<V: Variant> {
+pub(crate) struct ModernGroup<V: Variant> {
     pub id: GroupId,
     pub epoch: MemberEpoch,
     /// The [hash](hash_topics) of the topics for which `epoch` began.
@@ -64,7 +64,7 @@ pub struct HeartbeatReply {
 
 /// The value of the record that begins a group epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct GroupMetadata {
+pub(crate) struct GroupMetadata {
     pub epoch: MemberEpoch,
     /// A hash of the topics that members subscribe to, and of their numbers of partitions.
     pub topics_hash: i64,
@@ -72,7 +72,7 @@ pub(in crate::coordinator) struct GroupMetadata {
 
 /// The value of the record that completes a target assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct TargetMetadata {
+pub(crate) struct TargetMetadata {
     pub epoch: MemberEpoch,
     pub made_at: TimestampMs,
 }
@@ -85,7 +85,7 @@ impl<V: Variant> ModernGroup<V> {
     const NO_METADATA: GroupMetadata = GroupMetadata { epoch: V::FIRST_EPOCH, topics_hash: 0 };
     const NO_TARGET: TargetMetadata = TargetMetadata { epoch: V::FIRST_EPOCH, made_at: TimestampMs(0) };
 
-    pub(in crate::coordinator) fn new(id: GroupId) -> Self {
+    pub(crate) fn new(id: GroupId) -> Self {
         ModernGroup {
             id,
             epoch: Self::NO_METADATA.epoch,
@@ -117,11 +117,11 @@ impl<V: Variant> ModernGroup<V> {
         self.members.entry(id).or_default()
     }
 
-    pub(in crate::coordinator) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    pub(in crate::coordinator) fn member_count(&self) -> usize {
+    pub(crate) fn member_count(&self) -> usize {
         self.members.len()
     }
 
@@ -203,7 +203,7 @@ impl<V: Variant> ModernGroup<V> {
 
 impl HeartbeatReply {
     /// The reply to a member that has left, permanently or temporarily as `epoch` says.
-    pub(in crate::coordinator) fn left(id: &MemberId, epoch: MemberEpoch) -> HeartbeatReply {
+    pub(crate) fn left(id: &MemberId, epoch: MemberEpoch) -> HeartbeatReply {
         HeartbeatReply { member_id: id.clone(), epoch, interval: Duration::ZERO, assignment: None }
     }
 }

@@ -13,7 +13,7 @@ use crate::types::{MemberEpoch, MemberId, TimestampMs};
 
 impl Group {
     /// Whether JoinGroup replaces the group by a classic one.
-    pub(in crate::coordinator) fn becomes_classic_on_join(&self) -> bool {
+    pub(crate) fn becomes_classic_on_join(&self) -> bool {
         match self {
             Group::Classic(_) | Group::Share(_) => false,
             Group::Consumer(group) => group.is_empty(),
@@ -21,7 +21,7 @@ impl Group {
     }
 
     /// Handles JoinGroup. A consumer group with members has handled it before, because it replies at once.
-    pub(in crate::coordinator) fn join(
+    pub(crate) fn join(
         &mut self,
         request: JoinRequest,
         sender: ReplySender<JoinReply>,
@@ -37,7 +37,7 @@ impl Group {
     }
 
     /// Handles SyncGroup.
-    pub(in crate::coordinator) fn sync(
+    pub(crate) fn sync(
         &mut self,
         request: SyncRequest,
         sender: ReplySender<SyncReply>,
@@ -53,7 +53,7 @@ impl Group {
     }
 
     /// Handles Heartbeat.
-    pub(in crate::coordinator) fn heartbeat(&mut self, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
+    pub(crate) fn heartbeat(&mut self, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
         match self {
             Group::Classic(group) => group.heartbeat(claim, cx.now),
             Group::Consumer(group) => {
@@ -65,7 +65,7 @@ impl Group {
     }
 
     /// Handles LeaveGroup; `None` if none of these members can be in the group. A consumer group with members has handled it before.
-    pub(in crate::coordinator) fn leave(
+    pub(crate) fn leave(
         &mut self,
         leavers: &[LeavingMember],
         cx: &mut ClassicGroupContext<'_>,
@@ -77,7 +77,7 @@ impl Group {
     }
 
     /// The part of a commit that changes the group: a classic one checks the member and renews its session.
-    pub(in crate::coordinator) fn begin_commit(&mut self, claim: &Claim, now: Now) -> Result<(), GroupError> {
+    pub(crate) fn begin_commit(&mut self, claim: &Claim, now: Now) -> Result<(), GroupError> {
         match self {
             Group::Classic(group) => group.admit_commit(claim, now),
             Group::Consumer(_) | Group::Share(_) => Ok(()),
@@ -85,7 +85,7 @@ impl Group {
     }
 
     /// The partitions for which a client may commit offsets, after [`begin_commit`](Group::begin_commit).
-    pub(in crate::coordinator) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
+    pub(crate) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
         match self {
             Group::Classic(_) => Ok(Admitted::All),
             Group::Consumer(group) => group.admit_commit(claim),
@@ -94,10 +94,7 @@ impl Group {
     }
 
     /// The partitions for which a producer may commit offsets in its transaction.
-    pub(in crate::coordinator) fn admit_commit_in_transaction<'a>(
-        &'a self,
-        claim: &'a Claim,
-    ) -> Result<Admitted<'a>, GroupError> {
+    pub(crate) fn admit_commit_in_transaction<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
         match self {
             Group::Classic(group) => group.admit_commit_in_transaction(claim).map(|()| Admitted::All),
             Group::Consumer(group) => group.admit_commit_in_transaction(claim),
@@ -106,7 +103,7 @@ impl Group {
     }
 
     /// Checks whether a client that says it is a member of this epoch may fetch the group's offsets.
-    pub(in crate::coordinator) fn admit_fetch(&self, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+    pub(crate) fn admit_fetch(&self, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         match self {
             Group::Classic(_) | Group::Share(_) => Ok(()),
             Group::Consumer(group) => group.admit_fetch(member, epoch),
@@ -114,7 +111,7 @@ impl Group {
     }
 
     /// Whether members subscribe to a topic, or may do so.
-    pub(in crate::coordinator) fn subscribes_to(&self, topic: &str) -> bool {
+    pub(crate) fn subscribes_to(&self, topic: &str) -> bool {
         match self {
             Group::Classic(group) => group.subscribes_to(topic),
             Group::Consumer(group) => group.subscribes_to(topic),
@@ -123,7 +120,7 @@ impl Group {
     }
 
     /// Checks whether OffsetDelete is allowed for topics that no member subscribes to.
-    pub(in crate::coordinator) fn check_offsets_deletable(&self) -> Result<(), GroupError> {
+    pub(crate) fn check_offsets_deletable(&self) -> Result<(), GroupError> {
         match self {
             Group::Classic(group) => group.check_offsets_deletable(),
             Group::Consumer(_) => Ok(()),
@@ -132,7 +129,7 @@ impl Group {
     }
 
     /// The time from which the retention of an offset counts; `None` while offsets do not expire.
-    pub(in crate::coordinator) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
+    pub(crate) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
         match self {
             Group::Classic(group) => group.unused_since(committed_at),
             Group::Consumer(_) => Some(committed_at),

@@ -15,7 +15,7 @@ use crate::wire::codec::{WithTags, conversions, layouts};
 
 /// A record of `__consumer_offsets`. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::coordinator) enum Record {
+pub(crate) enum Record {
     Offset {
         group: GroupId,
         topic: TopicName,

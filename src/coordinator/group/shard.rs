@@ -38,7 +38,7 @@ mod tests;
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct Groups {
+pub(crate) struct Groups {
     groups: HashMap<GroupId, Entry>,
     unreplicated: UnreplicatedOffsets,
     pending: PendingOffsets,
@@ -68,7 +68,7 @@ pub struct Commit {
 
 /// The input of an operation on offsets.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::coordinator) struct ShardContext<'a> {
+pub(crate) struct ShardContext<'a> {
     pub config: &'a GroupsConfig,
     pub image: &'a ClusterImage,
     pub now: Now,
@@ -217,7 +217,7 @@ impl Groups {
         self.groups.get(id).ok_or(GroupError::UnknownGroup)
     }
 
-    pub(in crate::coordinator) fn group(&self, id: &GroupId) -> Option<&Group> {
+    pub(crate) fn group(&self, id: &GroupId) -> Option<&Group> {
         self.groups.get(id).map(|entry| &entry.group)
     }
 
@@ -229,7 +229,7 @@ impl Groups {
     ///
     /// # Errors
     /// The append failed, and so does the request.
-    pub(in crate::coordinator) fn complete(
+    pub(crate) fn complete(
         &mut self,
         id: &GroupId,
         completion: GroupCompletion,
@@ -245,7 +245,7 @@ impl Groups {
     }
 
     /// Removes expired members and continues rebalances. During a grace period no member is removed.
-    pub(in crate::coordinator) fn expire(
+    pub(crate) fn expire(
         &mut self,
         id: &GroupId,
         grace_ends_at: Option<Instant>,
@@ -264,10 +264,7 @@ impl Groups {
     ///
     /// # Errors
     /// The group does not exist or has members.
-    pub(in crate::coordinator) fn delete_group(
-        &self,
-        id: &GroupId,
-    ) -> Result<CoordinatorResult<Record, ()>, GroupError> {
+    pub(crate) fn delete_group(&self, id: &GroupId) -> Result<CoordinatorResult<Record, ()>, GroupError> {
         let entry = self.find(id)?;
         // A group with states was created since the caller checked for them.
         if !entry.group.is_empty() || entry.group.has_partition_states() {
@@ -282,7 +279,7 @@ impl Groups {
         Ok(CoordinatorResult::new(records, ()))
     }
 
-    pub(in crate::coordinator) fn list(&self) -> Vec<ListedGroup> {
+    pub(crate) fn list(&self) -> Vec<ListedGroup> {
         let list = |(id, entry): (&GroupId, &Entry)| ListedGroup {
             id: id.clone(),
             kind: entry.group.kind(),
@@ -292,7 +289,7 @@ impl Groups {
         self.groups.iter().map(list).collect()
     }
 
-    pub(in crate::coordinator) fn member_count(&self, id: &GroupId) -> usize {
+    pub(crate) fn member_count(&self, id: &GroupId) -> usize {
         self.groups.get(id).map_or(0, |entry| entry.group.member_count())
     }
 }

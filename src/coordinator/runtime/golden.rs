@@ -5,7 +5,7 @@ use crate::wire::golden::{damage_checksum, hex};
 use std::fmt::Debug;
 
 /// Checks records, and accumulates a checksum of how damaged copies of them are read.
-pub(in crate::coordinator) struct Golden<R, E> {
+pub(crate) struct Golden<R, E> {
     read: ReadRecord<R, E>,
     pub checksum: u32,
 }
@@ -13,19 +13,19 @@ pub(in crate::coordinator) struct Golden<R, E> {
 type ReadRecord<R, E> = fn(&[u8], Option<&[u8]>) -> Result<Option<R>, E>;
 
 impl<R: LogRecord + Debug + PartialEq, E: Debug> Golden<R, E> {
-    pub(in crate::coordinator) fn new(read: ReadRecord<R, E>) -> Golden<R, E> {
+    pub(crate) fn new(read: ReadRecord<R, E>) -> Golden<R, E> {
         Golden { read, checksum: 0 }
     }
 
     /// Asserts that a record is written as these bytes, and read from them. An empty value stands for a tombstone.
-    pub(in crate::coordinator) fn assert_written(&mut self, record: R, key: &str, value: &str) {
+    pub(crate) fn assert_written(&mut self, record: R, key: &str, value: &str) {
         assert_eq!(record.key(), hex(key), "{record:?}");
         assert_eq!(record.value(), (!value.is_empty()).then(|| hex(value)), "{record:?}");
         self.assert_read(record, key, value);
     }
 
     /// Asserts that a record is read from these bytes.
-    pub(in crate::coordinator) fn assert_read(&mut self, record: R, key: &str, value: &str) {
+    pub(crate) fn assert_read(&mut self, record: R, key: &str, value: &str) {
         let key = hex(key);
         let value = (!value.is_empty()).then(|| hex(value));
         assert_eq!((self.read)(&key, value.as_deref()).unwrap(), Some(record));

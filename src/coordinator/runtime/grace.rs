@@ -11,20 +11,20 @@ use tokio::time::Instant;
 
 /// The grace period after the last pause.
 #[derive(Debug)]
-pub(in crate::coordinator) struct GracePeriod {
+pub(crate) struct GracePeriod {
     began: Instant,
     ends_at: Instant,
 }
 
 impl GracePeriod {
     /// A grace period that has ended.
-    pub(in crate::coordinator) fn ended(now: Instant) -> GracePeriod {
+    pub(crate) fn ended(now: Instant) -> GracePeriod {
         GracePeriod { began: now, ends_at: now }
     }
 
     /// Begins a grace period after a pause of the process, which has just ended. `pause` is its length. Returns false if the pause
     /// directly follows another grace period and was not longer than that.
-    pub(in crate::coordinator) fn begin(&mut self, pause: Duration, now: Instant) -> bool {
+    pub(crate) fn begin(&mut self, pause: Duration, now: Instant) -> bool {
         let is_during_grace = now - pause <= self.ends_at;
         if is_during_grace && pause <= self.ends_at - self.began {
             return false;
@@ -34,7 +34,7 @@ impl GracePeriod {
     }
 
     /// When the grace period ends; `None` if it is over.
-    pub(in crate::coordinator) fn ends_after(&self, now: Instant) -> Option<Instant> {
+    pub(crate) fn ends_after(&self, now: Instant) -> Option<Instant> {
         Some(self.ends_at).filter(|at| *at > now)
     }
 }

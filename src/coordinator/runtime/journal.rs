@@ -21,7 +21,7 @@ const READ_BYTES: usize = 4 << 20;
 
 /// The writer of a record batch.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::coordinator) enum Writer {
+pub(crate) enum Writer {
     /// The coordinator.
     Coordinator,
     /// A producer, in its transaction.
@@ -29,7 +29,7 @@ pub(in crate::coordinator) enum Writer {
 }
 
 impl Writer {
-    pub(in crate::coordinator) fn producer(self) -> Option<ProducerId> {
+    pub(crate) fn producer(self) -> Option<ProducerId> {
         match self {
             Writer::Coordinator => None,
             Writer::Producer(id, ..) => Some(id),
@@ -38,7 +38,7 @@ impl Writer {
 }
 
 /// Appends records, all or none of them.
-pub(in crate::coordinator) fn append<R: LogRecord>(
+pub(crate) fn append<R: LogRecord>(
     partition: &Arc<Partition>,
     records: &[R],
     writer: Writer,
@@ -64,7 +64,7 @@ pub(in crate::coordinator) fn append<R: LogRecord>(
 }
 
 /// Appends the end marker of a transaction. The inner error is final: the partition knows a newer producer or coordinator.
-pub(in crate::coordinator) fn append_marker(
+pub(crate) fn append_marker(
     partition: &Arc<Partition>,
     marker: &EndMarker,
     now: TimestampMs,
@@ -112,7 +112,7 @@ fn report_failure(partition: &Partition, error: &AppendError) -> Unavailable {
 
 /// Why the log of a coordinator could not be loaded.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::coordinator) enum LoadError {
+pub(crate) enum LoadError {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
@@ -122,7 +122,7 @@ pub(in crate::coordinator) enum LoadError {
 }
 
 /// Loads the state of a shard from its log. Blocks on disk reads.
-pub(in crate::coordinator) fn load<S: Shard>(partition: &Partition, now: Now) -> Result<S, LoadError> {
+pub(crate) fn load<S: Shard>(partition: &Partition, now: Now) -> Result<S, LoadError> {
     let mut shard = S::default();
     let positions = partition.positions();
     // The high watermark of a new leader may still be behind. All records of its log will be committed, so all of them are applied.

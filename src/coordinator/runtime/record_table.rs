@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The initial capacity of keys and values; most need no more.
-pub(in crate::coordinator) const CAPACITY_BYTES: usize = 96;
+pub(crate) const CAPACITY_BYTES: usize = 96;
 
 /// Implements `LogRecord` from a row for each type of key: `TYPE: key(fields), value(field) => record;`. The record names these fields, and
 /// serves as both pattern and constructor. Keys of other types are skipped.
@@ -68,10 +68,10 @@ macro_rules! record_table {
     (@format) => { $crate::wire::codec::Format::FLEXIBLE };
     (@format $versions:expr, $version:expr) => { $crate::wire::codec::Format::new($version, $versions.flexible_since) };
 }
-pub(in crate::coordinator) use record_table;
+pub(crate) use record_table;
 
 /// The value of a record, or its absence in a tombstone.
-pub(in crate::coordinator) trait Value<As = Plain>: Sized {
+pub(crate) trait Value<As = Plain>: Sized {
     fn decode(value: Option<&[u8]>, versions: Versions) -> Result<Self, DecodeError>;
     fn encode(&self, format: Format) -> Option<Vec<u8>>;
 }
@@ -94,14 +94,14 @@ impl<As, T: Field<As>> Value<As> for Option<T> {
 
 /// The versions of a value that can be read, from 0 on.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::coordinator) struct Versions {
+pub(crate) struct Versions {
     pub newest: i16,
     pub flexible_since: i16,
 }
 
 impl Versions {
     /// Reads the version of a value, and returns a reader for its fields.
-    pub(in crate::coordinator) fn reader(self, value: &[u8]) -> Result<Reader<'_>, DecodeError> {
+    pub(crate) fn reader(self, value: &[u8]) -> Result<Reader<'_>, DecodeError> {
         let mut reader = reader(value);
         let version = reader.int16("the version")?;
         if !(0..=self.newest).contains(&version) {
@@ -113,12 +113,12 @@ impl Versions {
 }
 
 /// A reader for fields that are not flexible.
-pub(in crate::coordinator) fn reader(bytes: &[u8]) -> Reader<'_> {
+pub(crate) fn reader(bytes: &[u8]) -> Reader<'_> {
     Reader::with_dialect(bytes, Format::CLASSIC, Dialect::Coordinator)
 }
 
 /// The end of a value without tagged fields. They are not read, so the value is valid without them.
-pub(in crate::coordinator) struct UnreadTags;
+pub(crate) struct UnreadTags;
 
 impl Field for UnreadTags {
     fn read(_: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -131,7 +131,7 @@ impl Field for UnreadTags {
 }
 
 /// A nullable string for which empty also means none.
-pub(in crate::coordinator) enum EmptyIsNull {}
+pub(crate) enum EmptyIsNull {}
 
 conversions! {
     Option<Arc<str>> as EmptyIsNull => Option<Arc<str>> {

@@ -16,7 +16,7 @@
 
 /// The records and the reply of an operation, and what follows the append.
 #[derive(Debug)]
-pub(in crate::coordinator) struct CoordinatorResult<R, T, C = ()> {
+pub(crate) struct CoordinatorResult<R, T, C = ()> {
     /// Appended together.
     pub records: Vec<R>,
     /// The reply to the request, if the append succeeds.
@@ -27,7 +27,7 @@ pub(in crate::coordinator) struct CoordinatorResult<R, T, C = ()> {
 }
 
 impl<R, T> CoordinatorResult<R, T> {
-    pub(in crate::coordinator) fn new(records: Vec<R>, reply: T) -> CoordinatorResult<R, T> {
+    pub(crate) fn new(records: Vec<R>, reply: T) -> CoordinatorResult<R, T> {
         CoordinatorResult { records, reply, completion: () }
     }
 }

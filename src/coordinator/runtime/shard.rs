@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// The current time of both clocks.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::coordinator) struct Now {
+pub(crate) struct Now {
     /// For deadlines.
     pub instant: Instant,
     /// For timestamps in the log.
@@ -18,7 +18,7 @@ pub(in crate::coordinator) struct Now {
 
 impl Now {
     /// Whether `duration` has passed since a timestamp. This is also true if the clock has been set back since.
-    pub(in crate::coordinator) fn has_passed(&self, duration: Duration, since: TimestampMs) -> bool {
+    pub(crate) fn has_passed(&self, duration: Duration, since: TimestampMs) -> bool {
         let passed = i128::from(self.time.0) - i128::from(since.0);
         passed < 0 || passed >= duration.as_millis() as i128
     }
@@ -42,7 +42,7 @@ pub enum Unavailable {
 }
 
 /// The state of one partition of an internal topic.
-pub(in crate::coordinator) trait Shard: fmt::Debug + Default + Send + 'static {
+pub(crate) trait Shard: fmt::Debug + Default + Send + 'static {
     /// The internal topic.
     const TOPIC: &'static str;
     /// A group id or a transactional id.
@@ -66,13 +66,13 @@ pub(in crate::coordinator) trait Shard: fmt::Debug + Default + Send + 'static {
 }
 
 /// An id whose hash selects a partition.
-pub(in crate::coordinator) trait JavaHash {
+pub(crate) trait JavaHash {
     /// Java's `String.hashCode`.
     fn java_hash(&self) -> i32;
 }
 
 /// A record of an internal topic.
-pub(in crate::coordinator) trait LogRecord: Clone {
+pub(crate) trait LogRecord: Clone {
     /// Reads a record. Returns `None` if its key is of an unknown type.
     fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, DecodeError>;
     fn key(&self) -> Vec<u8>;

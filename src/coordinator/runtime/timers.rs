@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 #[derive(Debug)]
-pub(in crate::coordinator) struct Timers<Id> {
+pub(crate) struct Timers<Id> {
     waiting: Mutex<BTreeSet<(Instant, Id)>>,
     earlier: Notify,
     /// When the waiting task last ran.
@@ -20,7 +20,7 @@ pub(in crate::coordinator) struct Timers<Id> {
 
 /// Why the waiting task has woken.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::coordinator) enum Wake<Id> {
+pub(crate) enum Wake<Id> {
     /// A deadline has passed.
     Due(Id),
     /// The process was paused, or had no processor, and is late by this time. Reported before the deadlines that passed meanwhile.
@@ -34,7 +34,7 @@ impl<Id> Default for Timers<Id> {
 }
 
 impl<Id: Ord> Timers<Id> {
-    pub(in crate::coordinator) fn add(&self, at: Instant, id: Id) {
+    pub(crate) fn add(&self, at: Instant, id: Id) {
         let mut waiting = self.waiting.lock();
         let is_first = waiting.first().is_none_or(|(first, _)| at < *first);
         waiting.insert((at, id));
@@ -45,7 +45,7 @@ impl<Id: Ord> Timers<Id> {
     }
 
     /// Waits for the next deadline, or for the end of a pause. Only one task may wait.
-    pub(in crate::coordinator) async fn next(&self) -> Wake<Id> {
+    pub(crate) async fn next(&self) -> Wake<Id> {
         loop {
             let first = self.waiting.lock().first().map(|(at, _)| *at);
             let Some(at) = first else {

@@ -16,7 +16,7 @@ const VERSIONS: Versions = Versions { newest: 1, flexible_since: 1 };
 
 /// A record of `__transaction_state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct TransactionRecord {
+pub(crate) struct TransactionRecord {
     pub id: TransactionalId,
     /// `None` for a tombstone.
     pub transaction: Option<Transaction>,

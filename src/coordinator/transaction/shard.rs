@@ -12,7 +12,7 @@ use tokio::time::Instant;
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct Transactions(HashMap<TransactionalId, Entry>);
+pub(crate) struct Transactions(HashMap<TransactionalId, Entry>);
 
 #[derive(Debug)]
 struct Entry {

@@ -65,7 +65,7 @@ impl SharePartition {
     ///
     /// # Errors
     /// The log or the state could not be read. Nothing was acquired.
-    pub(in crate::share_partition) async fn acquire(
+    pub(crate) async fn acquire(
         &self,
         member: &MemberId,
         budget: &mut FetchBudget,

@@ -37,7 +37,7 @@ pub struct AcquiredRange {
 
 /// What a fetch still wants from a share partition.
 #[derive(Debug)]
-pub(in crate::share_partition) struct Demand<'a> {
+pub(crate) struct Demand<'a> {
     pub member: &'a MemberId,
     pub mode: AcquireMode,
     /// Decreases with each acquired record. 0: the fetch takes nothing more from this partition.
@@ -49,7 +49,7 @@ pub(in crate::share_partition) struct Demand<'a> {
 
 /// Keeps the last delivery of a record apart from the records of other partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::share_partition) enum Company {
+pub(crate) enum Company {
     /// The fetch has no records of other partitions.
     Alone,
     /// It has some.
@@ -60,7 +60,7 @@ pub(in crate::share_partition) enum Company {
 
 impl Window {
     /// The next offsets between `floor` and `bound` that a fetch should read from the log; `None` if it could acquire nothing.
-    pub(in crate::share_partition) fn wanted(&self, floor: Offset, bound: Offset) -> Option<Range<Offset>> {
+    pub(crate) fn wanted(&self, floor: Offset, bound: Offset) -> Option<Range<Offset>> {
         if !self.has_room() {
             return None;
         }
@@ -71,17 +71,17 @@ impl Window {
     }
 
     /// Whether more records may wait. If not, no later record is admitted, because it is unknown whether it must wait.
-    pub(in crate::share_partition) fn can_admit(&self) -> bool {
+    pub(crate) fn can_admit(&self) -> bool {
         self.waiting.records.is_empty() || (self.waiting.records.count() < WAITING_MAX && self.reservation.has_room())
     }
 
     /// Whether more records may be acquired.
-    pub(in crate::share_partition) fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.locked() < self.settings.locks_max && self.changes.len() < CHANGES_MAX
     }
 
     /// Makes the waiting records available whose time has come.
-    pub(in crate::share_partition) fn wake_due(&mut self, now: TimestampMs) {
+    pub(crate) fn wake_due(&mut self, now: TimestampMs) {
         while self.available.count() < AVAILABLE_MAX
             && let Some((offsets, deliveries)) = self.waiting.take_due(now)
         {
@@ -91,7 +91,7 @@ impl Window {
     }
 
     /// Admits the offsets of a batch up to `end`, regardless of keys and delivery times.
-    pub(in crate::share_partition) fn admit_all(&mut self, end: Offset, now: TimestampMs) {
+    pub(crate) fn admit_all(&mut self, end: Offset, now: TimestampMs) {
         if self.finished_ahead.is_empty() && self.counts_ahead.is_empty() {
             self.available.add(self.next..end, 0);
             return self.advance(end);
@@ -101,12 +101,7 @@ impl Window {
     }
 
     /// Admits the records of a batch, which are in ascending order. Other offsets up to `end` have no record.
-    pub(in crate::share_partition) fn admit(
-        &mut self,
-        records: impl IntoIterator<Item = Candidate>,
-        end: Offset,
-        now: TimestampMs,
-    ) {
+    pub(crate) fn admit(&mut self, records: impl IntoIterator<Item = Candidate>, end: Offset, now: TimestampMs) {
         let mut run: Option<(Range<Offset>, i16, bool)> = None;
         let mut expected = self.next;
         for mut record in records {
@@ -156,7 +151,7 @@ impl Window {
 
     /// Finishes offsets that have no records for consumers: compaction has removed them, or they belong to control batches or aborted
     /// transactions. The range must not begin above the next offset to admit. Records that members hold stay with them.
-    pub(in crate::share_partition) fn skip(&mut self, offsets: Range<Offset>) {
+    pub(crate) fn skip(&mut self, offsets: Range<Offset>) {
         if offsets.is_empty() {
             return;
         }
@@ -166,7 +161,7 @@ impl Window {
     }
 
     /// Finishes the admitted records of a batch that compaction has removed since. `records` are those that are left, in ascending order.
-    pub(in crate::share_partition) fn skip_compacted(&mut self, batch: Range<Offset>, records: &[Candidate]) {
+    pub(crate) fn skip_compacted(&mut self, batch: Range<Offset>, records: &[Candidate]) {
         let mut expected = batch.start;
         for offset in records.iter().map(|record| record.offset).chain([batch.end]) {
             if expected < offset {
@@ -177,12 +172,12 @@ impl Window {
     }
 
     /// Whether a record is neither admitted nor in the stored state.
-    pub(in crate::share_partition) fn is_new(&self, offset: Offset) -> bool {
+    pub(crate) fn is_new(&self, offset: Offset) -> bool {
         offset >= self.next && self.finished_ahead.get(offset).is_none() && self.counts_ahead.get(offset).is_none()
     }
 
     /// Finishes the records below the log start offset, which were deleted.
-    pub(in crate::share_partition) fn skip_deleted(&mut self, log_start: Offset) {
+    pub(crate) fn skip_deleted(&mut self, log_start: Offset) {
         let start = self.start();
         if start >= log_start {
             return;
@@ -223,12 +218,12 @@ impl Window {
     }
 
     /// Whether a fetch could acquire records of this range.
-    pub(in crate::share_partition) fn has_available(&self, offsets: Range<Offset>) -> bool {
+    pub(crate) fn has_available(&self, offsets: Range<Offset>) -> bool {
         self.available.within(offsets).next().is_some()
     }
 
     /// Acquires the available records of a batch, as far as the demand and the limit of locks allow.
-    pub(in crate::share_partition) fn acquire(&mut self, batch: Range<Offset>, demand: &mut Demand<'_>, now: Now) {
+    pub(crate) fn acquire(&mut self, batch: Range<Offset>, demand: &mut Demand<'_>, now: Now) {
         demand.records = demand.records.min(self.settings.locks_max - self.locked()).max(0);
         let mut left = match demand.mode {
             AcquireMode::WholeBatches if demand.records > 0 => length(&batch),
@@ -272,7 +267,7 @@ impl Window {
     }
 
     /// Takes back an acquisition whose response will not be sent. It does not count as a delivery.
-    pub(in crate::share_partition) fn undo(&mut self, member: &MemberId, acquired: &[AcquiredRange]) {
+    pub(crate) fn undo(&mut self, member: &MemberId, acquired: &[AcquiredRange]) {
         for AcquiredRange { offsets, deliveries } in acquired {
             let is_this = |lock: &Lock| (&lock.member, lock.deliveries) == (member, *deliveries);
             let held: Vec<_> =

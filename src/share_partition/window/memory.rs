@@ -11,7 +11,7 @@ const GUARANTEED_BYTES: usize = 128 << 10;
 
 /// The memory that the waiting records of all share partitions take.
 #[derive(Debug)]
-pub(in crate::share_partition) struct WaitingMemory {
+pub(crate) struct WaitingMemory {
     used_bytes: AtomicUsize,
     bytes_max: usize,
 }
@@ -34,7 +34,7 @@ impl WaitingMemory {
         WaitingMemory { used_bytes: AtomicUsize::new(0), bytes_max }
     }
 
-    pub(in crate::share_partition) fn used_bytes(&self) -> usize {
+    pub(crate) fn used_bytes(&self) -> usize {
         self.used_bytes.load(Ordering::Relaxed)
     }
 }

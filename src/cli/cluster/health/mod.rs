@@ -19,7 +19,7 @@ use std::time::Duration;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const PARTITIONS_SHOWN_MAX: usize = 10;
 
-pub(in crate::cli) async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitCode, Failure> {
+pub(crate) async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitCode, Failure> {
     let mut settings = connection.settings()?;
     connection.report(&settings);
     if settings.timeout == Settings::default().timeout {

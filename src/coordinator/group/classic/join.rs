@@ -16,7 +16,7 @@ const NEW_MEMBER_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
 
 impl ClassicGroup {
     /// Adds a member. The reply is sent when all members have joined, or at once if there is no rebalance.
-    pub(in crate::coordinator) fn join(
+    pub(crate) fn join(
         &mut self,
         request: JoinRequest,
         sender: ReplySender<JoinReply>,

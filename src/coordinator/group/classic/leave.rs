@@ -19,7 +19,7 @@ pub struct LeavingMember {
 
 impl ClassicGroup {
     /// Removes members and starts a rebalance. Returns an outcome for each.
-    pub(in crate::coordinator) fn leave(
+    pub(crate) fn leave(
         &mut self,
         leavers: &[LeavingMember],
         cx: &mut ClassicGroupContext<'_>,

@@ -34,9 +34,9 @@ mod tests;
 pub use leave::LeavingMember;
 pub use message::{Claim, JoinReply, JoinRequest, JoinedMember, Protocol, SyncReply, SyncRequest};
 
-pub(in crate::coordinator) use completion::ClassicGroupCompletion;
-pub(in crate::coordinator) use message::{PendingReply, ReplySender};
-pub(in crate::coordinator) use record::{StoredGroup, StoredMember};
+pub(crate) use completion::ClassicGroupCompletion;
+pub(crate) use message::{PendingReply, ReplySender};
+pub(crate) use record::{StoredGroup, StoredMember};
 
 use crate::config::GroupsConfig;
 use crate::coordinator::GroupError;
@@ -54,7 +54,7 @@ use tokio::time::Instant;
 pub(super) const CONSUMERS: &str = "consumer";
 
 /// The input of an operation on a classic group, and its output.
-pub(in crate::coordinator) struct ClassicGroupContext<'a> {
+pub(crate) struct ClassicGroupContext<'a> {
     pub now: Now,
     pub config: &'a GroupsConfig,
     /// Replies to waiting requests, including the current one.
@@ -120,7 +120,7 @@ impl JoinPhase {
 }
 
 #[derive(Debug)]
-pub(in crate::coordinator) struct ClassicGroup {
+pub(crate) struct ClassicGroup {
     id: GroupId,
     state: GroupState,
     state_since: TimestampMs,
@@ -147,7 +147,7 @@ pub(in crate::coordinator) struct ClassicGroup {
 }
 
 impl ClassicGroup {
-    pub(in crate::coordinator) fn new(id: GroupId, now: TimestampMs) -> ClassicGroup {
+    pub(crate) fn new(id: GroupId, now: TimestampMs) -> ClassicGroup {
         ClassicGroup {
             id,
             state: GroupState::Empty,
@@ -169,7 +169,7 @@ impl ClassicGroup {
     }
 
     /// Applies a record. The sessions of members that are only in the log begin now.
-    pub(in crate::coordinator) fn apply(&mut self, stored: StoredGroup, now: Instant) {
+    pub(crate) fn apply(&mut self, stored: StoredGroup, now: Instant) {
         let protocol = stored.protocol.clone().unwrap_or_default();
         let mut known = std::mem::take(&mut self.members);
         for one in stored.members {
@@ -198,7 +198,7 @@ impl ClassicGroup {
     }
 
     /// Ends an operation whose record has been appended, or could not be.
-    pub(in crate::coordinator) fn complete(
+    pub(crate) fn complete(
         &mut self,
         completion: ClassicGroupCompletion,
         appended: Result<(), GroupError>,
@@ -211,15 +211,15 @@ impl ClassicGroup {
         }
     }
 
-    pub(in crate::coordinator) fn state(&self) -> GroupState {
+    pub(crate) fn state(&self) -> GroupState {
         self.state
     }
 
-    pub(in crate::coordinator) fn protocol_type(&self) -> Option<&str> {
+    pub(crate) fn protocol_type(&self) -> Option<&str> {
         self.protocol_type.as_deref()
     }
 
-    pub(in crate::coordinator) fn protocol(&self) -> Option<&str> {
+    pub(crate) fn protocol(&self) -> Option<&str> {
         self.protocol.as_deref()
     }
 
@@ -322,7 +322,7 @@ impl ClassicGroup {
     }
 
     /// The time from which the retention of an offset counts; `None` while offsets do not expire (KIP-211).
-    pub(in crate::coordinator) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
+    pub(crate) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
         match (&self.protocol_type, self.state) {
             (None, _) => Some(committed_at),
             (Some(_), GroupState::Empty) if self.state_since != TimestampMs::NONE => Some(self.state_since),
@@ -351,11 +351,11 @@ impl ClassicGroup {
     }
 
     /// The record of a new or empty group.
-    pub(in crate::coordinator) fn empty_record(&self) -> StoredGroup {
+    pub(crate) fn empty_record(&self) -> StoredGroup {
         self.stored(|_| Bytes::new())
     }
 
-    pub(in crate::coordinator) fn generation(&self) -> Generation {
+    pub(crate) fn generation(&self) -> Generation {
         self.generation
     }
 
@@ -381,7 +381,7 @@ impl ClassicGroup {
         }
     }
 
-    pub(in crate::coordinator) fn member_count(&self) -> usize {
+    pub(crate) fn member_count(&self) -> usize {
         self.members.len()
     }
 

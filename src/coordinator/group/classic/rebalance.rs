@@ -39,7 +39,7 @@ impl ClassicGroup {
     }
 
     /// Starts a rebalance of a group none of whose members has joined again yet. Appends nothing, so completions may call it.
-    pub(in crate::coordinator) fn request_rejoin(&mut self, reason: &str, cx: &mut ClassicGroupContext<'_>) {
+    pub(crate) fn request_rejoin(&mut self, reason: &str, cx: &mut ClassicGroupContext<'_>) {
         self.prepare_rebalance(reason, cx);
         self.await_members(cx.now);
     }
@@ -179,7 +179,7 @@ impl ClassicGroup {
     }
 
     /// Removes members whose sessions have ended and continues the rebalance. During a grace period no member is removed.
-    pub(in crate::coordinator) fn expire(&mut self, grace_ends_at: Option<Instant>, cx: &mut ClassicGroupContext<'_>) {
+    pub(crate) fn expire(&mut self, grace_ends_at: Option<Instant>, cx: &mut ClassicGroupContext<'_>) {
         let now = cx.now.instant;
         self.renew_waiting(cx.now);
         if let Some(JoinPhase::Initial { ends_at, delay, remaining }) = self.join_phase

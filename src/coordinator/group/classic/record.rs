@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// A classic group as the log stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct StoredGroup {
+pub(crate) struct StoredGroup {
     /// `consumer` for consumers; `None` if the group never had a member.
     pub protocol_type: Option<Arc<str>>,
     pub generation: Generation,
@@ -23,7 +23,7 @@ pub(in crate::coordinator) struct StoredGroup {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct StoredMember {
+pub(crate) struct StoredMember {
     pub id: MemberId,
     pub instance_id: Option<Arc<str>>,
     pub client_id: Arc<str>,

@@ -11,7 +11,7 @@ use tracing::{info, warn};
 
 impl ClassicGroup {
     /// Sends a member its assignment: at once if the group is stable, otherwise when the leader has assigned partitions.
-    pub(in crate::coordinator) fn sync(
+    pub(crate) fn sync(
         &mut self,
         request: SyncRequest,
         sender: ReplySender<SyncReply>,

@@ -20,11 +20,11 @@ use crate::types::{MemberEpoch, PartitionIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Partitions, each with the epoch in which the member got it.
-pub(in crate::coordinator) type Assigned = BTreeMap<TopicId, BTreeMap<PartitionIndex, MemberEpoch>>;
+pub(crate) type Assigned = BTreeMap<TopicId, BTreeMap<PartitionIndex, MemberEpoch>>;
 
 /// How far a member has reconciled its assignment with the target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator) enum MemberState {
+pub(crate) enum MemberState {
     /// It owns its target partitions.
     #[default]
     Stable,
@@ -55,7 +55,7 @@ impl MemberState {
 
 /// The partitions that a member owns now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct CurrentAssignment {
+pub(crate) struct CurrentAssignment {
     pub epoch: MemberEpoch,
     /// The last epoch that the member has confirmed. The response with the current one may have been lost.
     pub previous: MemberEpoch,
@@ -116,7 +116,7 @@ impl CurrentAssignment {
     }
 
     /// The partitions that the member may read.
-    pub(in crate::coordinator) fn partitions(&self) -> Partitions {
+    pub(crate) fn partitions(&self) -> Partitions {
         self.assigned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
     }
 

@@ -26,7 +26,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// The member is not in the group.
-    pub(in crate::coordinator) fn join_classic(
+    pub(crate) fn join_classic(
         &self,
         request: &JoinRequest,
         cx: &ConsumerGroupContext<'_>,
@@ -97,11 +97,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// The member is unknown, fenced, in another epoch, or uses another protocol.
-    pub(in crate::coordinator) fn sync_classic(
-        &self,
-        request: &SyncRequest,
-        image: &ClusterImage,
-    ) -> Result<SyncReply, GroupError> {
+    pub(crate) fn sync_classic(&self, request: &SyncRequest, image: &ClusterImage) -> Result<SyncReply, GroupError> {
         let (member, classic) = self.find_classic(&request.member)?;
         let Some(protocol) = classic.protocols.first() else { return Err(GroupError::InconsistentProtocol) };
         let differs = |theirs: &Option<String>, ours: &str| theirs.as_deref().is_some_and(|theirs| theirs != ours);
@@ -131,11 +127,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// [`GroupError::RebalanceInProgress`]: the member must join again. Otherwise it is unknown, fenced, or in another epoch.
-    pub(in crate::coordinator) fn heartbeat_classic(
-        &mut self,
-        claim: &Claim,
-        cx: &ConsumerGroupContext<'_>,
-    ) -> Result<(), GroupError> {
+    pub(crate) fn heartbeat_classic(&mut self, claim: &Claim, cx: &ConsumerGroupContext<'_>) -> Result<(), GroupError> {
         let (member, classic) = self.find_classic(claim)?;
         let is_free = |topic, index| !self.variant.readers.contains_key(&(topic, index));
         let must_join = match member.current.state {
@@ -161,7 +153,7 @@ impl ConsumerGroup {
     }
 
     /// The ids of classic members that leave. Administrators remove static members by their instance ids.
-    pub(in crate::coordinator) fn find_leavers(&self, leavers: &[LeavingMember]) -> Vec<Result<MemberId, GroupError>> {
+    pub(crate) fn find_leavers(&self, leavers: &[LeavingMember]) -> Vec<Result<MemberId, GroupError>> {
         let find = |leaver: &LeavingMember| {
             let known = leaver.instance_id.as_ref().filter(|_| !leaver.member_id.is_some());
             let id = match known {

@@ -16,7 +16,7 @@ use crate::types::{Generation, MemberEpoch, MemberId, PartitionIndex, TopicId};
 use std::cmp::Ordering;
 
 /// The partitions for which a client may commit offsets.
-pub(in crate::coordinator) enum Admitted<'a> {
+pub(crate) enum Admitted<'a> {
     /// All partitions.
     All,
     /// All partitions, but offsets of partitions that other members read must not move backwards.
@@ -27,7 +27,7 @@ pub(in crate::coordinator) enum Admitted<'a> {
 
 impl Admitted<'_> {
     /// Checks whether an offset may be committed for a partition. `topic` is `None` if the topic has been deleted.
-    pub(in crate::coordinator) fn check(
+    pub(crate) fn check(
         &self,
         topic: Option<TopicId>,
         index: PartitionIndex,
@@ -50,7 +50,7 @@ impl Admitted<'_> {
 
 impl ConsumerGroup {
     /// Checks whether a client may commit offsets.
-    pub(in crate::coordinator) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
+    pub(crate) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
         let epoch = MemberEpoch(claim.generation.0);
         // An administrator, or a consumer that assigns its partitions itself.
         if epoch < MemberEpoch::FIRST && self.members.is_empty() {
@@ -70,10 +70,7 @@ impl ConsumerGroup {
     }
 
     /// Checks whether a producer may commit offsets in its transaction. It need not name a member.
-    pub(in crate::coordinator) fn admit_commit_in_transaction<'a>(
-        &'a self,
-        claim: &'a Claim,
-    ) -> Result<Admitted<'a>, GroupError> {
+    pub(crate) fn admit_commit_in_transaction<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
         let names_member = claim.member_id.is_some() || claim.instance_id.is_some();
         if claim.generation == Generation::NONE && !names_member {
             return Ok(Admitted::All);
@@ -82,7 +79,7 @@ impl ConsumerGroup {
     }
 
     /// Checks whether a client may fetch offsets. Only a client that names a member must be one.
-    pub(in crate::coordinator) fn admit_fetch(&self, id: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+    pub(crate) fn admit_fetch(&self, id: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         if !id.is_some() && epoch < MemberEpoch::FIRST {
             return Ok(());
         }

@@ -6,12 +6,11 @@ use crate::coordinator::group::classic::StoredGroup;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::types::MemberId;
 
-pub(in crate::coordinator) type ConsumerGroupResult<T> =
-    CoordinatorResult<ConsumerGroupRecord, T, ConsumerGroupCompletion>;
+pub(crate) type ConsumerGroupResult<T> = CoordinatorResult<ConsumerGroupRecord, T, ConsumerGroupCompletion>;
 
 /// How an operation on a consumer group ends.
 #[derive(Debug)]
-pub(in crate::coordinator) enum ConsumerGroupCompletion {
+pub(crate) enum ConsumerGroupCompletion {
     None,
     Renewal(SessionRenewal),
     /// The records are the group's tombstones. This classic group replaces it in the same append.
@@ -20,7 +19,7 @@ pub(in crate::coordinator) enum ConsumerGroupCompletion {
 
 /// A request that renews the session of a member, once its records are applied.
 #[derive(Debug)]
-pub(in crate::coordinator) enum SessionRenewal {
+pub(crate) enum SessionRenewal {
     /// The member stays in the group.
     Heartbeat { member: MemberId, ack: AssignmentAck },
     /// A static member has left and will return.

@@ -27,7 +27,7 @@ const KNOWN_ASSIGNORS: [&str; 4] = ["cooperative-sticky", "range", "roundrobin",
 ///
 /// # Errors
 /// The group cannot be upgraded.
-pub(in crate::coordinator) fn upgrade(
+pub(crate) fn upgrade(
     id: &GroupId,
     from: &ClassicGroup,
     cx: &ConsumerGroupContext<'_>,

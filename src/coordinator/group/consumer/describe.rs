@@ -56,7 +56,7 @@ pub struct DescribedConsumer {
 
 impl ConsumerGroup {
     /// Kafka's name of the group's state.
-    pub(in crate::coordinator) fn state(&self) -> &'static str {
+    pub(crate) fn state(&self) -> &'static str {
         let is_reconciled = |member: &ConsumerMember| member.current.is_reconciled(self.target.epoch);
         if self.members.is_empty() {
             "Empty"
@@ -70,12 +70,12 @@ impl ConsumerGroup {
     }
 
     /// The name of the assignor for the next target assignment.
-    pub(in crate::coordinator) fn assignor(&self, assignors: &[String]) -> &'static str {
+    pub(crate) fn assignor(&self, assignors: &[String]) -> &'static str {
         Draft { group: self, changed: None, removed: &[], resolved: &[] }.assignor(assignors).name()
     }
 
     /// The members as DescribeGroups shows them.
-    pub(in crate::coordinator) fn described_members(&self, image: &ClusterImage) -> Vec<DescribedMember> {
+    pub(crate) fn described_members(&self, image: &ClusterImage) -> Vec<DescribedMember> {
         let describe = |(id, member): (&MemberId, &ConsumerMember)| {
             let subscription = member.subscription.as_ref()?;
             Some(DescribedMember {
@@ -91,7 +91,7 @@ impl ConsumerGroup {
     }
 
     /// Describes the group. `assignors` are those of the settings.
-    pub(in crate::coordinator) fn describe(&self, assignors: &[String]) -> DescribedConsumerGroup {
+    pub(crate) fn describe(&self, assignors: &[String]) -> DescribedConsumerGroup {
         let member = |(id, member): (&MemberId, &ConsumerMember)| describe(id, member, member.subscription.as_deref()?);
         DescribedConsumerGroup {
             state: self.state(),

@@ -40,7 +40,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group.
-    pub(in crate::coordinator) fn heartbeat(
+    pub(crate) fn heartbeat(
         &self,
         request: &HeartbeatRequest,
         cx: &ConsumerGroupContext<'_>,

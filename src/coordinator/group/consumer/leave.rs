@@ -47,7 +47,7 @@ impl ConsumerGroup {
     }
 
     /// Removes members. If only members with the classic protocol are left, the group becomes a classic one.
-    pub(in crate::coordinator) fn remove_members<T>(
+    pub(crate) fn remove_members<T>(
         &self,
         removed: &[MemberId],
         reply: T,
@@ -76,11 +76,7 @@ impl ConsumerGroup {
     }
 
     /// Returns the members that must be removed, none during a grace period.
-    pub(in crate::coordinator) fn expire(
-        &mut self,
-        cx: &ConsumerGroupContext<'_>,
-        grace_ends_at: Option<Instant>,
-    ) -> Vec<MemberId> {
+    pub(crate) fn expire(&mut self, cx: &ConsumerGroupContext<'_>, grace_ends_at: Option<Instant>) -> Vec<MemberId> {
         let now = cx.now.instant;
         let expired = self.expired_members(now, grace_ends_at, |member| {
             let session_timeout = member.session_timeout(&cx.times);

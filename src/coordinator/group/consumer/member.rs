@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// What shows that a member has received its assignment. Until then each heartbeat response repeats it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator) enum AssignmentAck {
+pub(crate) enum AssignmentAck {
     /// A heartbeat with exactly these partitions: the assignment changed within an epoch, or was loaded from the log.
     #[default]
     Partitions,
@@ -21,7 +21,7 @@ pub(in crate::coordinator) enum AssignmentAck {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct ConsumerMember {
+pub(crate) struct ConsumerMember {
     pub(super) subscription: Option<Arc<Subscription>>,
     pub(super) target: Option<Arc<Partitions>>,
     pub(super) current: CurrentAssignment,

@@ -65,7 +65,7 @@ impl HeartbeatRequest {
 }
 
 /// The input of an operation on a consumer group.
-pub(in crate::coordinator) struct ConsumerGroupContext<'a> {
+pub(crate) struct ConsumerGroupContext<'a> {
     pub now: Now,
     pub config: &'a ConsumerGroupsConfig,
     /// The timeouts and intervals of this group.

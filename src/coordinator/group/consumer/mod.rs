@@ -28,17 +28,17 @@ mod message;
 #[allow(dead_code)]
 #[path = "../../../../tests/support/random.rs"]
 mod random;
-pub(in crate::coordinator) mod record;
+pub(crate) mod record;
 #[cfg(test)]
 mod tests;
 
 pub use describe::{DescribedConsumer, DescribedConsumerGroup};
 pub use message::{HeartbeatAction, HeartbeatRequest};
 
-pub(in crate::coordinator) use commit::Admitted;
-pub(in crate::coordinator) use completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
-pub(in crate::coordinator) use convert::upgrade;
-pub(in crate::coordinator) use message::ConsumerGroupContext;
+pub(crate) use commit::Admitted;
+pub(crate) use completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
+pub(crate) use convert::upgrade;
+pub(crate) use message::ConsumerGroupContext;
 
 use super::modern::{ModernGroup, Variant};
 use crate::metadata::ClusterImage;
@@ -50,11 +50,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-pub(in crate::coordinator) type ConsumerGroup = ModernGroup<Consumer>;
+pub(crate) type ConsumerGroup = ModernGroup<Consumer>;
 
 /// The state that only consumer groups have.
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct Consumer {
+pub(crate) struct Consumer {
     /// The ids of static members by instance id.
     static_members: HashMap<Arc<str>, MemberId>,
     /// The member that owns or is revoking a partition.
@@ -79,7 +79,7 @@ impl Variant for Consumer {
 }
 
 impl ConsumerGroup {
-    pub(in crate::coordinator) fn apply(&mut self, record: ConsumerGroupRecord, now: Instant) {
+    pub(crate) fn apply(&mut self, record: ConsumerGroupRecord, now: Instant) {
         match record {
             ConsumerGroupRecord::Group(metadata) => self.apply_metadata(metadata),
             ConsumerGroupRecord::Topics(exists) => self.variant.has_topics_record = exists,
@@ -175,7 +175,7 @@ impl ConsumerGroup {
     }
 
     /// Ends a member's request after its records have been applied.
-    pub(in crate::coordinator) fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
+    pub(crate) fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
             SessionRenewal::Heartbeat { member, ack } => {
                 self.renew_session(&member, ack, cx);

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// A record of a consumer group. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::coordinator) enum ConsumerGroupRecord {
+pub(crate) enum ConsumerGroupRecord {
     Group(Option<GroupMetadata>),
     /// Whether the log contains the partition metadata that Kafka 4.0 stored.
     Topics(bool),
@@ -32,7 +32,7 @@ pub(in crate::coordinator) enum ConsumerGroupRecord {
 
 /// A member's client, and what it subscribes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct Subscription {
+pub(crate) struct Subscription {
     /// The instance id of a static member.
     pub instance: Option<Arc<str>>,
     pub rack: Option<Arc<str>>,
@@ -49,7 +49,7 @@ pub(in crate::coordinator) struct Subscription {
 
 /// The topics that a member subscribes to. Members with equal subscriptions share them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::coordinator) struct SubscribedTopics {
+pub(crate) struct SubscribedTopics {
     /// The names of topics, which need not exist.
     pub topics: Arc<BTreeSet<Arc<str>>>,
     /// A regular expression for more topics. It matches whole names.
@@ -58,14 +58,14 @@ pub(in crate::coordinator) struct SubscribedTopics {
 
 /// What a member sent in JoinGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct ClassicMember {
+pub(crate) struct ClassicMember {
     pub session_timeout: Duration,
     pub protocols: Vec<Protocol>,
 }
 
 /// The topics that a regular expression matched.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct ResolvedExpression {
+pub(crate) struct ResolvedExpression {
     pub topics: BTreeSet<Arc<str>>,
     /// The index of the metadata.
     pub version: i64,
@@ -74,7 +74,7 @@ pub(in crate::coordinator) struct ResolvedExpression {
 
 impl ClassicMember {
     /// The member's metadata for a protocol.
-    pub(in crate::coordinator) fn metadata_of(&self, protocol: &str) -> Option<&Bytes> {
+    pub(crate) fn metadata_of(&self, protocol: &str) -> Option<&Bytes> {
         self.protocols.iter().find(|known| &*known.name == protocol).map(|known| &known.metadata)
     }
 }
@@ -89,7 +89,7 @@ pub(super) fn member_tombstones(id: &MemberId) -> [ConsumerGroupRecord; 3] {
 }
 
 impl ConsumerGroupRecord {
-    pub(in crate::coordinator) fn is_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         match self {
             ConsumerGroupRecord::Group(value) => value.is_none(),
             ConsumerGroupRecord::Topics(exists) => !exists,

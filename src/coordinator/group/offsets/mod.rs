@@ -16,11 +16,11 @@ use std::time::Duration;
 pub type TopicOffsets = BTreeMap<TopicName, BTreeMap<PartitionIndex, CommittedOffset>>;
 
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct Offsets(TopicOffsets);
+pub(crate) struct Offsets(TopicOffsets);
 
 impl Offsets {
     /// Sets or removes an offset. Returns the previous one.
-    pub(in crate::coordinator) fn apply(
+    pub(crate) fn apply(
         &mut self,
         topic: &TopicName,
         partition: PartitionIndex,
@@ -46,15 +46,15 @@ impl Offsets {
         }
     }
 
-    pub(in crate::coordinator) fn get(&self, topic: &str, partition: PartitionIndex) -> Option<&CommittedOffset> {
+    pub(crate) fn get(&self, topic: &str, partition: PartitionIndex) -> Option<&CommittedOffset> {
         self.0.get(topic)?.get(&partition)
     }
 
-    pub(in crate::coordinator) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(in crate::coordinator) fn all(&self) -> &TopicOffsets {
+    pub(crate) fn all(&self) -> &TopicOffsets {
         &self.0
     }
 
@@ -85,7 +85,7 @@ impl Offsets {
     }
 }
 
-pub(in crate::coordinator) fn tombstone(group: &GroupId, topic: &TopicName, partition: PartitionIndex) -> Record {
+pub(crate) fn tombstone(group: &GroupId, topic: &TopicName, partition: PartitionIndex) -> Record {
     Record::Offset { group: group.clone(), topic: topic.clone(), partition, committed: None }
 }
 

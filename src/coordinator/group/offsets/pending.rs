@@ -10,19 +10,19 @@ use crate::types::{GroupId, Offset, ProducerId, TopicPartition};
 use std::collections::HashMap;
 
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct PendingOffsets {
+pub(crate) struct PendingOffsets {
     /// The offsets of each partition in log order.
     offsets: HashMap<(GroupId, TopicPartition), Vec<(ProducerId, CommittedOffset)>>,
     producers: HashMap<ProducerId, Vec<(GroupId, TopicPartition)>>,
 }
 
 impl PendingOffsets {
-    pub(in crate::coordinator) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.offsets.is_empty()
     }
 
     /// Adds an offset that a producer committed in its transaction.
-    pub(in crate::coordinator) fn add(
+    pub(crate) fn add(
         &mut self,
         producer: ProducerId,
         group: GroupId,
@@ -40,15 +40,12 @@ impl PendingOffsets {
     }
 
     /// Removes the offsets of a partition. A later record outside a transaction has replaced them.
-    pub(in crate::coordinator) fn supersede(&mut self, group: &GroupId, partition: &TopicPartition) {
+    pub(crate) fn supersede(&mut self, group: &GroupId, partition: &TopicPartition) {
         self.offsets.remove(&(group.clone(), partition.clone()));
     }
 
     /// Commits a producer's transaction. Returns the offsets that take effect.
-    pub(in crate::coordinator) fn commit(
-        &mut self,
-        producer: ProducerId,
-    ) -> Vec<(GroupId, TopicPartition, CommittedOffset)> {
+    pub(crate) fn commit(&mut self, producer: ProducerId) -> Vec<(GroupId, TopicPartition, CommittedOffset)> {
         let mut committed = Vec::new();
         for key in self.producers.remove(&producer).unwrap_or_default() {
             let Some(offsets) = self.offsets.get_mut(&key) else { continue };
@@ -63,7 +60,7 @@ impl PendingOffsets {
     }
 
     /// Aborts a producer's transaction.
-    pub(in crate::coordinator) fn abort(&mut self, producer: ProducerId) {
+    pub(crate) fn abort(&mut self, producer: ProducerId) {
         for key in self.producers.remove(&producer).unwrap_or_default() {
             if let Some(offsets) = self.offsets.get_mut(&key) {
                 offsets.retain(|(writer, _)| *writer != producer);
@@ -75,21 +72,18 @@ impl PendingOffsets {
     }
 
     /// Whether an open transaction may change an offset.
-    pub(in crate::coordinator) fn has(&self, group: &GroupId, partition: &TopicPartition) -> bool {
+    pub(crate) fn has(&self, group: &GroupId, partition: &TopicPartition) -> bool {
         !self.offsets.is_empty() && self.offsets.contains_key(&(group.clone(), partition.clone()))
     }
 
     /// The highest offset of a partition in open transactions.
-    pub(in crate::coordinator) fn highest(&self, group: &GroupId, partition: &TopicPartition) -> Option<Offset> {
+    pub(crate) fn highest(&self, group: &GroupId, partition: &TopicPartition) -> Option<Offset> {
         let offsets = self.offsets.get(&(group.clone(), partition.clone()))?;
         offsets.iter().map(|(_, committed)| committed.offset).max()
     }
 
     /// The partitions whose offsets an open transaction may change.
-    pub(in crate::coordinator) fn partitions<'a>(
-        &'a self,
-        group: &'a GroupId,
-    ) -> impl Iterator<Item = &'a TopicPartition> {
+    pub(crate) fn partitions<'a>(&'a self, group: &'a GroupId) -> impl Iterator<Item = &'a TopicPartition> {
         self.offsets.keys().filter(move |(owner, _)| owner == group).map(|(_, partition)| partition)
     }
 }

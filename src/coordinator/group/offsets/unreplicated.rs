@@ -16,7 +16,7 @@ use std::collections::{HashMap, VecDeque};
 const IDLE_CAPACITY_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct UnreplicatedOffsets(VecDeque<Change>);
+pub(crate) struct UnreplicatedOffsets(VecDeque<Change>);
 
 #[derive(Debug)]
 struct Change {
@@ -29,17 +29,12 @@ struct Change {
 
 impl UnreplicatedOffsets {
     /// Adds a change of the current operation.
-    pub(in crate::coordinator) fn push(
-        &mut self,
-        group: GroupId,
-        partition: TopicPartition,
-        before: Option<CommittedOffset>,
-    ) {
+    pub(crate) fn push(&mut self, group: GroupId, partition: TopicPartition, before: Option<CommittedOffset>) {
         self.0.push_back(Change { end: None, group, partition, before });
     }
 
     /// Ends the current operation, and drops the changes that are replicated.
-    pub(in crate::coordinator) fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset) {
+    pub(crate) fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset) {
         let new = self.0.iter_mut().rev().take_while(|change| change.end.is_none());
         new.for_each(|change| change.end = Some(log_end));
         while self.0.front().is_some_and(|change| !change.is_after(high_watermark)) {
@@ -52,7 +47,7 @@ impl UnreplicatedOffsets {
     }
 
     /// The last replicated values of a group's offsets that have changed since.
-    pub(in crate::coordinator) fn before(
+    pub(crate) fn before(
         &self,
         group: &GroupId,
         high_watermark: Offset,

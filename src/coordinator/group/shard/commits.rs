@@ -17,7 +17,7 @@ impl Groups {
     ///
     /// # Errors
     /// The client may not commit offsets for this group.
-    pub(in crate::coordinator) fn commit(
+    pub(crate) fn commit(
         &mut self,
         id: &GroupId,
         claim: &Claim,
@@ -40,7 +40,7 @@ impl Groups {
     ///
     /// # Errors
     /// The client may not commit offsets for this group.
-    pub(in crate::coordinator) fn commit_in_transaction(
+    pub(crate) fn commit_in_transaction(
         &mut self,
         id: &GroupId,
         claim: &Claim,
@@ -95,32 +95,23 @@ impl Groups {
     }
 
     /// Checks whether a client that says it is a member of this epoch may fetch the group's offsets.
-    pub(in crate::coordinator) fn admit_fetch(
-        &self,
-        id: &GroupId,
-        member: &MemberId,
-        epoch: MemberEpoch,
-    ) -> Result<(), GroupError> {
+    pub(crate) fn admit_fetch(&self, id: &GroupId, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         self.group(id).map_or(Ok(()), |group| group.admit_fetch(member, epoch))
     }
 
     /// The latest committed offsets of these partitions.
-    pub(in crate::coordinator) fn offsets(
-        &self,
-        id: &GroupId,
-        partitions: &[TopicPartition],
-    ) -> Vec<Option<CommittedOffset>> {
+    pub(crate) fn offsets(&self, id: &GroupId, partitions: &[TopicPartition]) -> Vec<Option<CommittedOffset>> {
         let offsets = self.groups.get(id).map(|entry| &entry.offsets);
         partitions.iter().map(|key| offsets?.get(key.topic.as_str(), key.partition).cloned()).collect()
     }
 
     /// All latest committed offsets.
-    pub(in crate::coordinator) fn all_offsets(&self, id: &GroupId) -> TopicOffsets {
+    pub(crate) fn all_offsets(&self, id: &GroupId) -> TopicOffsets {
         self.groups.get(id).map(|entry| entry.offsets.all().clone()).unwrap_or_default()
     }
 
     /// The latest committed offsets, with an error for those that an open transaction may change.
-    pub(in crate::coordinator) fn stable_offsets(
+    pub(crate) fn stable_offsets(
         &self,
         id: &GroupId,
         partitions: &[TopicPartition],
@@ -132,12 +123,12 @@ impl Groups {
     }
 
     /// The partitions whose offsets an open transaction may change.
-    pub(in crate::coordinator) fn unstable_partitions(&self, id: &GroupId) -> Vec<TopicPartition> {
+    pub(crate) fn unstable_partitions(&self, id: &GroupId) -> Vec<TopicPartition> {
         self.pending.partitions(id).cloned().collect()
     }
 
     /// The committed offsets of these partitions that are replicated: those below the high watermark.
-    pub(in crate::coordinator) fn replicated_offsets(
+    pub(crate) fn replicated_offsets(
         &self,
         id: &GroupId,
         partitions: &[TopicPartition],
@@ -149,7 +140,7 @@ impl Groups {
     }
 
     /// All committed offsets that are replicated.
-    pub(in crate::coordinator) fn all_replicated_offsets(&self, id: &GroupId, high_watermark: Offset) -> TopicOffsets {
+    pub(crate) fn all_replicated_offsets(&self, id: &GroupId, high_watermark: Offset) -> TopicOffsets {
         Offsets::restored(self.all_offsets(id), self.unreplicated.before(id, high_watermark))
     }
 
@@ -157,7 +148,7 @@ impl Groups {
     ///
     /// # Errors
     /// The group does not exist, or its offsets may not be deleted now.
-    pub(in crate::coordinator) fn delete_offsets(
+    pub(crate) fn delete_offsets(
         &self,
         id: &GroupId,
         partitions: &[TopicPartition],
@@ -179,7 +170,7 @@ impl Groups {
     }
 
     /// Deletes offsets whose retention has ended, and the group if it is empty and has no others. Returns the number of offsets.
-    pub(in crate::coordinator) fn expire_offsets(
+    pub(crate) fn expire_offsets(
         &self,
         id: &GroupId,
         now: TimestampMs,
@@ -209,7 +200,7 @@ impl Groups {
     }
 
     /// Deletes the offsets of deleted topics in all groups.
-    pub(in crate::coordinator) fn delete_topics(&self, topics: &HashSet<TopicName>) -> CoordinatorResult<Record, ()> {
+    pub(crate) fn delete_topics(&self, topics: &HashSet<TopicName>) -> CoordinatorResult<Record, ()> {
         let tombstones =
             |(id, entry): (&GroupId, &Entry)| entry.offsets.tombstones(id, |topic, _, _| topics.contains(topic));
         CoordinatorResult::new(self.groups.iter().flat_map(tombstones).collect(), ())

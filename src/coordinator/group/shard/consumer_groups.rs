@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 impl Groups {
     /// The consumer group with this id.
-    pub(in crate::coordinator) fn consumer_group(&self, id: &GroupId) -> Option<&ConsumerGroup> {
+    pub(crate) fn consumer_group(&self, id: &GroupId) -> Option<&ConsumerGroup> {
         let Group::Consumer(group) = self.group(id)? else { return None };
         Some(group)
     }
@@ -25,7 +25,7 @@ impl Groups {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group.
-    pub(in crate::coordinator) fn consumer_group_heartbeat(
+    pub(crate) fn consumer_group_heartbeat(
         &mut self,
         id: &GroupId,
         request: &HeartbeatRequest,
@@ -73,7 +73,7 @@ impl Groups {
     ///
     /// # Errors
     /// The member is not in the group.
-    pub(in crate::coordinator) fn join_consumer_group(
+    pub(crate) fn join_consumer_group(
         &self,
         id: &GroupId,
         request: &JoinRequest,
@@ -87,7 +87,7 @@ impl Groups {
     ///
     /// # Errors
     /// The group is no longer a consumer group.
-    pub(in crate::coordinator) fn leave_consumer_group(
+    pub(crate) fn leave_consumer_group(
         &self,
         id: &GroupId,
         leavers: &[LeavingMember],
@@ -103,12 +103,7 @@ impl Groups {
     }
 
     /// The regular expressions that must be resolved before a heartbeat, including its own one.
-    pub(in crate::coordinator) fn unresolved(
-        &self,
-        id: &GroupId,
-        new: Option<&Arc<str>>,
-        image: &ClusterImage,
-    ) -> Vec<Arc<str>> {
+    pub(crate) fn unresolved(&self, id: &GroupId, new: Option<&Arc<str>>, image: &ClusterImage) -> Vec<Arc<str>> {
         match self.consumer_group(id) {
             Some(group) => group.unresolved(new, image),
             None => new.filter(|new| !new.is_empty()).cloned().into_iter().collect(),

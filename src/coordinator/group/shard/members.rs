@@ -19,7 +19,7 @@ impl Groups {
     ///
     /// # Errors
     /// [`GroupError::UnknownMember`]: the client believes that it is a member, but the group does not exist.
-    pub(in crate::coordinator) fn create(
+    pub(crate) fn create(
         &self,
         id: &GroupId,
         member: &MemberId,
@@ -36,7 +36,7 @@ impl Groups {
         Ok(CoordinatorResult::new(records, ()))
     }
 
-    pub(in crate::coordinator) fn join(
+    pub(crate) fn join(
         &mut self,
         id: &GroupId,
         request: JoinRequest,
@@ -53,7 +53,7 @@ impl Groups {
         GroupResult::for_classic_group(id, (), cx)
     }
 
-    pub(in crate::coordinator) fn sync(
+    pub(crate) fn sync(
         &mut self,
         id: &GroupId,
         request: SyncRequest,
@@ -69,16 +69,11 @@ impl Groups {
     }
 
     /// Renews the session of a member with the classic protocol.
-    pub(in crate::coordinator) fn heartbeat(
-        &mut self,
-        id: &GroupId,
-        claim: &Claim,
-        cx: &GroupContext<'_>,
-    ) -> Result<(), GroupError> {
+    pub(crate) fn heartbeat(&mut self, id: &GroupId, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
         self.group_mut(id).ok_or(GroupError::UnknownMember)?.heartbeat(claim, cx)
     }
 
-    pub(in crate::coordinator) fn leave(
+    pub(crate) fn leave(
         &mut self,
         id: &GroupId,
         leavers: &[LeavingMember],

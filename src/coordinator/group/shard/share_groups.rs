@@ -13,7 +13,7 @@ impl Groups {
     ///
     /// # Errors
     /// It is a group of another kind.
-    pub(in crate::coordinator) fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, DetailedGroupError> {
+    pub(crate) fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, DetailedGroupError> {
         match self.group(id) {
             Some(Group::Share(group)) => Ok(Some(group)),
             Some(_) => Err(ShareGroup::other_kind_error(id)),
@@ -25,12 +25,12 @@ impl Groups {
     ///
     /// # Errors
     /// There is no group with it, or one of another kind.
-    pub(in crate::coordinator) fn existing_share_group(&self, id: &GroupId) -> Result<&ShareGroup, DetailedGroupError> {
+    pub(crate) fn existing_share_group(&self, id: &GroupId) -> Result<&ShareGroup, DetailedGroupError> {
         let missing = || DetailedGroupError::new(GroupError::UnknownGroup, format!("Group {id} not found."));
         self.share_group(id)?.ok_or_else(missing)
     }
 
-    pub(in crate::coordinator) fn share_group_mut(&mut self, id: &GroupId) -> Option<&mut ShareGroup> {
+    pub(crate) fn share_group_mut(&mut self, id: &GroupId) -> Option<&mut ShareGroup> {
         let Group::Share(group) = self.group_mut(id)? else { return None };
         Some(group)
     }
@@ -39,7 +39,7 @@ impl Groups {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group.
-    pub(in crate::coordinator) fn share_group_heartbeat(
+    pub(crate) fn share_group_heartbeat(
         &self,
         id: &GroupId,
         request: &ShareHeartbeat,

@@ -36,7 +36,7 @@ impl ShareGroup {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group, or the group is full.
-    pub(in crate::coordinator) fn heartbeat(
+    pub(crate) fn heartbeat(
         &self,
         request: &ShareHeartbeat,
         cx: &ShareGroupContext<'_>,

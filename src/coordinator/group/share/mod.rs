@@ -9,7 +9,7 @@
 
 mod assignor;
 mod heartbeat;
-pub(in crate::coordinator) mod record;
+pub(crate) mod record;
 mod states;
 #[cfg(test)]
 mod tests;
@@ -32,11 +32,11 @@ pub(super) const SHARE: &str = "share";
 /// The name of the only assignor.
 pub const SHARE_ASSIGNOR: &str = "simple";
 
-pub(in crate::coordinator) type ShareGroup = ModernGroup<Share>;
+pub(crate) type ShareGroup = ModernGroup<Share>;
 
 /// The state that only share groups have.
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct Share {
+pub(crate) struct Share {
     states: PartitionStates,
 }
 
@@ -48,7 +48,7 @@ impl Variant for Share {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::coordinator) struct ShareMember {
+pub(crate) struct ShareMember {
     subscription: Arc<ShareSubscription>,
     target: Arc<Partitions>,
     current: Option<ShareAssignment>,
@@ -57,7 +57,7 @@ pub(in crate::coordinator) struct ShareMember {
 }
 
 /// The input of an operation on a share group.
-pub(in crate::coordinator) struct ShareGroupContext<'a> {
+pub(crate) struct ShareGroupContext<'a> {
     pub now: Now,
     pub image: &'a ClusterImage,
     pub settings: &'a ShareGroupSettings,
@@ -95,7 +95,7 @@ pub struct DescribedShareMember {
 }
 
 impl ShareGroup {
-    pub(in crate::coordinator) fn apply(&mut self, record: ShareGroupRecord, now: Instant) {
+    pub(crate) fn apply(&mut self, record: ShareGroupRecord, now: Instant) {
         match record {
             ShareGroupRecord::Group(metadata) => self.apply_metadata(metadata),
             ShareGroupRecord::TargetEpoch(target) => self.apply_target(target),
@@ -116,7 +116,7 @@ impl ShareGroup {
     }
 
     /// Kafka's name of the group's state.
-    pub(in crate::coordinator) fn state(&self) -> &'static str {
+    pub(crate) fn state(&self) -> &'static str {
         if self.is_empty() { "Empty" } else { "Stable" }
     }
 
@@ -135,7 +135,7 @@ impl ShareGroup {
     }
 
     /// Returns the records that remove the members whose sessions have ended. During a grace period there are none.
-    pub(in crate::coordinator) fn expire(
+    pub(crate) fn expire(
         &mut self,
         grace_ends_at: Option<Instant>,
         cx: &ShareGroupContext<'_>,
@@ -151,7 +151,7 @@ impl ShareGroup {
         if expired.is_empty() { Vec::new() } else { self.remove_members(&expired, cx) }
     }
 
-    pub(in crate::coordinator) fn describe(&self, image: &ClusterImage) -> DescribedShareGroup {
+    pub(crate) fn describe(&self, image: &ClusterImage) -> DescribedShareGroup {
         let describe = |(id, member): (&MemberId, &ShareMember)| DescribedShareMember {
             id: id.clone(),
             epoch: member.current.as_ref().map_or(MemberEpoch::FIRST, |current| current.epoch),

@@ -17,7 +17,7 @@ const STABLE: i8 = 0;
 
 /// A record of a share group. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::coordinator) enum ShareGroupRecord {
+pub(crate) enum ShareGroupRecord {
     Member(MemberId, Option<Arc<ShareSubscription>>),
     Group(Option<GroupMetadata>),
     TargetEpoch(Option<TargetMetadata>),
@@ -43,7 +43,7 @@ pub struct ShareSubscription {
 
 /// The partitions that a member was last sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) struct ShareAssignment {
+pub(crate) struct ShareAssignment {
     pub epoch: MemberEpoch,
     /// The epoch before, which the member still has if a response was lost.
     pub previous: MemberEpoch,
@@ -51,11 +51,11 @@ pub(in crate::coordinator) struct ShareAssignment {
 }
 
 /// Partitions by topic, with the topic's name.
-pub(in crate::coordinator) type NamedPartitions = BTreeMap<TopicId, (Arc<str>, BTreeSet<PartitionIndex>)>;
+pub(crate) type NamedPartitions = BTreeMap<TopicId, (Arc<str>, BTreeSet<PartitionIndex>)>;
 
 /// The partitions for which the share coordinators have a state of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator) struct PartitionStates {
+pub(crate) struct PartitionStates {
     /// They may have a state.
     pub initializing: NamedPartitions,
     /// They have one. Only these are assigned.
@@ -65,7 +65,7 @@ pub(in crate::coordinator) struct PartitionStates {
 }
 
 impl ShareGroupRecord {
-    pub(in crate::coordinator) fn is_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         match self {
             ShareGroupRecord::Member(_, value) => value.is_none(),
             ShareGroupRecord::Group(value) => value.is_none(),
@@ -78,7 +78,7 @@ impl ShareGroupRecord {
 }
 
 /// The encoding of [`GroupMetadata`] in share groups.
-pub(in crate::coordinator) enum UntaggedHash {}
+pub(crate) enum UntaggedHash {}
 
 layouts! {
     struct GroupMetadata as UntaggedHash { epoch; topics_hash; [UnreadTags]; }

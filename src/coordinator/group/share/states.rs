@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 impl ShareGroup {
     /// The partitions of a member's topics that have no state yet.
-    pub(in crate::coordinator) fn uninitialized(&self, member: &MemberId, image: &ClusterImage) -> Partitions {
+    pub(crate) fn uninitialized(&self, member: &MemberId, image: &ClusterImage) -> Partitions {
         let names = self.members.get(member).into_iter().flat_map(|member| &member.subscription.topics);
         names.filter_map(|name| self.without_state(image.topic(name)?)).collect()
     }
@@ -32,7 +32,7 @@ impl ShareGroup {
 
     /// Those of these partitions whose records are all new to the group: they were added to their topic after the group first used it, or
     /// the topic was created while a member subscribed to its name.
-    pub(in crate::coordinator) fn added(&self, partitions: &Partitions, image: &ClusterImage) -> Partitions {
+    pub(crate) fn added(&self, partitions: &Partitions, image: &ClusterImage) -> Partitions {
         let added = |(id, indexes): (&TopicId, &BTreeSet<PartitionIndex>)| {
             if image.topic_by_id(*id).is_some_and(|topic| self.is_newer_than_a_subscription(topic)) {
                 return Some((*id, indexes.clone()));
@@ -50,7 +50,7 @@ impl ShareGroup {
     }
 
     /// Marks the new topics among partitions whose states are about to be initialized. Returns the records and the epoch of the new states.
-    pub(in crate::coordinator) fn begin_initialization(
+    pub(crate) fn begin_initialization(
         &self,
         partitions: &Partitions,
         image: &ClusterImage,
@@ -66,11 +66,7 @@ impl ShareGroup {
 
     /// Like [`begin_initialization`](ShareGroup::begin_initialization) for partitions that may have a state. A new epoch fences the leaders
     /// that have read it.
-    pub(in crate::coordinator) fn begin_reset(
-        &self,
-        partitions: &Partitions,
-        image: &ClusterImage,
-    ) -> (Vec<ShareGroupRecord>, i32) {
+    pub(crate) fn begin_reset(&self, partitions: &Partitions, image: &ClusterImage) -> (Vec<ShareGroupRecord>, i32) {
         let epoch = self.epoch.next();
         let (mut records, _) = self.begin_initialization(partitions, image);
         records.insert(0, ShareGroupRecord::Group(Some(GroupMetadata { epoch, topics_hash: self.topics_hash })));
@@ -78,11 +74,7 @@ impl ShareGroup {
     }
 
     /// Stores that partitions have a state.
-    pub(in crate::coordinator) fn complete_initialization(
-        &self,
-        partitions: &Partitions,
-        image: &ClusterImage,
-    ) -> ShareGroupRecord {
+    pub(crate) fn complete_initialization(&self, partitions: &Partitions, image: &ClusterImage) -> ShareGroupRecord {
         let mut states = self.states_of_existing_topics(image);
         add(&mut states.initialized, partitions, image);
         states.initializing.retain(|id, (_, indexes)| {
@@ -93,7 +85,7 @@ impl ShareGroup {
     }
 
     /// Marks the topics whose states are about to be deleted: those that `is_chosen`, and that may have one. Returns their partitions.
-    pub(in crate::coordinator) fn begin_deletion(
+    pub(crate) fn begin_deletion(
         &self,
         is_chosen: impl Fn(TopicId) -> bool,
         image: &ClusterImage,
@@ -111,7 +103,7 @@ impl ShareGroup {
     }
 
     /// Stores that topics have no state.
-    pub(in crate::coordinator) fn complete_deletion(&self, topics: &BTreeSet<TopicId>) -> ShareGroupRecord {
+    pub(crate) fn complete_deletion(&self, topics: &BTreeSet<TopicId>) -> ShareGroupRecord {
         let mut states = self.variant.states.clone();
         states.deleting.retain(|id, _| !topics.contains(id));
         ShareGroupRecord::States(Some(states))

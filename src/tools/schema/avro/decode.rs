@@ -12,13 +12,13 @@ use base64::prelude::BASE64_STANDARD;
 const TRUNCATED: &str = "it ends too early";
 
 /// A decoded record.
-pub(in crate::tools::schema) struct Content {
-    pub(in crate::tools::schema) json: String,
+pub(crate) struct Content {
+    pub(crate) json: String,
     /// The same without the names of branches, if it has any.
-    pub(in crate::tools::schema) bare_json: Option<String>,
+    pub(crate) bare_json: Option<String>,
 }
 
-pub(in crate::tools::schema) fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
+pub(crate) fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
     let mut decoder = Decoder::new(schema, data, Branches::NamedIfAmbiguous);
     decoder.root()?;
     let mut bare_json = None;

@@ -24,7 +24,7 @@ const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The length to which an error truncates a value.
 const SHOWN_CHARACTERS: usize = 40;
 
-pub(in crate::tools::schema) fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+pub(crate) fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
     let json = Json::parse(json).map_err(|error| format!("it is not JSON: {error}"))?;
     let mut encoder = Encoder { schema, out, steps: 0, depth: 0, is_default: false, is_trial: false };
     let encoded = match schema.root {

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 const NAME_BYTES_MAX: usize = 1000;
 
 #[derive(Debug)]
-pub(in crate::tools::schema) struct Schema {
+pub(crate) struct Schema {
     pub(super) root: Type,
     /// Records, enums and fixed types with their full names. They can refer to each other in circles.
     pub(super) named: Vec<(String, Named)>,
@@ -49,7 +49,7 @@ pub(super) struct Field {
 
 impl Schema {
     /// Parses a schema after the schemas that it refers to.
-    pub(in crate::tools::schema) fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
+    pub(crate) fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
         let mut parser = Parser::default();
         let mut parse = |text: &str| {
             let json = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
@@ -62,7 +62,7 @@ impl Schema {
         Ok(Schema { root, named: parser.named })
     }
 
-    pub(in crate::tools::schema) fn is_string(&self) -> bool {
+    pub(crate) fn is_string(&self) -> bool {
         matches!(self.root, Type::String)
     }
 

@@ -15,7 +15,7 @@ mod subscriber;
 mod tests;
 mod uniform;
 
-pub(in crate::coordinator) use subscriber::Subscriber;
+pub(crate) use subscriber::Subscriber;
 
 use crate::coordinator::group::modern::Partitions;
 use crate::types::{MemberId, TopicId};
@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, HashMap};
 
 /// An algorithm that distributes partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::coordinator) enum Assignor {
+pub(crate) enum Assignor {
     /// Gives members equally many partitions, and moves as few as possible.
     Uniform,
     /// Gives members consecutive partitions, and the same ones of topics with equally many. Use it for joins.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// A member, as far as it matters for its assignment.
 #[derive(Clone, Debug)]
-pub(in crate::coordinator) struct Subscriber {
+pub(crate) struct Subscriber {
     /// The instance id of a static member.
     pub instance: Option<Arc<str>>,
     /// The topics that the member subscribes to. Members that share one set cost less than members with equal sets.
