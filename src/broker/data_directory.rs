@@ -50,10 +50,10 @@ pub(super) fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(Data
             None if directory.meta_damage().is_some() => return Err(unknown_owner()),
             None => return Ok((directory, None)),
         },
-        quorum::Found::OfCluster if config.cluster.is_some() && has_other_controllers => {
+        quorum::Found::ClusterLog if config.cluster.is_some() && has_other_controllers => {
             known.ok_or_else(unknown_owner)?
         }
-        quorum::Found::OfCluster => return Err(Error::OfCluster { path: path() }),
+        quorum::Found::ClusterLog => return Err(Error::OfCluster { path: path() }),
         quorum::Found::Nothing | quorum::Found::Remains => return Err(Error::MetadataMissing { path: path() }),
     };
     if let Some(wanted) = config.cluster_id.as_ref().filter(|wanted| **wanted != cluster_id) {

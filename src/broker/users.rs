@@ -8,7 +8,7 @@ use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, Sas
 use crate::kraft::controller::{self, Controller, ScramChange};
 use crate::metadata::{ClusterImage, ScramMechanism};
 use crate::runtime::spawn_blocking;
-use crate::security::sasl::scram::{is_password, of_password};
+use crate::security::sasl::scram::{derive_credential, is_password};
 use crate::security::{ListenerSecurity, Principal, unmatched_acls};
 use crate::server::api::Services;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ async fn create_missing(
     let (known, new): (Vec<_>, Vec<_>) = users.into_iter().partition(|(name, _)| image.scram_users.contains_key(name));
     for (name, password) in new {
         for mechanism in ScramMechanism::ALL {
-            let credential = Some(Ok(of_password(mechanism, &password.0)));
+            let credential = Some(Ok(derive_credential(mechanism, &password.0)));
             let change = ScramChange { user: name.clone(), mechanism: Some(mechanism), credential };
             controller.clone()?.alter_scram_credentials(&[change]).await?;
         }
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_password_that_only_changed_in_the_file_is_detected() {
         let mut image = ClusterImage::new(ClusterId("c".into()));
-        let credential = of_password(ScramMechanism::Sha256, "old");
+        let credential = derive_credential(ScramMechanism::Sha256, "old");
         let users = [("alice".to_owned(), [(ScramMechanism::Sha256, credential)].into())];
         image.scram_users = std::sync::Arc::new(users.into());
         let given = |password: &str| [("alice".to_owned(), Password(password.into()))];

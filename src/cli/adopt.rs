@@ -31,7 +31,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
             }
             let result = if arguments.dry_run { "can be taken over" } else { "was taken over" };
             let Plan { cluster_id, node_id, topics, partitions, .. } = &plan;
-            let node = if plan.is_of_cluster() { "broker" } else { "node" };
+            let node = if plan.is_broker_only() { "broker" } else { "node" };
             println!(
                 "{} {result}: {node} {node_id} of cluster {cluster_id}, {topics} topics with {partitions} partitions",
                 directory.display()

@@ -165,7 +165,7 @@ impl Report {
 
     async fn add_admin_pages(&mut self, config: Option<&Path>) {
         // The error is not included, because it can quote a line of the file.
-        let Ok((Some(address), has_tls)) = BrokerConfig::admin_address(&Environment::of_process(), config) else {
+        let Ok((Some(address), has_tls)) = BrokerConfig::admin_address(&Environment::from_process(), config) else {
             return;
         };
         for page in ["healthz", "metrics"] {

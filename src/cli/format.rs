@@ -92,7 +92,7 @@ type Founders = BTreeMap<BrokerId, String>;
 /// Formats the directory and prints its cluster ID.
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let flags = Flags { data_dir: arguments.data_dir.clone(), node_id: arguments.node_id.clone(), ..Flags::default() };
-    let config = match BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &flags) {
+    let config = match BrokerConfig::load_in(&Environment::from_process(), arguments.config.as_deref(), &flags) {
         Ok(config) => config,
         Err(error) => return fail(USAGE, error),
     };

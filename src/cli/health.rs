@@ -30,7 +30,7 @@ pub(super) struct Arguments {
 }
 
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
-    let listener = BrokerConfig::admin_address(&Environment::of_process(), arguments.config.as_deref());
+    let listener = BrokerConfig::admin_address(&Environment::from_process(), arguments.config.as_deref());
     let (address, has_tls) = match listener {
         Ok((Some(address), has_tls)) => (address, has_tls),
         Ok((None, _)) => {

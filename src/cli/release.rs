@@ -37,8 +37,8 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     };
     match outcome {
         Err(error) => fail(FAILED, with_path(directory, error)),
-        Ok(Released { cluster_id, node_id, topics, partitions, is_of_cluster }) => {
-            let node = if is_of_cluster { "broker" } else { "node" };
+        Ok(Released { cluster_id, node_id, topics, partitions, is_broker_only }) => {
+            let node = if is_broker_only { "broker" } else { "node" };
             println!(
                 "{} {result}: {node} {node_id} of cluster {cluster_id}, {topics} topics with {partitions} partitions",
                 directory.display()

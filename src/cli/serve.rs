@@ -84,7 +84,7 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
     if let Err(error) = log_to_stderr() {
         return refuse(&error);
     }
-    let environment = Environment::of_process();
+    let environment = Environment::from_process();
     let config = match BrokerConfig::load_in(&environment, arguments.config.as_deref(), &arguments.flags()) {
         Ok(config) => config,
         Err(error) => return refuse(&error),
@@ -175,7 +175,7 @@ pub(super) async fn stop(broker: Broker, failed: Option<String>) -> Result<(), F
 
 /// Reloads the configuration. If it is invalid, the broker logs the error and keeps its current configuration.
 async fn reload(broker: &Broker, arguments: &Arguments) {
-    let read = BrokerConfig::load_in(&Environment::of_process(), arguments.config.as_deref(), &arguments.flags());
+    let read = BrokerConfig::load_in(&Environment::from_process(), arguments.config.as_deref(), &arguments.flags());
     let reloaded = match read {
         Ok(read) => broker.reload(read).await,
         Err(error) => Err(error),

@@ -18,7 +18,7 @@ pub(super) fn without_unit(setting: &str) -> String {
 
 /// The value of a setting with its unit. If that is rounded, the exact number comes first. `None` if there is no unit.
 pub(super) fn readable_setting(name: &str, value: &str) -> Option<String> {
-    let unit = Unit::of(name)?;
+    let unit = Unit::for_setting(name)?;
     let number: i64 = value.strip_suffix(".0").unwrap_or(value).parse().ok()?;
     let text = match (unit, u64::try_from(number)) {
         (Unit::Time(_), _) if number == -1 && can_be_unlimited(name) => return Some("forever".into()),

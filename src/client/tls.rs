@@ -97,7 +97,7 @@ fn configure(settings: &TlsSettings) -> Result<(ClientConfig, Vec<String>), Stri
     let Stores { trusted, identity } = stores(settings);
     let trusted = match &trusted {
         Some(trusted) => TrustStore::read(trusted).map_err(|error| error.to_string())?,
-        None => TrustStore::of_system(),
+        None => TrustStore::from_system(),
     };
     let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;

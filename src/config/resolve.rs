@@ -48,7 +48,7 @@ impl BrokerConfig {
         let settings = voters::with_defaults(settings.with_both_node_ids()?).with_advertised_ports();
         let role = if roles::is_controller(&settings) { ListenersFor::OnlyControllers } else { ListenersFor::Clients };
         let mut listeners = listeners(&settings, role)?;
-        let mut cluster = cluster::of_broker(&settings, &listeners)?;
+        let mut cluster = cluster::from_settings(&settings, &listeners)?;
         let mut controller = roles::controller(&settings, &listeners)?;
         let has_both_roles = cluster.is_none() && controller.is_none();
         let mut single_bootstrap =
@@ -62,7 +62,7 @@ impl BrokerConfig {
                 (cluster, controller) = (Some(own.cluster), Some(own.controller));
             }
         }
-        let log = LogConfig::of_broker(&settings).map_err(|error| Error::Together(error.to_string()))?;
+        let log = LogConfig::from_settings(&settings).map_err(|error| Error::Together(error.to_string()))?;
         let mut config = BrokerConfig {
             node_id: voters::node_id(&settings),
             data_dir: data_dir(&settings)?,
@@ -92,7 +92,7 @@ impl BrokerConfig {
                 controller_windows: settings.count("controller.quota.window.num"),
                 controller_window_length: settings.seconds("controller.quota.window.size.seconds"),
             },
-            groups: GroupsConfig::of_broker(&settings)?,
+            groups: GroupsConfig::from_settings(&settings)?,
             transactions: TransactionsConfig {
                 timeout_max_ms: u64::from(settings.count("transaction.max.timeout.ms")),
                 id_expiry_ms: settings.number("transactional.id.expiration.ms"),
@@ -120,7 +120,7 @@ impl BrokerConfig {
                 flush_delay: native.flush_delay,
             },
             log,
-            authorizer: AuthorizerConfig::of_broker(&settings)?,
+            authorizer: AuthorizerConfig::from_settings(&settings)?,
             admin: AdminConfig {
                 tls: native.admin_speaks_tls.then(|| security::tls(&settings, ADMIN)).transpose()?,
                 ..native.admin

@@ -56,9 +56,9 @@ fn topic_settings_inherit_from_broker_settings_of_the_same_type() {
     let broker = BrokerConfig::default();
     for topic in TOPIC_SETTINGS.iter() {
         let Some(broker_name) = topic.broker_name else {
-            let is_of_log = topic.disposition == Disposition::Served
+            let is_log_setting = topic.disposition == Disposition::Served
                 && topic.name != super::tables::topic_table::TAKES_DEAD_LETTERS;
-            assert!(!is_of_log && topic.default.is_some(), "{}", topic.name);
+            assert!(!is_log_setting && topic.default.is_some(), "{}", topic.name);
             continue;
         };
         let inherited = super::tables::broker_table::find(broker_name).unwrap();

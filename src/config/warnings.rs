@@ -191,17 +191,17 @@ impl Warnings<'_> {
                 continue;
             }
             let listener = self.config.listeners.iter().find(|one| given.scope.starts_with(&scope(&one.name)));
-            let is_of_tls = given.setting.name.starts_with("ssl.");
+            let is_tls_setting = given.setting.name.starts_with("ssl.");
             let message = match listener {
                 None if controller_listeners.iter().any(|name| given.scope.starts_with(&scope(name))) => {
                     "no effect: the listener for controllers is not open"
                 }
                 None if self.config.admin.tls.is_some() && given.scope.starts_with(&scope(ADMIN)) => continue,
                 None => "no effect: there is no listener with this name",
-                Some(listener) if is_of_tls && listener.tls.is_none() => {
+                Some(listener) if is_tls_setting && listener.tls.is_none() => {
                     "no effect: the listener does not use TLS. Set its protocol to SSL or SASL_SSL"
                 }
-                Some(listener) if !is_of_tls && listener.sasl.is_none() => {
+                Some(listener) if !is_tls_setting && listener.sasl.is_none() => {
                     "no effect: the listener does not use SASL. Set its protocol to SASL_SSL"
                 }
                 Some(_) if given.setting.name == "sasl.jaas.config" && !given.scope.ends_with(".plain.") => {

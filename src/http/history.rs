@@ -143,7 +143,7 @@ impl History {
         let is_alerting = self.leftovers.truncated > 0 && self.sample_count.is_multiple_of(TIMES_EVERY);
         if self.sample_count.is_multiple_of(SAMPLES_MAX) || has_set_aside || is_alerting {
             // Once an hour is enough, because leftovers usually appear at startup. Health checks report an unreadable directory.
-            self.leftovers = Leftovers::of(&context.services.config.data_dir).unwrap_or_default();
+            self.leftovers = Leftovers::count(&context.services.config.data_dir).unwrap_or_default();
         }
         self.sample_count += 1;
         self.last = now;

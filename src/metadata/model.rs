@@ -166,7 +166,7 @@ impl SecurityProtocol {
     }
 
     /// The protocol with this number.
-    pub fn of_code(code: i16) -> Option<SecurityProtocol> {
+    pub fn from_code(code: i16) -> Option<SecurityProtocol> {
         SecurityProtocol::ALL.into_iter().find(|protocol| protocol.code() == code)
     }
 }

@@ -29,7 +29,7 @@ impl ScramMechanism {
     }
 
     /// The mechanism with this number.
-    pub fn of_code(code: i8) -> Option<ScramMechanism> {
+    pub fn from_code(code: i8) -> Option<ScramMechanism> {
         ScramMechanism::ALL.into_iter().find(|mechanism| mechanism.code() == code)
     }
 }

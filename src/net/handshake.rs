@@ -25,14 +25,14 @@ pub enum HandshakeError {
 impl HandshakeError {
     /// Checks that the first bytes from a client start a TLS handshake.
     pub(super) fn check_first(bytes: &[u8]) -> Result<(), HandshakeError> {
-        match (bytes, OtherProtocol::of(bytes)) {
+        match (bytes, OtherProtocol::detect(bytes)) {
             ([0x16, ..], _) => Ok(()),
             (_, Some(OtherProtocol::Http)) => Err(HandshakeError::Http),
             (_, Some(OtherProtocol::Tls) | None) => Err(HandshakeError::Plaintext),
         }
     }
 
-    pub(super) fn of(error: io::Error) -> HandshakeError {
+    pub(super) fn from_io(error: io::Error) -> HandshakeError {
         match error.downcast::<TlsError>() {
             Ok(refusal) => HandshakeError::Refused(refusal),
             Err(error) => HandshakeError::Io(error),

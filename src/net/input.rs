@@ -53,7 +53,7 @@ pub struct FrameError {
 impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let FrameError { length, length_max } = self;
-        match OtherProtocol::of(&length.to_be_bytes()) {
+        match OtherProtocol::detect(&length.to_be_bytes()) {
             Some(OtherProtocol::Tls) => f.write_str(
                 "client speaks TLS, but this listener does not; set security.protocol=PLAINTEXT or SASL_PLAINTEXT in the client",
             ),

@@ -9,7 +9,7 @@ pub(super) enum OtherProtocol {
 
 impl OtherProtocol {
     /// Recognizes a protocol by the four bytes that should be the length of a request.
-    pub(super) fn of(first: &[u8]) -> Option<OtherProtocol> {
+    pub(super) fn detect(first: &[u8]) -> Option<OtherProtocol> {
         match first {
             // A handshake record of TLS 1.0 to 1.3.
             [0x16, 0x03, ..] => Some(OtherProtocol::Tls),

@@ -86,7 +86,7 @@ impl Tls {
             if let Err(error) = tls.decrypt(received, &mut []) {
                 // Send the alert that explains the error.
                 let _ = tls.flush(socket);
-                return Err(HandshakeError::of(error));
+                return Err(HandshakeError::from_io(error));
             }
         }
     }

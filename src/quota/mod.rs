@@ -110,7 +110,7 @@ impl ClientQuotas {
 
     /// Applies the quotas of a metadata image. `resolve` looks up the host names in connection quotas.
     pub fn apply(&self, image: &ClusterImage, resolve: impl Fn(&str) -> Option<IpAddr>) {
-        if self.rules.load().is_of(&image.client_quotas) {
+        if self.rules.load().is_built_from(&image.client_quotas) {
             return;
         }
         let rules = QuotaTable::new(image.client_quotas.clone(), resolve);
@@ -124,7 +124,7 @@ impl ClientQuotas {
 
     /// Applies only the quotas on metadata changes, for the controller in a broker's process. The broker enforces the others.
     pub fn apply_mutation_rates(&self, image: &ClusterImage) {
-        if self.rules.load().is_of(&image.client_quotas) {
+        if self.rules.load().is_built_from(&image.client_quotas) {
             return;
         }
         let rules = QuotaTable::new(image.client_quotas.clone(), |_| None);

@@ -45,7 +45,7 @@ impl QuotaTable {
         rules
     }
 
-    pub(super) fn is_of(&self, quotas: &All) -> bool {
+    pub(super) fn is_built_from(&self, quotas: &All) -> bool {
         Arc::ptr_eq(&self.quotas, quotas)
     }
 

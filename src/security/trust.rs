@@ -53,7 +53,7 @@ impl TrustStore {
     }
 
     /// The certificates that the system trusts.
-    pub fn of_system() -> TrustStore {
+    pub fn from_system() -> TrustStore {
         TrustStore::new(rustls_native_certs::load_native_certs().certs)
     }
 

@@ -146,7 +146,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
-    let mut files = Files::of(names, disk, folder)?;
+    let mut files = Files::select(names, disk, folder)?;
     if files.bases.is_empty() {
         let base = checkpoints.log_start.unwrap_or(Offset::ZERO);
         recovery.folder.create_segment(base)?;

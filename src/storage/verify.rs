@@ -102,7 +102,7 @@ impl Verifier {
         let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
         let last_stop = match &boot {
             _ if clean_shutdown::exists(path) => LastStop::Clean,
-            Some(written) if written.is_of(boot::boot_id().as_deref()) => LastStop::Killed,
+            Some(written) if written.is_from_boot(boot::boot_id().as_deref()) => LastStop::Killed,
             Some(_) | None => LastStop::Lost,
         };
         let failed = boot.map(|written| written.failed).unwrap_or_default();

@@ -75,7 +75,7 @@ impl Starting<'_> {
                 self.begin_log(owner)?;
             }
             // A broker gets the role controller. Its copy of the metadata lacks the positions of the quorum.
-            Found::OfCluster => self.begin_log(self.owner(&cluster_id))?,
+            Found::ClusterLog => self.begin_log(self.owner(&cluster_id))?,
             Found::Nothing | Found::Log(_) | Found::Remains => {}
         }
         let voter_directory = formatted(config).and_then(|owner| owner.voter_directory);

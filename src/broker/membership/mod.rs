@@ -88,7 +88,7 @@ pub(super) fn keep_standalone(mut config: BrokerConfig) -> Result<BrokerConfig, 
 
 fn has_own_metadata(config: &BrokerConfig) -> Result<bool, Error> {
     let found = Quorum::find(&config.metadata_folder())?;
-    Ok(!matches!(found, quorum::Found::Nothing | quorum::Found::OfCluster))
+    Ok(!matches!(found, quorum::Found::Nothing | quorum::Found::ClusterLog))
 }
 
 /// Whether the directory is that of a former controller, which may continue as a broker.

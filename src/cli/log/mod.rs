@@ -94,7 +94,7 @@ fn directory_and_names(arguments: &Verify) -> Result<(PathBuf, &[String]), Strin
         (Some(directory), _) => Ok((directory.clone(), &arguments.names)),
         (None, Some((directory, names))) => Ok((directory.into(), names)),
         (None, None) => {
-            let config = BrokerConfig::load_in(&Environment::of_process(), None, &Flags::default());
+            let config = BrokerConfig::load_in(&Environment::from_process(), None, &Flags::default());
             Ok((config.map_err(|error| error.to_string())?.data_dir, &[]))
         }
     }

@@ -26,7 +26,7 @@ impl AuthorizerConfig {
     ///
     /// # Errors
     /// The class is not one of Kafka's own, or a super user does not have the form User:NAME.
-    pub(in crate::config) fn of_broker(settings: &Settings) -> Result<Option<AuthorizerConfig>, Error> {
+    pub(in crate::config) fn from_settings(settings: &Settings) -> Result<Option<AuthorizerConfig>, Error> {
         let class = settings.text("authorizer.class.name").unwrap_or_default().trim();
         if class.is_empty() {
             return Ok(None);

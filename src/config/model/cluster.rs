@@ -56,7 +56,7 @@ pub struct ReplicasConfig {
 ///
 /// # Errors
 /// Settings that describe none of them.
-pub(in crate::config) fn of_broker(
+pub(in crate::config) fn from_settings(
     settings: &Settings,
     listeners: &[Listener],
 ) -> Result<Option<ClusterConfig>, Error> {
@@ -151,7 +151,7 @@ fn to_controllers(settings: &Settings, listeners: &[Listener]) -> Result<Outgoin
     let names = "controller.listener.names";
     let listener = settings.list(names).first().map(|name| name.to_uppercase());
     let map = settings.text("listener.security.protocol.map").unwrap_or_default();
-    let mapped = listener.as_ref().and_then(|name| listener::protocol_of(name, map));
+    let mapped = listener.as_ref().and_then(|name| listener::mapped_protocol(name, map));
     let is_secured = listeners.iter().any(|listener| listener.protocol != Protocol::Plaintext);
     let listener = listener.unwrap_or_else(|| "CONTROLLER".into());
     let Some(protocol) = mapped.or((!is_secured || settings.assigned(names).is_none()).then_some(Protocol::Plaintext))

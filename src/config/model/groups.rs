@@ -119,7 +119,7 @@ pub struct ConsumerTimes {
 }
 
 impl GroupsConfig {
-    pub(in crate::config) fn of_broker(settings: &Settings) -> Result<GroupsConfig, Error> {
+    pub(in crate::config) fn from_settings(settings: &Settings) -> Result<GroupsConfig, Error> {
         Ok(GroupsConfig {
             initial_rebalance_delay: settings.duration_or_zero("group.initial.rebalance.delay.ms"),
             session_timeout_min: settings.duration_or_zero("group.min.session.timeout.ms"),

@@ -77,17 +77,17 @@ pub(in crate::config) const NEVER: Duration = Duration::from_millis(i64::MAX as 
 
 impl Default for LogConfig {
     fn default() -> Self {
-        LogConfig::of_broker(&Settings::default()).expect("the defaults are within their bounds")
+        LogConfig::from_settings(&Settings::default()).expect("the defaults are within their bounds")
     }
 }
 
 impl LogConfig {
     /// The configuration of a topic without overrides.
-    pub(in crate::config) fn of_broker(settings: &Settings) -> Result<LogConfig, InvalidConfig> {
-        LogConfig::of(&Layers { overrides: &BTreeMap::new(), broker: settings })
+    pub(in crate::config) fn from_settings(settings: &Settings) -> Result<LogConfig, InvalidConfig> {
+        LogConfig::from_layers(&Layers { overrides: &BTreeMap::new(), broker: settings })
     }
 
-    pub(in crate::config) fn of(layers: &Layers<'_>) -> Result<LogConfig, InvalidConfig> {
+    pub(in crate::config) fn from_layers(layers: &Layers<'_>) -> Result<LogConfig, InvalidConfig> {
         // An empty policy neither deletes nor compacts: all records stay.
         let Value::List(policies) = layers.value("cleanup.policy")? else { panic!("cleanup.policy is a list") };
         let has = |policy: &str| policies.iter().any(|p| p == policy);

@@ -97,7 +97,7 @@ fn read_listeners(settings: &Settings, for_clients: &[Listener]) -> Result<Optio
         return Ok(None);
     }
     let listeners = listeners(settings, ListenersFor::Controllers)?;
-    let controller = roles::of_cluster(settings, &listeners)?;
+    let controller = roles::controller_config(settings, &listeners)?;
     let cluster = cluster::with_others(settings, for_clients, controller.to_controllers.clone())?;
     Ok(Some(OwnController { listeners, cluster, controller, is_open: true }))
 }

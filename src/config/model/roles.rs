@@ -78,14 +78,17 @@ pub(in crate::config) fn controller(
         return Err(settings.invalid("listeners", reason));
     }
     voters::check(settings)?;
-    of_cluster(settings, listeners).map(Some)
+    controller_config(settings, listeners).map(Some)
 }
 
 /// The configuration of a controller with these listeners.
 ///
 /// # Errors
 /// It cannot log in to the other controllers.
-pub(in crate::config) fn of_cluster(settings: &Settings, listeners: &[Listener]) -> Result<ControllerConfig, Error> {
+pub(in crate::config) fn controller_config(
+    settings: &Settings,
+    listeners: &[Listener],
+) -> Result<ControllerConfig, Error> {
     let names = settings.list("controller.listener.names");
     let first = names.iter().find_map(|name| listeners.iter().find(|one| one.name.eq_ignore_ascii_case(name)));
     let first = first.expect("a controller has a listener with one of these names");

@@ -87,7 +87,7 @@ pub struct RecordSelection {
 
 impl RecordSelection {
     /// The selection of a group with these settings.
-    pub fn of(own: &Configs) -> RecordSelection {
+    pub fn from_configs(own: &Configs) -> RecordSelection {
         let time_header = Some(text(own, DELIVERY_TIME_HEADER)).filter(|name| !name.is_empty()).map(Arc::from);
         RecordSelection { time_header, orders_by_key: text(own, RECORD_ORDER) == "key" }
     }
@@ -147,7 +147,7 @@ impl BrokerConfig {
                 mode => Some(backoff(mode == "exponential")),
             },
             dead_letters: Some(text(own, DEAD_LETTER_TOPIC)).filter(|topic| !topic.is_empty()).map(dead_letters),
-            selection: RecordSelection::of(own),
+            selection: RecordSelection::from_configs(own),
         }
     }
 

@@ -19,7 +19,11 @@ pub enum Throttled {
 
 impl Throttled {
     /// Reads the topic's setting `name` for one broker: `*`, or a list of PARTITION:BROKER.
-    pub(in crate::config) fn of(overrides: &BTreeMap<String, String>, name: &str, broker: BrokerId) -> Throttled {
+    pub(in crate::config) fn for_broker(
+        overrides: &BTreeMap<String, String>,
+        name: &str,
+        broker: BrokerId,
+    ) -> Throttled {
         let text = overrides.get(name).map(|text| text.trim()).unwrap_or_default();
         if text == "*" {
             return Throttled::Everything;
@@ -50,7 +54,7 @@ mod tests {
     fn only_the_replicas_of_this_broker_are_throttled() {
         let throttles = |text: &str| {
             let overrides = BTreeMap::from([("name".to_owned(), text.to_owned())]);
-            let throttled = Throttled::of(&overrides, "name", BrokerId(2));
+            let throttled = Throttled::for_broker(&overrides, "name", BrokerId(2));
             [0, 1, 7].map(|index| throttled.contains(PartitionIndex(index)))
         };
         assert_eq!(throttles(""), [false; 3]);

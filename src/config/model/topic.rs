@@ -16,11 +16,11 @@ impl LogConfig {
     /// The first unknown name or invalid value.
     pub fn resolve(overrides: &BTreeMap<String, String>, broker: &BrokerConfig) -> Result<LogConfig, InvalidConfig> {
         check(overrides)?;
-        let throttled = |name| Throttled::of(overrides, name, broker.node_id);
+        let throttled = |name| Throttled::for_broker(overrides, name, broker.node_id);
         Ok(LogConfig {
             throttled_as_leader: throttled("leader.replication.throttled.replicas"),
             throttled_as_follower: throttled("follower.replication.throttled.replicas"),
-            ..LogConfig::of(&Layers { overrides, broker: &broker.effective })?
+            ..LogConfig::from_layers(&Layers { overrides, broker: &broker.effective })?
         })
     }
 }

@@ -66,7 +66,7 @@ pub struct Environment {
 
 impl Environment {
     /// The environment of this process.
-    pub fn of_process() -> Environment {
+    pub fn from_process() -> Environment {
         let (mut texts, mut unreadable) = (Vec::new(), Vec::new());
         for (name, value) in std::env::vars_os() {
             match (name.into_string(), value.into_string()) {
@@ -128,7 +128,7 @@ impl Environment {
 
     /// The login configuration file, or an empty one with the reason why it could not be read.
     pub(in crate::config) fn login_file(&self) -> (LoginFile, Option<Warning>) {
-        match LoginFile::of_options(&self.jvm_options) {
+        match LoginFile::from_options(&self.jvm_options) {
             Ok(file) => (file, None),
             Err(warning) => (LoginFile::default(), Some(warning)),
         }

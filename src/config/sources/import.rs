@@ -42,7 +42,7 @@ const DIFFERENT_DEFAULTS: &[(&str, &str)] = &[
 pub fn import_file(path: &Path) -> Result<Imported, Vec<Error>> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).map_err(|error| vec![Error::Read { file: name.clone(), error }])?;
-    import_properties(&name, &text::of_properties(&name, bytes).map_err(|error| vec![error])?)
+    import_properties(&name, &text::decode_properties(&name, bytes).map_err(|error| vec![error])?)
 }
 
 /// Converts the text of a `server.properties`; `file` is the file's name in messages.

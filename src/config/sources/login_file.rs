@@ -30,7 +30,7 @@ impl LoginFile {
     ///
     /// # Errors
     /// The file could not be read or parsed.
-    pub(super) fn of_options(options: &str) -> Result<LoginFile, Warning> {
+    pub(super) fn from_options(options: &str) -> Result<LoginFile, Warning> {
         let properties: BTreeMap<&str, &str> =
             options.split_whitespace().filter_map(|option| option.strip_prefix("-D")?.split_once('=')).collect();
         let Some(path) = properties.get(OPTION) else { return Ok(LoginFile::default()) };

@@ -45,7 +45,7 @@ impl Settings {
     /// # Errors
     /// An invalid value, or two different values for the same thing within the layer.
     pub(in crate::config) fn merged_with(mut self, layer: Layer) -> Result<Settings, Error> {
-        let upper = Settings::of_layer(layer)?;
+        let upper = Settings::from_layer(layer)?;
         let is_silenced =
             |name: &&str| upper.common.values().any(|set| set.setting.family.names(set.setting.name).contains(name));
         self.common.retain(|name, _| !is_silenced(name));
@@ -54,7 +54,7 @@ impl Settings {
         Ok(self)
     }
 
-    fn of_layer(layer: Layer) -> Result<Settings, Error> {
+    fn from_layer(layer: Layer) -> Result<Settings, Error> {
         let mut settings = Settings::default();
         for assignment in layer.verbatim {
             assignment.value()?;

@@ -17,7 +17,7 @@ const UTF16_MARKS: [&[u8]; 2] = [&[0xff, 0xfe], &[0xfe, 0xff]];
 pub fn read(path: &Path) -> Result<String, Error> {
     let file = path.display().to_string();
     match std::fs::read(path) {
-        Ok(bytes) => of_properties(&file, bytes),
+        Ok(bytes) => decode_properties(&file, bytes),
         Err(error) => Err(Error::Read { file, error }),
     }
 }
@@ -31,7 +31,7 @@ pub(in crate::config) fn trimmed(value: &str) -> &str {
 ///
 /// # Errors
 /// The file has another encoding, or is not a text file.
-pub(super) fn of_toml(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
+pub(super) fn decode_toml(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
     let bytes = unmarked(file, bytes)?;
     String::from_utf8(bytes).map(with_line_feeds).map_err(|error| {
         let (right, wrong) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
@@ -48,7 +48,7 @@ pub(super) fn of_toml(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
 ///
 /// # Errors
 /// The file is in UTF-16, or is not a text file.
-pub(in crate::config) fn of_properties(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
+pub(in crate::config) fn decode_properties(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
     let mut text = String::new();
     // Files can mix both: a single Latin-1 byte from another editor does not change the encoding of the rest.
     for chunk in unmarked(file, bytes)?.utf8_chunks() {
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn byte_order_marks_and_line_ends_make_no_difference() {
-        for read in [of_toml, of_properties] {
+        for read in [decode_toml, decode_properties] {
             let marked = [UTF8_MARK, TEXT.as_bytes()].concat();
             assert_eq!(read("f", marked).unwrap(), TEXT);
             assert_eq!(read("f", TEXT.replace('\n', "\r").into_bytes()).unwrap(), TEXT);
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn utf_16_and_binary_files_are_rejected() {
-        for read in [of_toml, of_properties] {
+        for read in [decode_toml, decode_properties] {
             let marked = [UTF16_MARKS[0], &utf16(TEXT)].concat();
             assert!(message(read("f", marked)).starts_with("f:1:1: the file is in UTF-16"));
             assert!(message(read("f", utf16(TEXT))).contains("UTF-16"));
@@ -140,9 +140,9 @@ mod tests {
     #[test]
     fn latin_1_is_accepted_in_properties_files_only() {
         let latin1: Vec<u8> = TEXT.chars().map(|character| character as u8).collect();
-        assert_eq!(of_properties("f", latin1.clone()).unwrap(), TEXT);
-        assert_eq!(of_properties("f", [&latin1, TEXT.as_bytes()].concat()).unwrap(), TEXT.repeat(2));
-        let message = message(of_toml("f", latin1));
+        assert_eq!(decode_properties("f", latin1.clone()).unwrap(), TEXT);
+        assert_eq!(decode_properties("f", [&latin1, TEXT.as_bytes()].concat()).unwrap(), TEXT.repeat(2));
+        let message = message(decode_toml("f", latin1));
         assert!(message.starts_with("f:1:5: the byte 0xF6 is not UTF-8") && message.contains("Latin-1"), "{message}");
     }
 }

@@ -193,7 +193,7 @@ impl BrokerConfig {
 mod tests {
     use super::*;
 
-    fn of(settings: &[(&str, &str)]) -> BTreeMap<String, String> {
+    fn overrides_from(settings: &[(&str, &str)]) -> BTreeMap<String, String> {
         settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
@@ -226,7 +226,7 @@ mod tests {
             ("share.auto.offset.reset", "earliest", None),
             ("streams.num.standby.replicas", "2", None),
         ] {
-            assert_eq!(check(&of(&[(name, value)]), &broker).err(), message, "{name}={value}");
+            assert_eq!(check(&overrides_from(&[(name, value)]), &broker).err(), message, "{name}={value}");
         }
     }
 
@@ -234,7 +234,8 @@ mod tests {
     fn the_broker_limits_the_timeouts_of_a_group() {
         let broker = BrokerConfig::default();
         assert_eq!(broker.consumer_times(None), broker.groups.consumer.times);
-        let own = of(&[(SESSION_TIMEOUT, " 50000 "), (HEARTBEAT_INTERVAL, "1"), (ASSIGNMENT_INTERVAL, "0")]);
+        let own =
+            overrides_from(&[(SESSION_TIMEOUT, " 50000 "), (HEARTBEAT_INTERVAL, "1"), (ASSIGNMENT_INTERVAL, "0")]);
         let times = broker.consumer_times(Some(&own));
         assert_eq!(times.session_timeout, Duration::from_secs(50));
         assert_eq!(times.heartbeat_interval, Duration::from_secs(5), "the broker's minimum");

@@ -39,7 +39,7 @@ pub enum Unit {
 
 impl Unit {
     /// The unit of a setting or quota, which Kafka's names contain.
-    pub fn of(name: &str) -> Option<Unit> {
+    pub fn for_setting(name: &str) -> Option<Unit> {
         if [".bytes.per.second", ".throttled.rate", "_byte_rate"].iter().any(|end| name.ends_with(end)) {
             return Some(Unit::BytesPerSecond);
         }
@@ -85,7 +85,7 @@ fn unlimited(name: &str) -> Option<i64> {
 /// Converts a value with a unit, such as `7d` or `10MB/s`, to the number that the setting `name` takes.
 pub fn to_number(name: &str, value: &str) -> Option<String> {
     let (name, value) = (name.trim(), value.trim());
-    let unit = Unit::of(name).filter(|_| value.parse::<f64>().ok().is_none_or(f64::is_infinite))?;
+    let unit = Unit::for_setting(name).filter(|_| value.parse::<f64>().ok().is_none_or(f64::is_infinite))?;
     if ["forever", "unlimited", "infinite"].contains(&value.to_ascii_lowercase().as_str()) {
         return unlimited(name).map(|number| number.to_string());
     }
@@ -106,7 +106,7 @@ pub fn to_number(name: &str, value: &str) -> Option<String> {
 /// Says what the setting takes, if `value` is neither a number nor has a valid unit.
 pub fn unit_hint(name: &str, value: &str) -> Option<String> {
     let is_valid = value.is_empty() || value.trim().parse::<i64>().is_ok() || to_number(name, value).is_some();
-    let unit = Unit::of(name).filter(|_| !is_valid)?;
+    let unit = Unit::for_setting(name).filter(|_| !is_valid)?;
     if let Some(hint) = unit.ambiguity(value) {
         return Some(hint.into());
     }
@@ -124,10 +124,10 @@ pub fn unit_hint(name: &str, value: &str) -> Option<String> {
 /// # Errors
 /// The setting is a time or size, and the value is neither a number nor one with a unit.
 pub fn without_unit(name: &str, value: &str) -> Result<String, String> {
-    if let Some(hint) = Unit::of(name).and_then(|unit| unit.ambiguity(value)) {
+    if let Some(hint) = Unit::for_setting(name).and_then(|unit| unit.ambiguity(value)) {
         return Err(hint.into());
     }
-    match (to_number(name, value), Unit::of(name)) {
+    match (to_number(name, value), Unit::for_setting(name)) {
         (Some(number), _) => Ok(number),
         _ if value.parse::<f64>().is_ok() => Ok(value.to_owned()),
         (None, Some(Unit::Time(_))) => {

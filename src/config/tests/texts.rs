@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 const KAFKA_TEXTS: &str = include_str!("../../../tests/golden/kafka-4.3-texts.tsv");
 
 /// The texts of a format, each with what Kafka reads in it; `None` where it refuses the text.
-fn of_kafka(format: &str) -> impl Iterator<Item = (String, Option<Value>)> {
+fn recorded_cases(format: &str) -> impl Iterator<Item = (String, Option<Value>)> {
     let rows =
         KAFKA_TEXTS.lines().filter_map(move |row| row.strip_prefix(format)?.strip_prefix('\t')?.split_once('\t'));
     rows.map(|(text, read)| (serde_json::from_str(text).unwrap(), serde_json::from_str(read).unwrap()))
@@ -27,10 +27,10 @@ fn module(module: LoginModule) -> Value {
 #[test]
 fn properties_are_parsed_as_in_java() {
     let mut count = 0;
-    for (text, expected) in of_kafka("properties") {
+    for (text, expected) in recorded_cases("properties") {
         // Java rejects an invalid escape; here it stands for itself.
         let Some(expected) = expected else { continue };
-        let text = text::of_properties("f", text.into_bytes()).unwrap();
+        let text = text::decode_properties("f", text.into_bytes()).unwrap();
         let pairs = properties::parse(&text).into_iter().filter_map(|line| match line {
             Line::Pair(pair) => Some((pair.name, pair.value)),
             Line::Blank | Line::Comment(_) => None,
@@ -46,7 +46,7 @@ fn login_modules_are_parsed_as_in_kafka() {
     /// Values that Kafka only accepts in quotes.
     const TAKEN_WITHOUT_QUOTES: [&str; 3] = ["C required a=1b;", "C required a=b!;", "C required a=b:c;"];
     let mut count = 0;
-    for (text, expected) in of_kafka("jaas") {
+    for (text, expected) in recorded_cases("jaas") {
         let read = jaas::parse(&text).ok().map(|read| json!([module(read)]));
         match expected {
             _ if TAKEN_WITHOUT_QUOTES.contains(&text.as_str()) => assert!(read.is_some(), "{text:?}"),
@@ -69,7 +69,7 @@ fn login_modules_are_parsed_as_in_kafka() {
 fn login_files_are_parsed_as_in_java() {
     let jvm = BTreeMap::from([("test.password", "x\"y")]);
     let mut count = 0;
-    for (text, expected) in of_kafka("login-file") {
+    for (text, expected) in recorded_cases("login-file") {
         let sections = jaas::parse_sections(&text).ok().and_then(|sections| {
             let sections = sections.into_iter().map(|(name, mut modules)| {
                 for value in modules.iter_mut().flat_map(|module| module.options.values_mut()) {
@@ -102,7 +102,7 @@ fn references_are_resolved_as_in_kafka() {
         _ => None,
     });
     let mut count = 0;
-    for (text, expected) in of_kafka("reference") {
+    for (text, expected) in recorded_cases("reference") {
         match providers.resolve(&text) {
             Ok(resolved) => assert_eq!(Some(resolved.into()), expected, "{text:?}"),
             // Kafka uses the reference itself as the value.

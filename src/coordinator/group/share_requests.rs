@@ -206,7 +206,7 @@ impl GroupCoordinator {
 
     /// Warns of the retention of their topics if groups of this coordinator have delayed records now, which they had not `before`.
     pub(super) fn report_new_delays(&self, before: &BTreeMap<String, BTreeMap<String, String>>, image: &ClusterImage) {
-        let has_delays = |configs| RecordSelection::of(configs).time_header.is_some();
+        let has_delays = |configs| RecordSelection::from_configs(configs).time_header.is_some();
         let new =
             image.group_configs.iter().filter(|(id, now)| has_delays(now) && !before.get(*id).is_some_and(has_delays));
         for (group, _) in new {

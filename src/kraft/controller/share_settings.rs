@@ -25,9 +25,11 @@ pub(super) fn check(
             return Err(format!("Cannot set {DEAD_LETTER_TOPIC}: broker {id} has no dead letters. Upgrade it first."));
         }
     }
-    let selection = RecordSelection::of(after);
-    match (selection.setting().filter(|_| selection != RecordSelection::of(before)), without(RECORD_SELECTION.name, 1))
-    {
+    let selection = RecordSelection::from_configs(after);
+    match (
+        selection.setting().filter(|_| selection != RecordSelection::from_configs(before)),
+        without(RECORD_SELECTION.name, 1),
+    ) {
         (Some(setting), Some(Broker { id, .. })) => Err(format!(
             "Cannot set {setting}: broker {id} is Apache Kafka or an older Klamm, and would ignore it. Replace or unregister the \
              broker first."
@@ -42,7 +44,7 @@ pub(super) fn check_broker(image: &ClusterImage, broker: &Broker) -> Result<(), 
         return Ok(());
     }
     let mut groups = image.group_configs.iter();
-    match groups.find_map(|(group, configs)| Some((group, RecordSelection::of(configs).setting()?))) {
+    match groups.find_map(|(group, configs)| Some((group, RecordSelection::from_configs(configs).setting()?))) {
         Some((group, setting)) => Err(format!(
             "Unable to register because the broker would ignore {setting} of group {group}. Remove the setting first."
         )),

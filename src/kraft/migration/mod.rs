@@ -70,7 +70,7 @@ pub struct Plan {
 
 impl Plan {
     /// Whether the node is only a broker.
-    pub fn is_of_cluster(&self) -> bool {
+    pub fn is_broker_only(&self) -> bool {
         self.metadata.is_none()
     }
 }
@@ -90,7 +90,7 @@ fn plan_of(directory: &KafkaDirectory) -> Result<Plan, Error> {
     }
     replay.batches(&metadata.batches)?;
     match member::kind(directory, &replay)? {
-        NodeKind::Standalone => plan::of(directory, &replay),
+        NodeKind::Standalone => plan::build(directory, &replay),
         NodeKind::Broker => member::plan(directory, replay.image()),
         NodeKind::OnlyController => {
             Ok(Plan { metadata: Some(replay.image().clone()), ..member::plan(directory, replay.image())? })

@@ -17,7 +17,7 @@ const KEPT: &[&str] = &["retention.ms", "retention.bytes"];
 /// Names and values.
 type Configs = BTreeMap<String, String>;
 
-pub(super) fn of(directory: &KafkaDirectory, replay: &Replay) -> Result<Plan, Error> {
+pub(super) fn build(directory: &KafkaDirectory, replay: &Replay) -> Result<Plan, Error> {
     let node_id = directory.node_id();
     let mut image = replay.image().clone();
     let (mut refused, mut notes) = (Vec::new(), Vec::new());

@@ -26,7 +26,7 @@ pub struct Released {
     /// The number of partitions.
     pub partitions: usize,
     /// Whether the node is only a broker.
-    pub is_of_cluster: bool,
+    pub is_broker_only: bool,
 }
 
 /// Checks whether a directory can be released. Changes nothing.
@@ -60,14 +60,17 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
     let (node_id, cluster_id) = (directory.node_id(), directory.cluster_id().clone());
     let metadata = directory.metadata_folder();
     let found = directory.partitions()?;
-    let as_it_is = |is_of_cluster| {
+    let as_it_is = |is_broker_only| {
         let topics = found.iter().map(|found| &found.topic_partition.topic).collect::<HashSet<_>>().len();
-        Ok((None, Released { cluster_id: cluster_id.clone(), node_id, topics, partitions: found.len(), is_of_cluster }))
+        Ok((
+            None,
+            Released { cluster_id: cluster_id.clone(), node_id, topics, partitions: found.len(), is_broker_only },
+        ))
     };
     match Quorum::find(&metadata)? {
         Found::Log(_) => {}
-        Found::Nothing | Found::OfCluster if directory.was_of_cluster() => return as_it_is(true),
-        Found::Nothing | Found::OfCluster | Found::Remains => {
+        Found::Nothing | Found::ClusterLog if directory.was_of_cluster() => return as_it_is(true),
+        Found::Nothing | Found::ClusterLog | Found::Remains => {
             return Err(Error::Quorum(format!("{} has no log", metadata.display())));
         }
     }
@@ -102,5 +105,5 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
         return Err(Error::Unservable(missing));
     }
     let topics = image.topics().len();
-    Ok((Some(image), Released { cluster_id, node_id, topics, partitions, is_of_cluster: false }))
+    Ok((Some(image), Released { cluster_id, node_id, topics, partitions, is_broker_only: false }))
 }

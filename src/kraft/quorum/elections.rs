@@ -47,8 +47,8 @@ impl Node {
 
     async fn lead(&self, vote: Vote, members: &Membership) {
         let activation = async {
-            let is_of_term = |epoch: i32| u64::try_from(epoch) == Ok(vote.leader_id.term);
-            let _ = self.published.subscribe().wait_for(|image| is_of_term(image.position.epoch.0)).await;
+            let is_current_term = |epoch: i32| u64::try_from(epoch) == Ok(vote.leader_id.term);
+            let _ = self.published.subscribe().wait_for(|image| is_current_term(image.position.epoch.0)).await;
             self.publish_leader();
             std::future::pending::<()>().await;
         };

@@ -83,7 +83,7 @@ pub enum Found {
     /// Files, but no log.
     Remains,
     /// A copy of the log of a cluster's controllers, or a log of Apache Kafka.
-    OfCluster,
+    ClusterLog,
     /// Nothing.
     Nothing,
 }
@@ -160,7 +160,7 @@ impl Quorum {
             Some(QuorumStateFile { klamm: Some(owner), .. }) if owner.is_voter => {
                 Found::Log(Some((owner.cluster_id, owner.node_id)))
             }
-            Some(_) => Found::OfCluster,
+            Some(_) => Found::ClusterLog,
             None => match StoredMetadata::read(path)? {
                 stored if stored.end.offset > Offset::ZERO => Found::Log(None),
                 _ if StoredMetadata::has_remains(path)? => Found::Remains,
@@ -208,7 +208,7 @@ impl Quorum {
         }
         let mut files = read_files(path, config)?;
         for stored in files.entries.values() {
-            files.snapshot.apply(&stored.entry, files.leaders.of(&stored.entry.log_id))?;
+            files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
         }
         Ok(files.snapshot.replay.image().clone())
     }

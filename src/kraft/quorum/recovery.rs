@@ -56,7 +56,7 @@ impl Recovery {
     pub fn read(folder: &Path, mut config: QuorumConfig) -> Result<Recovery, Error> {
         let mut files = read_files_unchecked(folder, &config)?;
         for stored in files.entries.values() {
-            files.snapshot.apply(&stored.entry, files.leaders.of(&stored.entry.log_id))?;
+            files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
         }
         if files.voters.is_empty() || files.snapshot.ending.is_some() {
             return Err(Error::NoQuorum { path: folder.to_owned() });

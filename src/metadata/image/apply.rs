@@ -151,7 +151,7 @@ impl ClusterImage {
     }
 
     fn set_credential(&mut self, user: &str, mechanism: i8, credential: Option<&ScramCredential>) -> Effect {
-        let Some(mechanism) = ScramMechanism::of_code(mechanism) else {
+        let Some(mechanism) = ScramMechanism::from_code(mechanism) else {
             return Effect::Ignored("passwords for unknown mechanisms");
         };
         let all = Arc::make_mut(&mut self.scram_users);

@@ -33,7 +33,7 @@ codes! {
     PatternType(i8, from_code, "ACL pattern type")
     Permission(i8, from_code, "ACL permission type")
     ResourceType(i8, from_code, "ACL resource type")
-    SecurityProtocol(i16, of_code, "security protocol")
+    SecurityProtocol(i16, from_code, "security protocol")
 }
 
 conversions! {

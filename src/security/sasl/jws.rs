@@ -93,7 +93,7 @@ enum Algorithm {
 }
 
 impl Algorithm {
-    fn of(name: &str) -> Option<Algorithm> {
+    fn from_name(name: &str) -> Option<Algorithm> {
         Some(match name {
             "RS256" => Algorithm::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
             "RS384" => Algorithm::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
@@ -182,7 +182,7 @@ impl SignedToken<'_> {
             return Err("its header has an extension (crit) that is not supported".into());
         }
         Ok(SignedToken {
-            algorithm: Algorithm::of(&header.alg)
+            algorithm: Algorithm::from_name(&header.alg)
                 .ok_or_else(|| format!("its algorithm {:?} is not supported", header.alg))?,
             key_id: header.kid,
             signed,
@@ -224,7 +224,7 @@ pub(super) mod tests {
 
     /// Keys and tokens of jose4j 0.9.6, which Apache Kafka checks tokens with: `EcJwkGenerator`, `OkpJwkGenerator` and
     /// `RsaJwkGenerator`, then `JsonWebSignature.getCompactSerialization`.
-    fn of_jose4j() -> [(&'static str, &'static str); 3] {
+    fn jose4j_samples() -> [(&'static str, &'static str); 3] {
         [
             (
                 concat!(
@@ -268,9 +268,9 @@ pub(super) mod tests {
 
     #[test]
     fn tokens_of_jose4j_are_verified_by_their_key_alone() {
-        for (own, token) in of_jose4j() {
+        for (own, token) in jose4j_samples() {
             let token = SignedToken::parse(token).unwrap();
-            for (other, _) in of_jose4j() {
+            for (other, _) in jose4j_samples() {
                 let verified = token.verify(&key_set(&[other]));
                 let expected = if own == other { Ok("alice") } else { Err(Unverified::UnknownKey) };
                 assert_eq!(verified.map(|claims| claims["sub"].as_str().unwrap()), expected, "{own} {other}");
@@ -295,7 +295,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_token_without_kid_is_verified_by_any_key_of_its_algorithm() {
-        let [(public, _), ..] = of_jose4j();
+        let [(public, _), ..] = jose4j_samples();
         let (first, second) = (secret_key("1", &[1; 32]), secret_key("2", &[2; 32]));
         let keys = key_set(&[public, r#"{"kty":"unknown"}"#, &first, &second]);
         assert_eq!(keys.len(), 3, "unknown types are left out");
@@ -313,7 +313,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_public_key_is_not_a_secret_and_secrets_are_long_enough() {
-        let keys = key_set(&[of_jose4j()[2].0]);
+        let keys = key_set(&[jose4j_samples()[2].0]);
         let Parameters::Rsa { n, .. } = &keys[0].parameters else { panic!("it is an RSA key") };
         let forged = token("HS256", None, &n.0);
         assert!(SignedToken::parse(&forged).unwrap().verify(&keys).is_err());

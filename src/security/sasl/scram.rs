@@ -67,7 +67,7 @@ pub fn credential(
 }
 
 /// The credential for a password.
-pub fn of_password(mechanism: ScramMechanism, password: &str) -> ScramCredential {
+pub fn derive_credential(mechanism: ScramMechanism, password: &str) -> ScramCredential {
     derive(mechanism, new_salt(), ITERATIONS_MIN, password)
 }
 
@@ -279,7 +279,7 @@ mod tests {
 
     #[test]
     fn unknown_users_get_the_same_response_as_a_wrong_password() {
-        let image = image("alice", ScramMechanism::Sha512, of_password(ScramMechanism::Sha512, "secret"));
+        let image = image("alice", ScramMechanism::Sha512, derive_credential(ScramMechanism::Sha512, "secret"));
         let client_message = |user: &str| {
             let first = format!("n,,n={user},r=abc");
             let begin = || Exchange::begin(SaslMechanism::ScramSha512, first.as_bytes(), &image).unwrap();

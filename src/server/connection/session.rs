@@ -72,7 +72,7 @@ impl Session {
         let response = SaslHandshakeResponse::default()
             .with_mechanisms(names.iter().map(|name| StrBytes::from_static_str(name)).collect());
         let mechanism =
-            SaslMechanism::of(wanted).filter(|mechanism| self.sasl().config.mechanisms.contains_key(mechanism));
+            SaslMechanism::from_name(wanted).filter(|mechanism| self.sasl().config.mechanisms.contains_key(mechanism));
         let reason = match (mechanism, &self.user) {
             (None, _) => format!("mechanism {wanted:.40} is not enabled; enabled are {}", names.join(", ")),
             (Some(mechanism), Some((before, _))) if mechanism != *before => {

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 pub(super) struct AbortedRecords(HashMap<ProducerId, Vec<(Offset, Offset)>>);
 
 impl AbortedRecords {
-    pub(super) fn of(log: &Log) -> AbortedRecords {
+    pub(super) fn for_log(log: &Log) -> AbortedRecords {
         let mut records: HashMap<_, Vec<_>> = HashMap::new();
         for entry in log.aborted.entries().iter() {
             records.entry(entry.producer_id).or_default().push((entry.first, entry.last));

@@ -152,7 +152,7 @@ impl Log {
         // An earlier round has removed the records of these transactions, and reads no longer return them. This round may remove their
         // markers. A consumer that sees an aborted transaction without its marker would also skip what the producer committed later.
         self.aborted.remove_below(range.first_dirty);
-        let aborted = AbortedRecords::of(self);
+        let aborted = AbortedRecords::for_log(self);
         let keys = self.collect_keys(range, &aborted, limits, &mut throttle)?;
         let to = keys.end();
         // `now` may ignore a jump of the clock. If the jump is right, a horizon from before it would end too early.

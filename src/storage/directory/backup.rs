@@ -92,7 +92,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     CheckpointFiles::default().replace(&disk, copied, to)?;
     let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
     let time = IsoTime::format_utc(now, 0);
-    BootRecord::of_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
+    BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
     File::open(to).and_then(|folder| Ok(rustix::fs::syncfs(&folder)?)).map_err(Error::io("sync", to))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     meta.write(&disk, &to.join(FILE_NAME))?;

@@ -83,12 +83,12 @@ impl BootRecord {
         Ok(failed.map(|failed| BootRecord { boot_id, origin, failed }))
     }
 
-    pub(super) fn of_backup(time: String, failed: BTreeMap<TopicPartition, LastStop>) -> BootRecord {
+    pub(super) fn for_backup(time: String, failed: BTreeMap<TopicPartition, LastStop>) -> BootRecord {
         BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time), failed }
     }
 
     /// Whether the logs were last written here and during this boot, so that the page cache has all that was written.
-    pub(in crate::storage) fn is_of(&self, boot_id: Option<&str>) -> bool {
+    pub(in crate::storage) fn is_from_boot(&self, boot_id: Option<&str>) -> bool {
         matches!(self.origin, Origin::Here | Origin::Unknown) && Some(&*self.boot_id) == boot_id
     }
 
@@ -163,7 +163,7 @@ mod tests {
     fn a_copy_is_detected_and_a_file_of_an_earlier_version_counts_as_the_original() {
         let directory = tempfile::tempdir().unwrap();
         let (path, copy) = (directory.path().join(FILE_NAME), directory.path().join("copy"));
-        let is_here = |path: &Path| BootRecord::read(path).unwrap().unwrap().is_of(boot_id().as_deref());
+        let is_here = |path: &Path| BootRecord::read(path).unwrap().unwrap().is_from_boot(boot_id().as_deref());
         let failed = BTreeMap::new();
         let written = BootRecord { boot_id: boot_id().unwrap(), origin: Origin::Here, failed: failed.clone() };
         written.write(&Disk::system(), &path).unwrap();
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!((is_here(&path), is_here(&copy)), (true, false));
         fs::write(&copy, format!("0\n1\n{}\n", written.boot_id)).unwrap();
         assert!(is_here(&copy));
-        let backup = BootRecord::of_backup("2026-12-19T22:00:00Z".into(), failed);
+        let backup = BootRecord::for_backup("2026-12-19T22:00:00Z".into(), failed);
         backup.write(&Disk::system(), &path).unwrap();
         assert_eq!(BootRecord::read(&path).unwrap(), Some(backup));
         assert!(!is_here(&path));

@@ -77,7 +77,7 @@ impl CheckpointFiles {
         Ok(())
     }
 
-    pub(in crate::storage) fn of(&self, topic_partition: &TopicPartition) -> LogCheckpoints {
+    pub(in crate::storage) fn for_partition(&self, topic_partition: &TopicPartition) -> LogCheckpoints {
         let of = |offsets: &Offsets| offsets.get(topic_partition).copied();
         LogCheckpoints {
             recovery_point: self.recovery_points.as_ref().map(|points| of(points).unwrap_or(Offset::ZERO)),

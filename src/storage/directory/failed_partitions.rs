@@ -18,7 +18,7 @@ pub(in crate::storage) struct FailedPartitions(BTreeMap<TopicPartition, FailedIn
 
 impl FailedPartitions {
     /// The partitions listed in `klamm.boot`.
-    pub(super) fn of_earlier_process(listed: &BTreeMap<TopicPartition, LastStop>) -> FailedPartitions {
+    pub(super) fn from_boot_record(listed: &BTreeMap<TopicPartition, LastStop>) -> FailedPartitions {
         FailedPartitions(listed.iter().map(|(name, stop)| (name.clone(), FailedIn::EarlierProcess(*stop))).collect())
     }
 
@@ -47,7 +47,7 @@ impl FailedPartitions {
     }
 
     /// The partitions that this process could not open.
-    pub(super) fn of_this_process(&self) -> impl Iterator<Item = (&TopicPartition, LastStop)> {
+    pub(super) fn failed_in_this_process(&self) -> impl Iterator<Item = (&TopicPartition, LastStop)> {
         self.0.iter().filter_map(|(name, failed)| match failed {
             FailedIn::ThisProcess(stop) => Some((name, *stop)),
             FailedIn::EarlierProcess(_) => None,

@@ -22,7 +22,7 @@ impl Leftovers {
     ///
     /// # Errors
     /// The directory cannot be read. A folder that is removed meanwhile counts as empty.
-    pub fn of(data: &Path) -> io::Result<Leftovers> {
+    pub fn count(data: &Path) -> io::Result<Leftovers> {
         let mut leftovers = Leftovers::default();
         for entry in fs::read_dir(data)? {
             let entry = entry?;
@@ -53,7 +53,7 @@ mod tests {
         {
             fs::write(data.path().join(file), "").unwrap();
         }
-        assert_eq!(Leftovers::of(data.path()).unwrap(), Leftovers { strays: 1, lost_files: 2, truncated: 1 });
-        assert!(Leftovers::of(&data.path().join("none")).is_err());
+        assert_eq!(Leftovers::count(data.path()).unwrap(), Leftovers { strays: 1, lost_files: 2, truncated: 1 });
+        assert!(Leftovers::count(&data.path().join("none")).is_err());
     }
 }

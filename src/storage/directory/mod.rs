@@ -160,11 +160,11 @@ impl DataDirectory {
         let (boot_id, boot) = (boot::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
         let last_stop = match &boot {
             _ if clean_shutdown::exists(path) => LastStop::Clean,
-            Some(written) if written.is_of(boot_id.as_deref()) => LastStop::Killed,
+            Some(written) if written.is_from_boot(boot_id.as_deref()) => LastStop::Killed,
             _ => LastStop::Lost,
         };
         let is_copy = last_stop != LastStop::Clean && boot.as_ref().is_some_and(|boot| boot.log_if_copy(path));
-        let failed = boot.as_ref().map(|boot| FailedPartitions::of_earlier_process(&boot.failed));
+        let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
         let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning };
         Ok(DataDirectory {
             path: path.to_owned(),
@@ -391,7 +391,7 @@ impl DataDirectory {
     /// The file cannot be replaced. After a kill, the next start then assumes that the machine restarted.
     pub fn save_boot_record(&self, logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
         let Some(boot_id) = self.boot_id.clone() else { return Ok(()) };
-        let failed = self.failed.lock().of_this_process().map(|(name, stop)| (name.clone(), stop)).collect();
+        let failed = self.failed.lock().failed_in_this_process().map(|(name, stop)| (name.clone(), stop)).collect();
         let now = BootRecord { boot_id, origin: Origin::Here, failed };
         let mut written = self.boot.lock();
         if written.as_ref() == Some(&now) && self.checkpoints.lock().recovery_points.is_some() {
@@ -462,7 +462,7 @@ impl DataDirectory {
                 .collect(),
             ..CheckpointFiles::default()
         };
-        failed.of_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
+        failed.failed_in_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
         let written = now.recovery_points.clone().unwrap_or_default();
         checkpoints.replace(&self.shared.disk, now, &self.path)?;
         drop(checkpoints);
@@ -503,7 +503,7 @@ impl DataDirectory {
         );
         let first_failure = first_failure.or_else(|| synced.into_iter().find_map(Result::err));
         self.checkpoint(logs)?;
-        let failed = self.failed.lock().of_this_process().count();
+        let failed = self.failed.lock().failed_in_this_process().count();
         match first_failure {
             Some(error) => Err(error),
             // The next start must treat them as this one did.

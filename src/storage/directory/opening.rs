@@ -74,7 +74,7 @@ impl DataDirectory {
             Some(found) if found == topic_id => {}
             Some(found) => return Err(Error::OtherTopic { path: folder, found, expected: topic_id }),
         }
-        let mut checkpoints = self.checkpoints.lock().of(topic_partition);
+        let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }

@@ -44,9 +44,9 @@ impl KafkaDirectory {
             return Err(not_kafkas("it already belongs to Klamm"));
         }
         // A node that is only a controller writes no marker, and has nothing to recover.
-        let is_of_controller =
+        let belongs_to_controller =
             !path.join("recovery-point-offset-checkpoint").exists() && partition_folder::partitions(path)?.is_empty();
-        if !clean_shutdown::exists(path) && !is_of_controller {
+        if !clean_shutdown::exists(path) && !belongs_to_controller {
             // A broker that uses the directory has removed the marker. It is reported as in use.
             lock::shared(path)?;
             return Err(not_kafkas(match path.join(KEPT_METADATA_FOLDER).exists() {

@@ -43,7 +43,7 @@ pub(super) struct Files {
 
 impl Files {
     /// Selects the files by name, after completing an interrupted compaction and removing leftovers of earlier processes.
-    pub(super) fn of(names: &[String], disk: &Disk, folder: &Path) -> Result<Files, Error> {
+    pub(super) fn select(names: &[String], disk: &Disk, folder: &Path) -> Result<Files, Error> {
         let finished = swap::finish(disk, folder, names)?;
         let names = finished.as_deref().unwrap_or(names);
         let offsets = |ending| names.iter().filter_map(move |name| segment::parse_file_name(name, ending));

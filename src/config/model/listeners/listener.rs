@@ -89,7 +89,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    fn of(name: &str) -> Option<Protocol> {
+    fn from_name(name: &str) -> Option<Protocol> {
         match name {
             "PLAINTEXT" => Some(Protocol::Plaintext),
             "SSL" => Some(Protocol::Ssl),
@@ -295,7 +295,7 @@ fn check_advertised(bound: &[Named], advertised: &[Named]) -> Result<(), String>
 }
 
 /// The protocol of a listener in the value of `listener.security.protocol.map`; `name` is in upper case.
-pub(in crate::config) fn protocol_of(name: &str, map: &str) -> Option<Protocol> {
+pub(in crate::config) fn mapped_protocol(name: &str, map: &str) -> Option<Protocol> {
     parse_protocols(map).ok()?.get(name).copied()
 }
 
@@ -307,7 +307,7 @@ fn parse_protocols(text: &str) -> Result<BTreeMap<String, Protocol>, String> {
                 item.split_once(':').ok_or_else(|| format!("'{item}' is not of the form NAME:PROTOCOL"))?;
             let text = protocol.trim().to_ascii_uppercase();
             let protocol =
-                Protocol::of(&text).ok_or_else(|| format!("'{text}' in '{item}' is not a security protocol"))?;
+                Protocol::from_name(&text).ok_or_else(|| format!("'{text}' in '{item}' is not a security protocol"))?;
             Ok((name.trim().to_ascii_uppercase(), protocol))
         })
         .collect()

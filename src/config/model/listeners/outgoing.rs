@@ -76,7 +76,7 @@ pub(in crate::config) fn to(
 
 fn login(settings: &Settings, listener: &str, name: &'static str) -> Result<LoginConfig, Error> {
     let text = settings.text(name).unwrap_or_default().trim();
-    let (mechanism, module) = match SaslMechanism::of(text) {
+    let (mechanism, module) = match SaslMechanism::from_name(text) {
         Some(plain @ SaslMechanism::Plain) => (plain, "plain.PlainLoginModule"),
         Some(scram @ (SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512)) => (scram, "scram.ScramLoginModule"),
         Some(SaslMechanism::OAuthBearer) | None => {

@@ -53,7 +53,7 @@ impl SaslMechanism {
     }
 
     /// The mechanism with this name in the protocol.
-    pub fn of(name: &str) -> Option<SaslMechanism> {
+    pub fn from_name(name: &str) -> Option<SaslMechanism> {
         SaslMechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 }

@@ -8,7 +8,7 @@
 //!
 //! Source: `SslConfigs`, `SaslConfigs`, `BrokerSecurityConfigs`, `ListenerName.configPrefix`.
 
-use super::listener::{Listener, Protocol, protocol_of};
+use super::listener::{Listener, Protocol, mapped_protocol};
 use super::password::Password;
 use super::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
 use super::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
@@ -57,7 +57,7 @@ pub(in crate::config) fn tls(settings: &Settings, listener: &str) -> Result<TlsC
 /// (`ChannelBuilders.create`, KIP-684).
 pub(in crate::config) fn ignores_client_auth(settings: &Settings, listener: &str) -> bool {
     let protocols = settings.text("listener.security.protocol.map").unwrap_or_default();
-    protocol_of(listener, protocols) == Some(Protocol::SaslSsl)
+    mapped_protocol(listener, protocols) == Some(Protocol::SaslSsl)
         && settings.assigned("ssl.client.auth").is_some_and(|given| given.scope.is_empty())
 }
 
@@ -121,7 +121,7 @@ pub(in crate::config) fn sasl(settings: &Settings, listener: &Listener) -> Resul
     let names = listener_settings.list(name);
     let mut mechanisms = BTreeMap::new();
     for text in &names {
-        let Some(mechanism) = SaslMechanism::of(text) else {
+        let Some(mechanism) = SaslMechanism::from_name(text) else {
             let reason = match text.as_str() {
                 "GSSAPI" if listener_settings.assigned(name).is_none() => format!(
                     "listener {listener} uses SASL and needs a mechanism: set {name}, for instance to SCRAM-SHA-512. Klamm does not \

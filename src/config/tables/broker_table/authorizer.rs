@@ -6,7 +6,7 @@ use crate::config::tables::setting::Setting;
 use crate::config::tables::value::Kind;
 
 pub(super) static SETTINGS: &[Setting] = &[
-    of_authorizer(
+    authorizer_setting(
         "allow.everyone.if.no.acl.found",
         Kind::Boolean,
         "Whether every client may use a resource that has no ACLs. If it is not set, only super users may.",
@@ -18,13 +18,13 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Enables ACLs: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or its predecessor AclAuthorizer. \
          If it is empty, every client may do everything.",
     ),
-    of_authorizer(
+    authorizer_setting(
         "super.users",
         Kind::String,
         "The users that ACLs do not restrict, as User:NAME, separated by semicolons.",
     ),
 ];
 
-const fn of_authorizer(name: &'static str, kind: Kind, documentation: &'static str) -> Setting {
+const fn authorizer_setting(name: &'static str, kind: Kind, documentation: &'static str) -> Setting {
     Setting::new(name, kind, None, documentation).shown_when_set()
 }

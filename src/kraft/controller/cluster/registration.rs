@@ -210,7 +210,7 @@ fn check_features(image: &ClusterImage, request: &BrokerRegistrationRequest) -> 
 
 fn endpoint(name: &str, host: &str, port: u16, protocol: i16) -> Result<Endpoint, Refusal> {
     let unknown = || Refusal::new(ErrorCode::InvalidRegistration, format!("Unknown security protocol {protocol}"));
-    let protocol = SecurityProtocol::of_code(protocol).ok_or_else(unknown)?;
+    let protocol = SecurityProtocol::from_code(protocol).ok_or_else(unknown)?;
     Ok(Endpoint { name: name.to_owned(), host: host.to_owned(), port, protocol })
 }
 

@@ -90,7 +90,7 @@ impl Node {
         let have_logs =
             cluster.is_some() && log.last.is_some() && !matches!(request, Request::Join { has_log: false, .. });
         let own_origin = self.peers.log.origin();
-        if have_logs && self.is_of_other_founding(header, own_origin.founded_at) {
+        if have_logs && self.was_founded_separately(header, own_origin.founded_at) {
             if let Some(voter) = sending_voter(header) {
                 self.peers.namesakes.record(&voter.address());
             }
@@ -123,7 +123,7 @@ impl Node {
     }
 
     /// Whether the sender's log was founded separately from this one.
-    fn is_of_other_founding(&self, header: &Header, founded_at: i64) -> bool {
+    fn was_founded_separately(&self, header: &Header, founded_at: i64) -> bool {
         if header.origin.founded_at == founded_at {
             return false;
         }

@@ -174,7 +174,7 @@ pub(in crate::kraft::quorum) fn encode_entries(entries: &[Entry], leaders: &Term
             EntryPayload::Normal(proposal) => proposal.decided_on,
             EntryPayload::Blank | EntryPayload::Membership(_) => Offset::ZERO,
         };
-        body.extend_from_slice(&to_batch(entry, at, leaders.of(&entry.log_id)));
+        body.extend_from_slice(&to_batch(entry, at, leaders.appender(&entry.log_id)));
     }
     body
 }

@@ -26,7 +26,7 @@ impl TermLeaders {
     }
 
     /// The leader that has appended this entry; −1 if it is unknown.
-    pub(in crate::kraft::quorum) fn of(&self, entry: &LogId) -> BrokerId {
+    pub(in crate::kraft::quorum) fn appender(&self, entry: &LogId) -> BrokerId {
         self.0.lock().get(&entry.leader_id.term).copied().unwrap_or(BrokerId(-1))
     }
 }

@@ -226,7 +226,7 @@ impl Log {
     /// Appends one entry. If several shared a sync, a power failure could damage one that is not the last.
     fn append(&mut self, entry: &Entry) -> io::Result<()> {
         let at = self.stored.end().offset;
-        let batch = to_batch(entry, at, self.leaders.of(&entry.log_id));
+        let batch = to_batch(entry, at, self.leaders.appender(&entry.log_id));
         if self.waits_until.is_some() {
             self.stored.reserve(batch.len() as u64)?;
         }

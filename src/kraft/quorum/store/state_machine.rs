@@ -130,7 +130,7 @@ impl RaftStateMachine<Engine> for StateMachine {
         let mut verdicts = Vec::new();
         for entry in entries {
             let has_ended = self.state.ending.is_some();
-            let applied = self.state.apply(&entry, self.leaders.of(&entry.log_id));
+            let applied = self.state.apply(&entry, self.leaders.appender(&entry.log_id));
             let (verdict, batch) =
                 applied.map_err(|error| StorageIOError::apply(entry.log_id, AnyError::new(&error)))?;
             verdicts.push(verdict);

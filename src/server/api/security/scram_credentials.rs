@@ -89,7 +89,7 @@ pub(in crate::server) async fn alter(
 ) -> AlterUserScramCredentialsResponse {
     let deletions = request.deletions.iter().map(|deletion| ScramChange {
         user: deletion.name.to_string(),
-        mechanism: ScramMechanism::of_code(deletion.mechanism),
+        mechanism: ScramMechanism::from_code(deletion.mechanism),
         credential: None,
     });
     let changes: Vec<ScramChange> = deletions.chain(request.upsertions.iter().map(upsertion)).collect();
@@ -121,7 +121,7 @@ pub(in crate::server) async fn alter(
 }
 
 fn upsertion(wanted: &ScramCredentialUpsertion) -> ScramChange {
-    let mechanism = ScramMechanism::of_code(wanted.mechanism);
+    let mechanism = ScramMechanism::from_code(wanted.mechanism);
     let iterations = u32::try_from(wanted.iterations).unwrap_or(0);
     let credential = match (mechanism, iterations) {
         (_, ..ITERATIONS_MIN) => Err("Too few iterations"),
