@@ -101,7 +101,7 @@ impl PartitionManager {
                 HostedPartition::Online(partition)
             }
             Err(source) => {
-                directory.note_failed(&topic_partition);
+                directory.mark_failed(&topic_partition);
                 offline(&topic_partition, &source)
             }
         }

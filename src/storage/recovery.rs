@@ -288,7 +288,7 @@ impl Recovery<'_> {
                 aborted::add_if_aborted(aborted, producers, (&file, &path), position, batch)?;
                 producers.replay(batch);
                 if epochs.latest().is_none_or(|last| batch.leader_epoch > last.epoch) {
-                    epochs_changed |= epochs.note(batch.leader_epoch, batch.base_offset);
+                    epochs_changed |= epochs.assign_in_memory(batch.leader_epoch, batch.base_offset);
                 }
                 Ok(())
             })?;

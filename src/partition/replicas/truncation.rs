@@ -64,7 +64,7 @@ impl PartitionManager {
             let replaced =
                 result.and_then(|truncated| self.replace(partition, &topic.metadata.partitions[position], truncated));
             let hosted = replaced.map(HostedPartition::Online).unwrap_or_else(|error| {
-                directory.note_failed(name);
+                directory.mark_failed(name);
                 has_failed = true;
                 offline(name, &error)
             });

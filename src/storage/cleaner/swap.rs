@@ -102,7 +102,7 @@ impl Log {
         })();
         swapped.inspect_err(|error| self.take_offline(error))?;
         self.shared.files.remove(old[0].key);
-        self.durability.note_new_file();
+        self.durability.record_new_file();
         {
             // Appends may have added segments at the end, which does not change `at`.
             let _appender = self.state.lock();

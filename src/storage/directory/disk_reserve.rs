@@ -56,7 +56,7 @@ struct Shortage {
 pub(in crate::storage) struct Grant {
     /// The granted size.
     pub(in crate::storage) bytes: u64,
-    /// If the allocation succeeds, the shortage is over. The caller reports that with [`DiskReserve::note_taken`].
+    /// If the allocation succeeds, the shortage is over. The caller reports that with [`DiskReserve::record_allocation`].
     ends_shortage: bool,
 }
 
@@ -123,14 +123,14 @@ impl DiskReserve {
     }
 
     /// The granted space was allocated.
-    pub(in crate::storage) fn note_taken(&self, grant: Grant) {
+    pub(in crate::storage) fn record_allocation(&self, grant: Grant) {
         if grant.ends_shortage && self.known.lock().shortage.take().is_some() {
             info!(path = %self.path.display(), "disk space available again; accepting records");
         }
     }
 
     /// The operating system refused `needed` bytes, although it had reported more free space.
-    pub(in crate::storage) fn note_refused(&self, needed: u64, now: TimestampMs) {
+    pub(in crate::storage) fn record_rejection(&self, needed: u64, now: TimestampMs) {
         self.begin_shortage(&mut self.known.lock(), needed, now, REFUSED_INTERVAL_MS);
     }
 
@@ -221,7 +221,7 @@ mod tests {
 
     fn granted(reserve: &DiskReserve, needed: u64, wanted: u64, now: i64) -> Option<u64> {
         let grant = reserve.request(needed, wanted, TimestampMs(now)).ok()?;
-        reserve.note_taken(grant);
+        reserve.record_allocation(grant);
         Some(grant.bytes)
     }
 
@@ -283,14 +283,14 @@ mod tests {
     fn after_a_refused_allocation_there_is_a_longer_pause_even_if_the_clock_is_set_back() {
         let (disk, reserve) = reserve(1 << 30, MIB);
         assert_eq!(granted(&reserve, 100, 100, 10_000), Some(100));
-        reserve.note_refused(100, TimestampMs(10_000));
+        reserve.record_rejection(100, TimestampMs(10_000));
         assert_eq!(granted(&reserve, 100, 100, 11_999), None);
         assert_eq!(disk.asked.load(Ordering::Relaxed), 1);
         let grant = reserve.request(100, 100, TimestampMs(12_000)).unwrap();
         assert!(reserve.known.lock().shortage.is_some(), "only a successful allocation ends it");
-        reserve.note_taken(grant);
+        reserve.record_allocation(grant);
         assert!(reserve.known.lock().shortage.is_none());
-        reserve.note_refused(100, TimestampMs(12_000));
+        reserve.record_rejection(100, TimestampMs(12_000));
         assert_eq!(granted(&reserve, 100, 100, 5000), Some(100));
     }
 

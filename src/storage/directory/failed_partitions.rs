@@ -28,12 +28,12 @@ impl FailedPartitions {
     }
 
     /// This process cannot open a partition. `last_stop` says how the process that last wrote to it had ended.
-    pub(in crate::storage) fn note(&mut self, topic_partition: &TopicPartition, last_stop: LastStop) {
+    pub(in crate::storage) fn mark_failed(&mut self, topic_partition: &TopicPartition, last_stop: LastStop) {
         self.0.insert(topic_partition.clone(), FailedIn::ThisProcess(last_stop));
     }
 
     /// This process has opened the partition after an earlier failure.
-    pub(super) fn note_opened(&mut self, topic_partition: &TopicPartition) {
+    pub(super) fn mark_opened(&mut self, topic_partition: &TopicPartition) {
         if let Some(failed) = self.0.get_mut(topic_partition)
             && let FailedIn::ThisProcess(stop) = *failed
         {

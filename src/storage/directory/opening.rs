@@ -28,22 +28,22 @@ impl DataDirectory {
         let opened = self.recover_log(topic_partition, topic_id, config.into(), clock, last_stop, None);
         match &opened {
             Ok(log) => {
-                self.failed.lock().note_opened(topic_partition);
+                self.failed.lock().mark_opened(topic_partition);
                 let unconfirmed_end = match last_stop {
                     LastStop::Clean => self.checkpoints.lock().unconfirmed.get(topic_partition).copied(),
                     LastStop::Killed | LastStop::Lost => Some(log.positions().log_end.offset),
                 };
                 log.set_unconfirmed_end(unconfirmed_end.unwrap_or(Offset::ZERO));
             }
-            Err(_) => self.note_failed(topic_partition),
+            Err(_) => self.mark_failed(topic_partition),
         }
         opened
     }
 
     /// Marks a partition whose log cannot be used: its files and checkpoints stay as they are.
-    pub fn note_failed(&self, topic_partition: &TopicPartition) {
+    pub fn mark_failed(&self, topic_partition: &TopicPartition) {
         let last_stop = self.last_stop_of(topic_partition);
-        self.failed.lock().note(topic_partition, last_stop);
+        self.failed.lock().mark_failed(topic_partition, last_stop);
     }
 
     fn last_stop_of(&self, topic_partition: &TopicPartition) -> LastStop {
@@ -110,7 +110,7 @@ impl DataDirectory {
             log.set_cleaned(cleaned);
         }
         if is_new || last_stop != LastStop::Clean {
-            log.durability.note_new_folder();
+            log.durability.record_new_folder();
         }
         if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {
             // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.

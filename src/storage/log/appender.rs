@@ -179,7 +179,7 @@ impl<'a> Appender<'a> {
             Ok(()) => Ok(()),
             // Only on file systems without preallocation. None of these bytes was published, and `trim` cuts them off.
             Err(source) if is_disk_full(&source) && writer.trim().is_ok() => {
-                self.log.shared.disk_reserve.note_refused(bytes, now);
+                self.log.shared.disk_reserve.record_rejection(bytes, now);
                 Err(AppendError::DiskFull { bytes, source })
             }
             Err(source) => Err(self.take_offline(&self.io_error("write", source))),
@@ -245,7 +245,7 @@ impl<'a> Appender<'a> {
                 markers.push((*marker, aborted));
             } else if info.can_begin_transaction() {
                 let bytes = state.active.base_bytes + position;
-                state.unstable.note_records(info.producer_id, Position { offset: info.base_offset, bytes });
+                state.unstable.record_append(info.producer_id, Position { offset: info.base_offset, bytes });
             }
             position += u64::from(info.size_bytes);
         }
@@ -255,7 +255,7 @@ impl<'a> Appender<'a> {
         writer.publish(&state.active);
         state.active.set_end(state.active.end() + bytes);
         for (marker, aborted) in markers {
-            state.producers.note_coordinator(&marker);
+            state.producers.record_coordinator_epoch(&marker);
             if let Some(aborted) = aborted {
                 // Before the marker is published: otherwise consumers would take the aborted records for committed ones.
                 self.log.append_aborted(aborted, base_offset).map_err(|error| {
@@ -274,7 +274,7 @@ impl<'a> Appender<'a> {
     pub(super) fn roll_for_append(&mut self, now: TimestampMs) -> Result<(), AppendError> {
         let rolled = self.roll(now);
         if matches!(rolled, Err(AppendError::DiskFull { .. })) {
-            self.log.shared.disk_reserve.note_refused(0, now);
+            self.log.shared.disk_reserve.record_rejection(0, now);
         }
         rolled
     }
@@ -288,7 +288,7 @@ impl<'a> Appender<'a> {
         let progress = index::IndexProgress::new(base_offset);
         let active = Arc::new(Segment::active(base_offset, base_bytes, 0, Index::default(), &progress));
         active.set_file(file.clone());
-        self.log.durability.note_new_file();
+        self.log.durability.record_new_file();
         self.log.segments.push(active.clone());
         closed.set_map(None);
         *closed.index().write() = None;
@@ -376,7 +376,7 @@ impl<'a> Appender<'a> {
             // Bytes below the log start cannot be counted. The offset stays as it is: it is unique to this transaction, and consumers
             // compare it with the first batch, which may begin below the log start.
             let bytes = self.log.bytes_below(first.max(positions.log_start), &positions)?;
-            self.state.unstable.note_records(producer, Position { offset: first, bytes });
+            self.state.unstable.record_append(producer, Position { offset: first, bytes });
         }
         Ok(())
     }

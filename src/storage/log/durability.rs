@@ -114,13 +114,13 @@ impl Durability {
     }
 
     /// A file was created in the log's folder. Its name is durable after the next sync.
-    pub(in crate::storage) fn note_new_file(&self) {
+    pub(in crate::storage) fn record_new_file(&self) {
         self.has_unsynced_files.store(true, Ordering::Release);
     }
 
     /// The log's folder was created, or this is unknown.
-    pub(in crate::storage) fn note_new_folder(&self) {
-        self.note_new_file();
+    pub(in crate::storage) fn record_new_folder(&self) {
+        self.record_new_file();
         self.has_unsynced_folder.store(true, Ordering::Release);
     }
 

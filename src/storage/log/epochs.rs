@@ -69,7 +69,7 @@ impl LeaderEpochs {
     /// Begins `epoch` at `start`, unless it is already the latest (`LeaderEpochFileCache.assign`).
     pub(in crate::storage) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), Error> {
         // After the start, the first leader of an empty log has the epoch that is already in the file.
-        match self.note(epoch, start) && self.entries != self.saved {
+        match self.assign_in_memory(epoch, start) && self.entries != self.saved {
             true => self.save(),
             false => Ok(()),
         }
@@ -85,7 +85,7 @@ impl LeaderEpochs {
     pub(in crate::storage) fn follow(&mut self, first: EpochStart, log_end: Offset) -> Result<(), Error> {
         self.truncate_from_end(log_end);
         if self.latest().is_none_or(|last| last.epoch < first.epoch) {
-            self.note(first.epoch, first.start);
+            self.assign_in_memory(first.epoch, first.start);
         }
         if self.entries == self.saved {
             return Ok(());
@@ -97,7 +97,7 @@ impl LeaderEpochs {
     }
 
     /// As [`assign`](Self::assign), but without saving the file. Returns whether anything changed.
-    pub(in crate::storage) fn note(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
+    pub(in crate::storage) fn assign_in_memory(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         let differs = self.latest().is_none_or(|last| epoch != last.epoch || start < last.start);
         let news = differs && epoch >= LeaderEpoch(0);
         if news {

@@ -114,7 +114,7 @@ impl Log {
         let snapshot_path = segment::file_path(&folder, state.position.offset, segment::SNAPSHOT);
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
         disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
-        self.durability.note_new_file();
+        self.durability.record_new_file();
         self.durability.add_snapshot(state.position.offset);
         for path in [path(segment::INDEX), path(segment::TIME_INDEX), snapshot_path] {
             checkpoint::sync_file(disk, &path)?;

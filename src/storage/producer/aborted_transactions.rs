@@ -136,7 +136,7 @@ impl AbortedTransactions {
         let length = index.metadata().map_or(0, |found| found.len()) / ENTRY_BYTES as u64 * ENTRY_BYTES as u64;
         let file = match length {
             0 => {
-                durability.note_new_file();
+                durability.record_new_file();
                 disk.create(index)
             }
             _ => File::options().write(true).open(index),

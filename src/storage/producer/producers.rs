@@ -274,7 +274,7 @@ impl Producers {
     }
 
     /// Saves the coordinator epoch of a marker that was appended.
-    pub(in crate::storage) fn note_coordinator(&mut self, marker: &EndMarker) {
+    pub(in crate::storage) fn record_coordinator_epoch(&mut self, marker: &EndMarker) {
         if let Some(entry) = self.entries.get_mut(&marker.producer_id) {
             entry.coordinator_epoch = marker.coordinator_epoch;
         }

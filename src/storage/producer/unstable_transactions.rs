@@ -22,7 +22,7 @@ pub(in crate::storage) struct UnstableTransactions {
 impl UnstableTransactions {
     /// A producer appended transactional records at `at`. This begins a transaction unless one is open.
     #[inline]
-    pub(in crate::storage) fn note_records(&mut self, producer: ProducerId, at: Position) {
+    pub(in crate::storage) fn record_append(&mut self, producer: ProducerId, at: Position) {
         self.open.entry(producer).or_insert_with(|| {
             self.starts.insert(at.offset, at.bytes);
             at.offset
@@ -65,9 +65,9 @@ mod tests {
     fn a_transaction_is_unstable_until_its_marker_is_below_the_high_watermark() {
         let mut unstable = UnstableTransactions::default();
         assert_eq!(unstable.advance(Offset(5)), None);
-        unstable.note_records(ProducerId(1), at(10));
-        unstable.note_records(ProducerId(2), at(12));
-        unstable.note_records(ProducerId(1), at(14));
+        unstable.record_append(ProducerId(1), at(10));
+        unstable.record_append(ProducerId(2), at(12));
+        unstable.record_append(ProducerId(1), at(14));
         assert_eq!(unstable.advance(Offset(15)), Some(at(10)));
         assert_eq!(unstable.end(ProducerId(1), Offset(16)), Some(Offset(10)));
         assert_eq!(unstable.end(ProducerId(1), Offset(17)), None, "a repeated marker");

@@ -74,7 +74,7 @@ impl LogPart<'_> {
         };
         let mut is_found = false;
         self.read_headers(self.segments[0].base_offset, |batch| {
-            is_found |= epochs.note(batch.leader_epoch, batch.base_offset)
+            is_found |= epochs.assign_in_memory(batch.leader_epoch, batch.base_offset)
         })?;
         if is_found {
             epochs.save()?;

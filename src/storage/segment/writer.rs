@@ -89,7 +89,7 @@ impl Writer {
         let Some(allocated) = self.allocated else {
             // Without preallocation, the previous write succeeded in taking its space.
             let grant = self.request(bytes, bytes, now)?;
-            grant.inspect(|grant| self.shared.disk_reserve.note_taken(*grant));
+            grant.inspect(|grant| self.shared.disk_reserve.record_allocation(*grant));
             return Ok(());
         };
         if needed > allocated {
@@ -102,11 +102,11 @@ impl Writer {
                 other => other,
             };
             match result {
-                Ok(()) => drop(grant.inspect(|grant| self.shared.disk_reserve.note_taken(*grant))),
+                Ok(()) => drop(grant.inspect(|grant| self.shared.disk_reserve.record_allocation(*grant))),
                 Err(e) if cannot_allocate(&e) => self.give_up_allocating(),
                 Err(error) => {
                     if is_disk_full(&error) {
-                        self.shared.disk_reserve.note_refused(needed - allocated, now);
+                        self.shared.disk_reserve.record_rejection(needed - allocated, now);
                     }
                     return Err(error);
                 }

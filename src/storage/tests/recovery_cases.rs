@@ -311,7 +311,7 @@ cases! {
             let disk = log_after(ended, SEGMENTS);
             let (path, start, _) = place_of(&disk, POINT + 4);
             cut_to(&path, start);
-            note_compacted(&disk, END);
+            mark_compacted(&disk, END);
             let (_directory, log) = disk.open();
             assert_eq!(log.positions().log_end.offset, Offset(END));
             assert_eq!(contents(&log).last(), Some(&(END - 1, END - 1)));
@@ -328,7 +328,7 @@ cases! {
             cut_to(&path, start);
             fs::write(disk.root.path().join("recovery-point-offset-checkpoint"), format!("0\n1\norders 0 {base}\n")).unwrap();
             refused(&disk);
-            note_compacted(&disk, base);
+            mark_compacted(&disk, base);
             let (_directory, log) = disk.open();
             assert_eq!(contents(&log).len() as i64, END - 1);
         }

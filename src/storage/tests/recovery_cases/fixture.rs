@@ -54,7 +54,7 @@ pub(super) fn lose_machine(disk: &Disk) {
 }
 
 /// Marks the log as compacted up to an offset.
-pub(super) fn note_compacted(disk: &Disk, to: i64) {
+pub(super) fn mark_compacted(disk: &Disk, to: i64) {
     fs::write(disk.root.path().join("cleaner-offset-checkpoint"), format!("0\n1\norders 0 {to}\n")).unwrap();
 }
 
