@@ -502,7 +502,7 @@ async fn a_directory_of_apache_kafka_is_rejected_and_not_changed() {
         std::fs::create_dir(data.path().join(folder)).unwrap();
         std::fs::write(data.path().join(folder).join("00000000000000000000.log"), b"records").unwrap();
     }
-    assert!(matches!(Broker::start(config(&data)).await, Err(Error::Storage(storage::Error::NotOurs { .. }))));
+    assert!(matches!(Broker::start(config(&data)).await, Err(Error::Storage(storage::Error::FormattedByKafka { .. }))));
     assert_eq!(std::fs::read(data.path().join("orders-0/00000000000000000000.log")).unwrap(), b"records");
     assert!(data.path().join(".kafka_cleanshutdown").exists());
 }

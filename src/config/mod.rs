@@ -29,12 +29,12 @@ pub use dynamic::describe::{
     group_entries, topic_entries,
 };
 pub use dynamic::stored::{DynamicLevel, DynamicSettings};
-pub use dynamic::{DynamicRefusal, broker_list_default};
+pub use dynamic::{DynamicConfigError, broker_list_default};
 pub use error::{Error, Given, Place, Warning};
 pub use model::admin::{ADMIN, AdminConfig, PartitionMetrics};
 pub use model::authorizer::AuthorizerConfig;
 pub use model::broker::{
-    AnswersConfig, BrokerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig, TopicsConfig,
+    BrokerConfig, CleanerLimits, NetworkConfig, QuotasConfig, ResponsesConfig, StorageConfig, TopicsConfig,
     TransactionsConfig,
 };
 pub use model::cluster::{ClusterConfig, ReplicasConfig};

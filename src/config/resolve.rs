@@ -5,7 +5,7 @@ use super::error::Error;
 use super::model::admin::{ADMIN, AdminConfig};
 use super::model::authorizer::AuthorizerConfig;
 use super::model::broker::{
-    AnswersConfig, BrokerConfig, CleanerConfig, CleanerLimits, NetworkConfig, QuotasConfig, StorageConfig,
+    BrokerConfig, CleanerConfig, CleanerLimits, NetworkConfig, QuotasConfig, ResponsesConfig, StorageConfig,
     TopicsConfig, TransactionsConfig,
 };
 use super::model::groups::GroupsConfig;
@@ -81,7 +81,7 @@ impl BrokerConfig {
                 auto_create: settings.boolean("auto.create.topics.enable"),
                 delete: settings.boolean("delete.topic.enable"),
             },
-            answers: AnswersConfig {
+            answers: ResponsesConfig {
                 fetch_bytes_max: settings.count("fetch.max.bytes"),
                 fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots"),
                 described_partitions_max: settings.count("max.request.partition.size.limit"),

@@ -30,7 +30,7 @@ mod usage;
 mod waits;
 
 pub use crate::storage::{
-    ActiveProducer, Bound, FollowError, LeaderBatch, Minimum, Outcome, ProducerRefusal, Slice, TransactionRole,
+    ActiveProducer, Bound, FollowError, LeaderBatch, Minimum, Outcome, ProducerError, Slice, TransactionRole,
     Truncation,
 };
 pub use error::{AppendError, Error, LookupError, ReadError};

@@ -3,7 +3,7 @@
 use super::{AppendError, Partition};
 use crate::partition::Acks;
 use crate::record::{BatchInfo, EndMarker};
-use crate::storage::{ActiveProducer, LeaderBatch, Outcome, ProducerRefusal, TransactionRole, Verification};
+use crate::storage::{ActiveProducer, LeaderBatch, Outcome, ProducerError, TransactionRole, Verification};
 use crate::types::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub enum MarkerError {
     Append(#[from] AppendError),
     /// The partition has seen a newer producer epoch or coordinator epoch.
     #[error(transparent)]
-    Refused(#[from] ProducerRefusal),
+    Refused(#[from] ProducerError),
 }
 
 impl Partition {

@@ -122,7 +122,7 @@ pub enum Error {
          Klamm, add the missing line klamm.format.version=1 to its meta.properties",
         path.display()
     )]
-    NotOurs {
+    FormattedByKafka {
         /// The directory.
         path: PathBuf,
     },
@@ -131,13 +131,13 @@ pub enum Error {
         "the data directory {} belongs to an Apache Kafka with ZooKeeper, which cannot be taken over. It was not changed",
         path.display()
     )]
-    OfZooKeeper {
+    ZooKeeperDirectory {
         /// The directory.
         path: PathBuf,
     },
     /// The directory cannot be taken over from Apache Kafka.
     #[error("{} cannot be taken over: {why}", path.display())]
-    NotKafkas {
+    CannotAdopt {
         /// The directory.
         path: PathBuf,
         /// The reason.
@@ -153,7 +153,7 @@ pub enum Error {
     },
     /// The directory is not that of a new controller.
     #[error("{} cannot be given metadata: {why}", path.display())]
-    NoNewController {
+    ControllerNotEmpty {
         /// The directory.
         path: PathBuf,
         /// The reason.

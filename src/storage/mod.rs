@@ -62,6 +62,6 @@ pub use migration::foreign::KafkaDirectory;
 pub use migration::new_controller::NewController;
 pub use migration::release::StoppedDirectory;
 pub use page_cache::evict_folder_from_page_cache;
-pub use producer::producers::{ProducerRefusal, Verification};
+pub use producer::producers::{ProducerError, Verification};
 pub use tuning::{Allocation, Tuning};
 pub use verify::{Finding, Severity, Verifier, VerifierEvent, VerifierSummary};

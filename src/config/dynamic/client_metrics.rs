@@ -3,7 +3,7 @@
 //!
 //! Invariants: names, types, defaults, limits and messages are those of `ClientMetricsConfigs` in Apache Kafka 4.3.
 
-use super::DynamicRefusal;
+use super::DynamicConfigError;
 use super::java_pattern;
 use crate::config::tables::setting::{Setting, Update};
 use crate::config::tables::value::{Kind, Value};
@@ -50,16 +50,16 @@ pub(in crate::config) static SETTINGS: &[Setting] = &[
 ///
 /// # Errors
 /// Kafka's error for the first invalid one.
-pub fn check(configs: &BTreeMap<String, String>) -> Result<(), DynamicRefusal> {
+pub fn check(configs: &BTreeMap<String, String>) -> Result<(), DynamicConfigError> {
     if let Some(name) = configs.keys().find(|name| find(name).is_none()) {
-        return Err(DynamicRefusal::InvalidRequest(format!("Unknown client metrics configuration: {name}")));
+        return Err(DynamicConfigError::InvalidRequest(format!("Unknown client metrics configuration: {name}")));
     }
     for (name, text) in configs {
         let setting = find(name).expect("names were checked");
-        let value = setting.parse(text).map_err(|error| DynamicRefusal::InvalidConfig(error.to_string()))?;
+        let value = setting.parse(text).map_err(|error| DynamicConfigError::InvalidConfig(error.to_string()))?;
         match value {
             Value::Number(interval) if !INTERVALS.contains(&interval) => {
-                return Err(DynamicRefusal::InvalidRequest(format!(
+                return Err(DynamicConfigError::InvalidRequest(format!(
                     "Invalid value {text} for {INTERVAL}, interval must be between 100 and 3600000 (1 hour)"
                 )));
             }
@@ -74,17 +74,17 @@ fn find(name: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.name == name)
 }
 
-fn check_items(name: &str, items: &[String]) -> Result<(), DynamicRefusal> {
+fn check_items(name: &str, items: &[String]) -> Result<(), DynamicConfigError> {
     // A single empty text means an empty list.
     if items.len() > 1 && items.iter().any(String::is_empty) {
-        return Err(DynamicRefusal::InvalidConfig(format!("Configuration '{name}' values must not be empty.")));
+        return Err(DynamicConfigError::InvalidConfig(format!("Configuration '{name}' values must not be empty.")));
     }
     let is_pattern = |item: &&String| match item.split('=').map(str::trim).collect::<Vec<_>>()[..] {
         [matched, pattern] => MATCHED.contains(&matched) && !pattern.is_empty() && java_pattern::compiles(pattern),
         _ => false,
     };
     match items.iter().find(|item| name == MATCH && !item.is_empty() && !is_pattern(item)) {
-        Some(item) => Err(DynamicRefusal::InvalidConfig(format!("Illegal client matching pattern: {item}"))),
+        Some(item) => Err(DynamicConfigError::InvalidConfig(format!("Illegal client matching pattern: {item}"))),
         None => Ok(()),
     }
 }
@@ -93,15 +93,15 @@ fn check_items(name: &str, items: &[String]) -> Result<(), DynamicRefusal> {
 mod tests {
     use super::*;
 
-    fn message(name: &str, value: &str) -> Option<DynamicRefusal> {
+    fn message(name: &str, value: &str) -> Option<DynamicConfigError> {
         check(&[(name.to_owned(), value.to_owned())].into()).err()
     }
 
     /// From Apache Kafka 4.3.0: `Admin#incrementalAlterConfigs` of a subscription, with one setting each.
     #[test]
     fn kip_714_subscriptions_are_refused_in_kafkas_words() {
-        let request = |text: &str| Some(DynamicRefusal::InvalidRequest(text.into()));
-        let config = |text: &str| Some(DynamicRefusal::InvalidConfig(text.into()));
+        let request = |text: &str| Some(DynamicConfigError::InvalidRequest(text.into()));
+        let config = |text: &str| Some(DynamicConfigError::InvalidConfig(text.into()));
         let interval = |value: &str| {
             format!("Invalid value {value} for interval.ms, interval must be between 100 and 3600000 (1 hour)")
         };

@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 
 /// Why a change at run time is rejected: one variant per error code, with the message for the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DynamicRefusal {
+pub enum DynamicConfigError {
     /// `INVALID_REQUEST`.
     #[error("{0}")]
     InvalidRequest(String),
@@ -87,14 +87,14 @@ pub(super) fn find(name: &str) -> Option<&'static Setting> {
 ///
 /// # Errors
 /// The name is unknown, or the setting is not a list.
-pub fn broker_list_default(name: &str, verb: &str) -> Result<String, DynamicRefusal> {
+pub fn broker_list_default(name: &str, verb: &str) -> Result<String, DynamicConfigError> {
     match find(name) {
-        None => Err(DynamicRefusal::InvalidConfig(unknown(name))),
+        None => Err(DynamicConfigError::InvalidConfig(unknown(name))),
         Some(setting) if setting.kind == Kind::List => Ok(setting.default.unwrap_or_default().to_owned()),
         Some(_) => {
             let verb = verb.to_lowercase();
             let text = format!("Config value {verb} is not allowed for config key: {name}");
-            Err(DynamicRefusal::InvalidConfig(text))
+            Err(DynamicConfigError::InvalidConfig(text))
         }
     }
 }
@@ -180,13 +180,13 @@ impl BrokerConfig {
         level: DynamicLevel,
         before: &DynamicSettings,
         after: &DynamicSettings,
-    ) -> Result<(), DynamicRefusal> {
+    ) -> Result<(), DynamicConfigError> {
         let changed = match level {
             DynamicLevel::Defaults => &after.defaults,
             DynamicLevel::Own => &after.own,
         };
         check_names(changed)?;
-        let invalid = |text: String| DynamicRefusal::InvalidRequest(text);
+        let invalid = |text: String| DynamicConfigError::InvalidRequest(text);
         for (name, text) in changed {
             let setting = find(name).expect("names were checked");
             setting.parse(text).map_err(|error| invalid(error.to_string()))?;
@@ -230,12 +230,12 @@ fn check_at_run_time(name: &str, now: &str, text: &str) -> Result<(), String> {
     ))
 }
 
-fn check_names(changed: &BTreeMap<String, String>) -> Result<(), DynamicRefusal> {
+fn check_names(changed: &BTreeMap<String, String>) -> Result<(), DynamicConfigError> {
     refuse_all(changed, "Cannot update these configs dynamically", |setting| setting.update == Update::ReadOnly)?;
     let text = "These security configs can be dynamically updated only per-listener using the listener prefix";
     refuse_all(changed, text, |setting| PER_LISTENER_ONLY.contains(&setting.name))?;
     match changed.keys().find(|name| find(name).is_none()) {
-        Some(name) => Err(DynamicRefusal::InvalidConfig(unknown(name))),
+        Some(name) => Err(DynamicConfigError::InvalidConfig(unknown(name))),
         None => Ok(()),
     }
 }
@@ -254,12 +254,12 @@ fn refuse_all(
     changed: &BTreeMap<String, String>,
     text: &str,
     is_refused: impl Fn(&Setting) -> bool,
-) -> Result<(), DynamicRefusal> {
+) -> Result<(), DynamicConfigError> {
     let refused: Vec<&str> =
         changed.keys().filter_map(|name| find(name)).filter(|s| is_refused(s)).map(|s| s.name).collect();
     match refused.is_empty() {
         true => Ok(()),
-        false => Err(DynamicRefusal::InvalidRequest(format!("{text}: [{}]", refused.join(", ")))),
+        false => Err(DynamicConfigError::InvalidRequest(format!("{text}: [{}]", refused.join(", ")))),
     }
 }
 

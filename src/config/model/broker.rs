@@ -41,7 +41,7 @@ pub struct BrokerConfig {
     /// Creation and deletion of topics.
     pub topics: TopicsConfig,
     /// Limits on responses.
-    pub answers: AnswersConfig,
+    pub answers: ResponsesConfig,
     /// The time windows of client quotas.
     pub quotas: QuotasConfig,
     /// Consumer groups and their offsets.
@@ -139,7 +139,7 @@ pub struct TopicsConfig {
 
 /// Limits on responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AnswersConfig {
+pub struct ResponsesConfig {
     /// `fetch.max.bytes`.
     pub fetch_bytes_max: u32,
     /// `max.incremental.fetch.session.cache.slots`.

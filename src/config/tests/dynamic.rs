@@ -9,7 +9,7 @@ fn both(defaults: &[(&str, &str)], own: &[(&str, &str)]) -> DynamicSettings {
 }
 
 /// The error for a change of these settings on a broker without dynamic settings.
-fn message(level: DynamicLevel, pairs: &[(&str, &str)]) -> Option<DynamicRefusal> {
+fn message(level: DynamicLevel, pairs: &[(&str, &str)]) -> Option<DynamicConfigError> {
     let after = match level {
         DynamicLevel::Defaults => both(pairs, &[]),
         DynamicLevel::Own => both(&[], pairs),
@@ -89,7 +89,7 @@ fn invalid_changes_at_run_time_cause_kafkas_errors() {
         ),
     ];
     for (level, pairs, text) in cases {
-        assert_eq!(message(*level, pairs), Some(DynamicRefusal::InvalidRequest((*text).into())), "{pairs:?}");
+        assert_eq!(message(*level, pairs), Some(DynamicConfigError::InvalidRequest((*text).into())), "{pairs:?}");
     }
     for pairs in [
         &[("log.retention.ms", "-5")][..],
@@ -108,7 +108,7 @@ fn invalid_changes_at_run_time_cause_kafkas_errors() {
 #[test]
 fn unsupported_values_are_rejected_at_run_time() {
     let message = |name: &str, value: &str| message(DynamicLevel::Own, &[(name, value)]).unwrap();
-    let unknown = DynamicRefusal::InvalidConfig("Unknown config name: nosuch.name".into());
+    let unknown = DynamicConfigError::InvalidConfig("Unknown config name: nosuch.name".into());
     assert_eq!(message("nosuch.name", "1"), unknown, "Kafka keeps it for plug-ins");
     let of_one_listener = message("listener.name.plaintext.max.connections", "10").to_string();
     assert!(of_one_listener.contains("applies to a single listener"), "{of_one_listener}");

@@ -7,7 +7,7 @@ use super::shard::{Commit, Groups, ShardContext};
 use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::journal::Writer;
 use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
-use crate::partition::{Partition, ProducerRefusal, TransactionRole};
+use crate::partition::{Partition, ProducerError, TransactionRole};
 use crate::record::EndMarker;
 use crate::types::{GroupId, Offset, PartitionIndex, ProducerIdAndEpoch, TopicPartition};
 use std::sync::Arc;
@@ -73,7 +73,7 @@ impl GroupCoordinator {
         &self,
         partition: PartitionIndex,
         marker: &EndMarker,
-    ) -> Result<Result<(Arc<Partition>, Offset), ProducerRefusal>, Unavailable> {
+    ) -> Result<Result<(Arc<Partition>, Offset), ProducerError>, Unavailable> {
         let slot = self.runtime.slot_at(partition)?;
         let Done { value, end } = self.runtime.run(&slot, None, |shard, log, _| log.end_transaction(shard, marker))?;
         Ok(value?.map(|()| (slot.partition.clone(), end)))

@@ -6,7 +6,7 @@
 
 use super::shard::{LogRecord, Now, Shard, Unavailable};
 use crate::partition::{
-    Acks, AppendError, Bound, LeaderBatch, MarkerError, Outcome, Partition, ProducerRefusal, Read, ReadError,
+    Acks, AppendError, Bound, LeaderBatch, MarkerError, Outcome, Partition, ProducerError, Read, ReadError,
     ReadOutcome, TransactionRole,
 };
 use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed};
@@ -68,7 +68,7 @@ pub(crate) fn append_marker(
     partition: &Arc<Partition>,
     marker: &EndMarker,
     now: TimestampMs,
-) -> Result<Result<(), ProducerRefusal>, Unavailable> {
+) -> Result<Result<(), ProducerError>, Unavailable> {
     match partition.append_marker(marker, now) {
         Ok(_) => Ok(Ok(())),
         Err(MarkerError::Refused(refusal)) => Ok(Err(refusal)),

@@ -21,7 +21,7 @@ pub(super) mod result;
 pub(super) mod shard;
 pub(super) mod timers;
 
-use crate::partition::{Acks, Partition, PartitionManager, ProducerRefusal, Unacknowledged};
+use crate::partition::{Acks, Partition, PartitionManager, ProducerError, Unacknowledged};
 use crate::record::EndMarker;
 use crate::runtime::{Clock, DiskMutex};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
@@ -90,7 +90,7 @@ impl ShardLog<'_> {
         &self,
         shard: &mut S,
         marker: &EndMarker,
-    ) -> Result<Result<(), ProducerRefusal>, Unavailable> {
+    ) -> Result<Result<(), ProducerError>, Unavailable> {
         let appended = journal::append_marker(self.partition, marker, self.now.time)?;
         if appended.is_ok() {
             shard.end_transaction(marker, self.now);

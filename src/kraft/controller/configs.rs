@@ -5,7 +5,7 @@
 //! `ConfigAdminManager`.
 
 use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, limits, share_settings};
-use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings, broker_list_default, check_client_metrics};
+use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings, broker_list_default, check_client_metrics};
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
 use crate::metadata::{ClusterImage, ELR_VERSION};
 use crate::types::{BrokerId, TimestampMs};
@@ -202,11 +202,11 @@ fn not_a_list(name: &str, verb: &str) -> TopicError {
     TopicError::InvalidConfig(format!("Can't {verb} to key {name} because its type is not LIST."))
 }
 
-impl From<DynamicRefusal> for TopicError {
-    fn from(refusal: DynamicRefusal) -> TopicError {
+impl From<DynamicConfigError> for TopicError {
+    fn from(refusal: DynamicConfigError) -> TopicError {
         match refusal {
-            DynamicRefusal::InvalidRequest(text) => TopicError::InvalidRequest(text),
-            DynamicRefusal::InvalidConfig(text) => TopicError::InvalidConfig(text),
+            DynamicConfigError::InvalidRequest(text) => TopicError::InvalidRequest(text),
+            DynamicConfigError::InvalidConfig(text) => TopicError::InvalidConfig(text),
         }
     }
 }

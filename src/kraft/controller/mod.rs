@@ -48,7 +48,7 @@ pub use scram::{AlteredScram, InvalidScramChange, ScramChange};
 pub use takeover::Takeover;
 pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete};
 
-use crate::config::{DynamicLevel, DynamicRefusal, DynamicSettings};
+use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings};
 use crate::kraft::quorum::Change;
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};
 use crate::metadata::{Acl, ClusterImage};
@@ -79,7 +79,7 @@ pub type ListDefault = dyn Fn(&str, &DynamicSettings) -> Option<String> + Send +
 
 /// Checks a change of dynamic broker settings: its level, the settings before, the settings after.
 pub type BrokerConfigCheck =
-    dyn Fn(DynamicLevel, &DynamicSettings, &DynamicSettings) -> Result<(), DynamicRefusal> + Send + Sync;
+    dyn Fn(DynamicLevel, &DynamicSettings, &DynamicSettings) -> Result<(), DynamicConfigError> + Send + Sync;
 
 /// The checks of settings, which `config` provides.
 #[derive(Clone)]

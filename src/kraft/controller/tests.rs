@@ -627,7 +627,7 @@ fn settings_of_a_broker_and_the_defaults_are_checked_together() {
     let mut rules = config_rules();
     rules.broker = Arc::new(|_, _: &DynamicSettings, after: &DynamicSettings| {
         let both = after.defaults.contains_key("a") && after.own.contains_key("b");
-        if both { Err(DynamicRefusal::InvalidRequest("not both".into())) } else { Ok(()) }
+        if both { Err(DynamicConfigError::InvalidRequest("not both".into())) } else { Ok(()) }
     });
     let changes = [set(ConfiguredResource::Brokers, "a"), set(ConfiguredResource::Broker(BrokerId(1)), "b")];
     let (records, reply) = configs::decide_changes(&image, &changes, &rules);

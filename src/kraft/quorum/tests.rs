@@ -153,7 +153,7 @@ async fn of_two_decisions_on_one_image_only_one_takes_effect() {
     let proposal = || quorum.propose(change(decided_on, vec![topic(1)]));
     // Unless the quorum's thread is very fast, both pass the first check, and the second one is rejected only at its place in the log.
     let (first, second) = tokio::join!(proposal(), proposal());
-    let stale = [&first, &second].into_iter().filter(|answer| **answer == Err(ProposeError::Stale)).count();
+    let stale = [&first, &second].into_iter().filter(|outcome| **outcome == Err(ProposeError::Stale)).count();
     assert_eq!((stale, names(&quorum)), (1, 1));
     quorum.shutdown().await;
     assert_eq!(names(&open(folder.path()).await), 1);

@@ -53,7 +53,7 @@ pub enum LoginStep {
         /// The user's name.
         user: String,
         /// The last response for the client.
-        answer: Vec<u8>,
+        response: Vec<u8>,
         /// How long the client's token is still valid.
         valid_for: Option<Duration>,
     },

@@ -39,7 +39,7 @@ pub(super) async fn check(message: &[u8], sasl: &Sasl) -> Result<LoginStep, Logi
     }
     let valid_for = claims.get("exp").and_then(Value::as_f64).map(|seconds| seconds - now_seconds());
     let valid_for = valid_for.map(|seconds| Duration::try_from_secs_f64(seconds).unwrap_or_default());
-    Ok(LoginStep::Done { user: user.to_owned(), answer: Vec::new(), valid_for })
+    Ok(LoginStep::Done { user: user.to_owned(), response: Vec::new(), valid_for })
 }
 
 /// The authorization ID, if there is one, and the token.

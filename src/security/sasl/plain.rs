@@ -36,7 +36,7 @@ pub(super) fn check(message: &[u8], users: &BTreeMap<String, Password>) -> Resul
         let text = "Client requested an authorization id that is different from username";
         return Err(refused(Some(user), "the client asked to log in as another user", text));
     }
-    Ok(LoginStep::Done { user: user.to_owned(), answer: Vec::new(), valid_for: None })
+    Ok(LoginStep::Done { user: user.to_owned(), response: Vec::new(), valid_for: None })
 }
 
 #[cfg(test)]
@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn a_user_logs_in_with_name_and_password() {
         let users = BTreeMap::from([("alice".to_owned(), Password("se cret".into()))]);
-        let done = LoginStep::Done { user: "alice".into(), answer: Vec::new(), valid_for: None };
+        let done = LoginStep::Done { user: "alice".into(), response: Vec::new(), valid_for: None };
         assert_eq!(check(b"\0alice\0se cret", &users), Ok(done));
         for (message, client_message) in [
             (&b"\0alice\0"[..], "password not specified"),

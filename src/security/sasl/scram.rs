@@ -142,18 +142,18 @@ impl Exchange {
         let known = image.scram_users.get(&user).and_then(|credentials| credentials.get(&hash));
         let credential = known.cloned().unwrap_or_else(|| decoy(&user, hash));
         let nonce = format!("{nonce}{own_nonce}");
-        let answer = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
+        let response = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
         let exchange = Exchange {
             mechanism,
             hash,
             credential,
             exists: known.is_some(),
             header: STANDARD.encode(header),
-            transcript: format!("{bare},{answer}"),
+            transcript: format!("{bare},{response}"),
             user,
             nonce,
         };
-        Ok((exchange, answer.into_bytes()))
+        Ok((exchange, response.into_bytes()))
     }
 
     /// Verifies the client's proof.
@@ -183,8 +183,8 @@ impl Exchange {
         let is_right = digest::digest(digest, &client_key).as_ref().ct_eq(&self.credential.stored_key);
         match (self.exists, bool::from(is_right)) {
             (true, true) => {
-                let answer = format!("v={}", STANDARD.encode(sign(&self.credential.server_key)));
-                Ok(LoginStep::Done { user: self.user, answer: answer.into_bytes(), valid_for: None })
+                let response = format!("v={}", STANDARD.encode(sign(&self.credential.server_key)));
+                Ok(LoginStep::Done { user: self.user, response: response.into_bytes(), valid_for: None })
             }
             (true, false) => Err(refused("wrong password")),
             (false, _) => Err(refused("unknown user, or no password for this mechanism")),
@@ -272,8 +272,8 @@ mod tests {
         assert_eq!(challenge, expected.as_bytes());
         let last = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                     p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
-        let answer = b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=".to_vec();
-        let done = LoginStep::Done { user: "user".into(), answer, valid_for: None };
+        let response = b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=".to_vec();
+        let done = LoginStep::Done { user: "user".into(), response, valid_for: None };
         assert_eq!(exchange.finish(last.as_bytes()), Ok(done));
     }
 

@@ -3,7 +3,7 @@
 use crate::coordinator::transaction::TransactionError;
 use crate::coordinator::{GroupError, Unavailable};
 use crate::kraft::controller::{self, ProposeError, TopicError};
-use crate::partition::{AppendError, LookupError, ProducerRefusal, ReadError, Unacknowledged};
+use crate::partition::{AppendError, LookupError, ProducerError, ReadError, Unacknowledged};
 use crate::record::InvalidBatch;
 use crate::wire::ErrorCode;
 use kafka_protocol::protocol::StrBytes;
@@ -58,12 +58,12 @@ pub(super) fn unacknowledged(e: Unacknowledged) -> ErrorCode {
     }
 }
 
-pub(super) fn producer_refusal(refusal: &ProducerRefusal) -> ErrorCode {
+pub(super) fn producer_refusal(refusal: &ProducerError) -> ErrorCode {
     match refusal {
-        ProducerRefusal::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
-        ProducerRefusal::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
-        ProducerRefusal::InvalidTransactionState { .. } => ErrorCode::InvalidTxnState,
-        ProducerRefusal::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
+        ProducerError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
+        ProducerError::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
+        ProducerError::InvalidTransactionState { .. } => ErrorCode::InvalidTxnState,
+        ProducerError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
     }
 }
 

@@ -110,7 +110,7 @@ impl Session {
                 self.login = Some(login);
                 return Ok(Progress::Challenge(challenge));
             }
-            LoginStep::Done { user, answer, valid_for } => (user, answer, valid_for),
+            LoginStep::Done { user, response, valid_for } => (user, response, valid_for),
         };
         let principal = Principal::user(&user);
         if let Some((_, before)) = self.user.as_ref().filter(|(_, before)| *before != principal) {

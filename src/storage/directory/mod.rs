@@ -154,7 +154,7 @@ impl DataDirectory {
             return Err(Error::WrongNode { path: path.into(), found: meta.node_id, expected: node_id });
         }
         if meta.as_ref().is_some_and(|meta| meta.formatted_by == FormattedBy::Kafka) {
-            return Err(Error::NotOurs { path: path.into() });
+            return Err(Error::FormattedByKafka { path: path.into() });
         }
         let checkpoints = CheckpointFiles::read(path)?;
         let (boot_id, boot) = (boot::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);

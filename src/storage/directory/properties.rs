@@ -52,7 +52,7 @@ impl MetaProperties {
                 }
                 None if key == "version" => return Err(corrupt("no version")),
                 Some(0) if key == "version" => {
-                    return Err(Error::OfZooKeeper { path: path.parent().unwrap_or(path).to_owned() });
+                    return Err(Error::ZooKeeperDirectory { path: path.parent().unwrap_or(path).to_owned() });
                 }
                 Some(_) | None => {}
             }

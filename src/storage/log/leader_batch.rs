@@ -1,7 +1,7 @@
 //! The batches that a leader appends, and the result for each.
 
 use crate::record::{BatchInfo, EndMarker};
-use crate::storage::producer::producers::{ProducerRefusal, Verification};
+use crate::storage::producer::producers::{ProducerError, Verification};
 use crate::types::{Offset, TimestampMs};
 use std::borrow::Cow;
 
@@ -52,7 +52,7 @@ pub enum Outcome {
         append_time: TimestampMs,
     },
     /// The producer may not write this batch.
-    Refused(ProducerRefusal),
+    Refused(ProducerError),
 }
 
 impl<'a> LeaderBatch<'a> {

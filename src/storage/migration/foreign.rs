@@ -37,11 +37,11 @@ impl KafkaDirectory {
     /// # Errors
     /// The directory was not formatted by Kafka, has no metadata log, or was not stopped cleanly.
     pub fn open(path: &Path) -> Result<KafkaDirectory, Error> {
-        let not_kafkas = |why: &str| Error::NotKafkas { path: path.into(), why: why.into() };
+        let cannot_adopt = |why: &str| Error::CannotAdopt { path: path.into(), why: why.into() };
         let meta = MetaProperties::read(&path.join(FILE_NAME))?;
-        let meta = meta.ok_or_else(|| not_kafkas("it has no meta.properties"))?;
+        let meta = meta.ok_or_else(|| cannot_adopt("it has no meta.properties"))?;
         if meta.formatted_by == FormattedBy::Us {
-            return Err(not_kafkas("it already belongs to Klamm"));
+            return Err(cannot_adopt("it already belongs to Klamm"));
         }
         // A node that is only a controller writes no marker, and has nothing to recover.
         let belongs_to_controller =
@@ -49,7 +49,7 @@ impl KafkaDirectory {
         if !clean_shutdown::exists(path) && !belongs_to_controller {
             // A broker that uses the directory has removed the marker. It is reported as in use.
             lock::shared(path)?;
-            return Err(not_kafkas(match path.join(KEPT_METADATA_FOLDER).exists() {
+            return Err(cannot_adopt(match path.join(KEPT_METADATA_FOLDER).exists() {
                 true => {
                     "an earlier attempt was interrupted, and something else was started there since. Remove __cluster_metadata-0, \
                      rename __cluster_metadata-0.kafka to that name, then start and stop Apache Kafka there once more"
@@ -59,7 +59,9 @@ impl KafkaDirectory {
         }
         let directory = KafkaDirectory { disk: Disk::system(), path: path.to_owned(), meta, _lock: None };
         if !directory.metadata_folder().is_dir() {
-            return Err(not_kafkas("it has no metadata log. Move __cluster_metadata-0 from metadata.log.dir into it"));
+            return Err(cannot_adopt(
+                "it has no metadata log. Move __cluster_metadata-0 from metadata.log.dir into it",
+            ));
         }
         Ok(directory)
     }

@@ -37,7 +37,7 @@ impl NewController {
     /// # Errors
     /// The directory was not formatted for a controller, was already used, or is in use.
     pub fn open(path: &Path) -> Result<NewController, Error> {
-        let unusable = |why: &str| Error::NoNewController { path: path.into(), why: why.into() };
+        let unusable = |why: &str| Error::ControllerNotEmpty { path: path.into(), why: why.into() };
         let meta = MetaProperties::read(&path.join(FILE_NAME))?;
         let meta = meta.filter(|meta| meta.formatted_by == FormattedBy::Kafka);
         let meta = meta.ok_or_else(|| unusable("it was not formatted by kafka-storage.sh"))?;

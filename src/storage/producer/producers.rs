@@ -20,7 +20,7 @@ const BATCHES_MAX: usize = 5;
 
 /// Why the batch of a producer was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProducerRefusal {
+pub enum ProducerError {
     /// The sequence number does not follow the last one (`OUT_OF_ORDER_SEQUENCE_NUMBER`).
     #[error(
         "Out of order sequence number for producer {producer_id}: {sequence} (incoming seq. number), {last_sequence} \
@@ -81,7 +81,7 @@ pub(in crate::storage) enum Verdict {
     Append,
     /// The batch is already in the log.
     Duplicate(StoredBatch),
-    Refuse(ProducerRefusal),
+    Refuse(ProducerError),
 }
 
 /// A batch of a producer in the log.
@@ -129,7 +129,7 @@ impl ProducerState {
             }
         }
         if batch.producer_epoch < self.epoch {
-            return Verdict::Refuse(ProducerRefusal::InvalidProducerEpoch {
+            return Verdict::Refuse(ProducerError::InvalidProducerEpoch {
                 producer_id: batch.producer_id,
                 epoch: batch.producer_epoch,
                 current_epoch: self.epoch,
@@ -145,7 +145,7 @@ impl ProducerState {
             false => self.transaction_start.is_none(),
         };
         if !fits {
-            return Verdict::Refuse(ProducerRefusal::InvalidTransactionState { producer_id });
+            return Verdict::Refuse(ProducerError::InvalidTransactionState { producer_id });
         }
         // Group offsets, which are written by the group coordinator.
         if batch.base_sequence == Sequence::NONE {
@@ -156,7 +156,7 @@ impl ProducerState {
         if batch.base_sequence == last_sequence.plus(1) {
             return Verdict::Append;
         }
-        Verdict::Refuse(ProducerRefusal::OutOfOrderSequence {
+        Verdict::Refuse(ProducerError::OutOfOrderSequence {
             producer_id: batch.producer_id,
             sequence: batch.base_sequence,
             last_sequence,
@@ -235,10 +235,10 @@ impl Producers {
             // Earlier batches of the transaction have not arrived yet.
             Some(Verification { has_own_epoch: true, .. }) if sequence > Sequence(0) => {
                 let last_sequence = Sequence::NONE;
-                Verdict::Refuse(ProducerRefusal::OutOfOrderSequence { producer_id, sequence, last_sequence })
+                Verdict::Refuse(ProducerError::OutOfOrderSequence { producer_id, sequence, last_sequence })
             }
             Some(Verification { ended: 0, .. }) => Verdict::Append,
-            _ => Verdict::Refuse(ProducerRefusal::InvalidTransactionState { producer_id }),
+            _ => Verdict::Refuse(ProducerError::InvalidTransactionState { producer_id }),
         }
     }
 
@@ -253,19 +253,19 @@ impl Producers {
     /// Checks the coordinator epoch and the producer epoch of a marker.
     ///
     /// # Errors
-    /// [`ProducerRefusal::CoordinatorFenced`], or [`ProducerRefusal::InvalidProducerEpoch`] if the marker needs a new epoch but has that of
+    /// [`ProducerError::CoordinatorFenced`], or [`ProducerError::InvalidProducerEpoch`] if the marker needs a new epoch but has that of
     /// an open transaction. A repeated marker of a transaction that has ended is accepted.
-    pub(in crate::storage) fn check_marker(&self, marker: &EndMarker) -> Result<(), ProducerRefusal> {
+    pub(in crate::storage) fn check_marker(&self, marker: &EndMarker) -> Result<(), ProducerError> {
         let (producer_id, epoch) = (marker.producer_id, marker.coordinator_epoch);
         let Some(entry) = self.entries.get(&producer_id) else { return Ok(()) };
         let current_epoch = entry.coordinator_epoch;
         if current_epoch > epoch {
-            return Err(ProducerRefusal::CoordinatorFenced { producer_id, epoch, current_epoch });
+            return Err(ProducerError::CoordinatorFenced { producer_id, epoch, current_epoch });
         }
         let (epoch, current_epoch) = (marker.producer_epoch, entry.epoch);
         // There is no epoch after the largest one.
         let is_late = marker.needs_new_epoch && entry.is_in_transaction(epoch) && epoch != ProducerEpoch(i16::MAX);
-        if is_late { Err(ProducerRefusal::InvalidProducerEpoch { producer_id, epoch, current_epoch }) } else { Ok(()) }
+        if is_late { Err(ProducerError::InvalidProducerEpoch { producer_id, epoch, current_epoch }) } else { Ok(()) }
     }
 
     /// The coordinator epoch of a producer's last marker; −1 if there was none.
@@ -384,7 +384,7 @@ mod tests {
             let Verdict::Duplicate(stored) = check(&producers, known) else { panic!("{known:?}") };
             assert_eq!((stored.base_offset, stored.last_offset), (known.base_offset, known.last_offset()));
         }
-        assert!(matches!(check(&producers, &all[0]), Verdict::Refuse(ProducerRefusal::OutOfOrderSequence { .. })));
+        assert!(matches!(check(&producers, &all[0]), Verdict::Refuse(ProducerError::OutOfOrderSequence { .. })));
         assert!(matches!(check(&producers, &batch(0, 13, 1, 0)), Verdict::Refuse(_)), "a gap");
         assert!(matches!(check(&producers, &batch(0, 10, 1, 0)), Verdict::Refuse(_)), "half of a known batch");
         assert_eq!(check(&producers, &batch(0, 12, 1, 0)), Verdict::Append);
@@ -395,7 +395,7 @@ mod tests {
         let producers = after(&[batch(3, 40, 1, 0)]);
         assert!(matches!(check(&producers, &batch(4, 41, 1, 0)), Verdict::Refuse(_)));
         assert_eq!(check(&producers, &batch(4, 0, 1, 0)), Verdict::Append);
-        let stale = Verdict::Refuse(ProducerRefusal::InvalidProducerEpoch {
+        let stale = Verdict::Refuse(ProducerError::InvalidProducerEpoch {
             producer_id: ProducerId(7),
             epoch: ProducerEpoch(2),
             current_epoch: ProducerEpoch(3),
@@ -446,7 +446,7 @@ mod tests {
             needs_new_epoch: false,
         };
         let marker = BatchInfo::parse_header(&marker.build(TimestampMs(1))).unwrap();
-        let refused = Verdict::Refuse(ProducerRefusal::InvalidTransactionState { producer_id: id });
+        let refused = Verdict::Refuse(ProducerError::InvalidTransactionState { producer_id: id });
         let mut producers = Producers::default();
         let check = |producers: &Producers, batch: &BatchInfo, verified| {
             producers.check(&PendingProducers::default(), batch, verified)

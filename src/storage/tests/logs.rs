@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::record::BatchView;
-use crate::storage::{LogReadError, ProducerRefusal};
+use crate::storage::{LogReadError, ProducerError};
 use crate::types::TimestampType;
 use std::fs;
 use std::time::Duration;
@@ -224,7 +224,7 @@ fn a_repeated_batch_gets_its_old_offset_and_a_gap_is_refused() {
     let duplicate = Outcome::Duplicate { base_offset: Offset(5), next_offset: Offset(7), append_time: NOW };
     assert_eq!(outcomes, [appended(5), appended(7), duplicate]);
     let gap = append(&log, &[produced(7, 0, 9, 1), second, produced(7, 0, 5, 1)]);
-    assert!(matches!(gap[0], Outcome::Refused(ProducerRefusal::OutOfOrderSequence { .. })));
+    assert!(matches!(gap[0], Outcome::Refused(ProducerError::OutOfOrderSequence { .. })));
     assert!(matches!(gap[1], Outcome::Duplicate { base_offset: Offset(7), .. }));
     assert_eq!(gap[2], appended(10), "a refused batch does not affect the others");
     assert_eq!(log.expire_producers(TimestampMs(NOW.0 + 1000), Duration::from_secs(1)), 1);

@@ -358,9 +358,9 @@ impl RaftLogStorage<Engine> for LogStore {
                 break;
             }
         }
-        let answer = appended.as_ref().map(|_| ()).map_err(|e| StorageIOError::write_logs(AnyError::new(e)).into());
+        let outcome = appended.as_ref().map(|_| ()).map_err(|e| StorageIOError::write_logs(AnyError::new(e)).into());
         flushed.log_io_completed(appended);
-        answer
+        outcome
     }
 
     async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
