@@ -9,7 +9,7 @@ use super::traffic::{Traffic, Volume};
 use crate::client::admin::GroupLag;
 use crate::runtime::metrics::Distribution;
 use crate::server::RequestStatistics;
-use crate::storage::Leftovers;
+use crate::storage::StrayFiles;
 use crate::types::{GroupId, TimestampMs, TopicName};
 use crate::wire::ApiKey;
 use std::collections::{HashMap, VecDeque};
@@ -85,7 +85,7 @@ pub(super) struct History {
     times: VecDeque<Vec<RequestStatistics>>,
     sample_count: usize,
     last: Counters,
-    leftovers: Leftovers,
+    leftovers: StrayFiles,
     /// How many offsets followers had set aside when `leftovers` were counted.
     set_aside: u64,
 }
@@ -107,7 +107,7 @@ impl History {
             times: VecDeque::new(),
             sample_count: 0,
             last,
-            leftovers: Leftovers::default(),
+            leftovers: StrayFiles::default(),
             set_aside: 0,
         }
     }
@@ -143,7 +143,7 @@ impl History {
         let is_alerting = self.leftovers.truncated > 0 && self.sample_count.is_multiple_of(TIMES_EVERY);
         if self.sample_count.is_multiple_of(SAMPLES_MAX) || has_set_aside || is_alerting {
             // Once an hour is enough, because leftovers usually appear at startup. Health checks report an unreadable directory.
-            self.leftovers = Leftovers::count(&context.services.config.data_dir).unwrap_or_default();
+            self.leftovers = StrayFiles::count(&context.services.config.data_dir).unwrap_or_default();
         }
         self.sample_count += 1;
         self.last = now;
@@ -215,7 +215,7 @@ impl History {
     }
 
     /// Files that were set aside in the data directory, from a scan in the last hour.
-    pub(super) fn leftovers(&self) -> Leftovers {
+    pub(super) fn leftovers(&self) -> StrayFiles {
         self.leftovers
     }
 

@@ -27,7 +27,7 @@ pub struct Clock(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    source: Source,
+    source: TimeSource,
     settled: Mutex<Settled>,
     late_start: Mutex<Option<LateStart>>,
 }
@@ -42,7 +42,7 @@ struct LateStart {
 }
 
 #[derive(Debug)]
-enum Source {
+enum TimeSource {
     System,
     /// With `since`, it also advances with tokio's clock.
     Manual {
@@ -63,22 +63,22 @@ struct Settled {
 impl Clock {
     /// The system's clock.
     pub fn system() -> Clock {
-        Clock::new(Source::System)
+        Clock::new(TimeSource::System)
     }
 
     /// A clock that shows `start` until it is [advanced](Clock::advance).
     pub fn manual(start: TimestampMs) -> Clock {
-        Clock::new(Source::Manual { steady: AtomicI64::new(start.0), ahead: AtomicI64::new(0), since: None })
+        Clock::new(TimeSource::Manual { steady: AtomicI64::new(start.0), ahead: AtomicI64::new(0), since: None })
     }
 
     /// A manual clock that advances with tokio's paused clock.
     #[cfg(test)]
     pub(crate) fn simulated() -> Clock {
         let since = Some(tokio::time::Instant::now());
-        Clock::new(Source::Manual { steady: AtomicI64::new(0), ahead: AtomicI64::new(0), since })
+        Clock::new(TimeSource::Manual { steady: AtomicI64::new(0), ahead: AtomicI64::new(0), since })
     }
 
-    fn new(source: Source) -> Clock {
+    fn new(source: TimeSource) -> Clock {
         let ahead_ms = source.now() - source.steady();
         let settled = Mutex::new(Settled { ahead_ms, jumped_at: None });
         Clock(Arc::new(Inner { source, settled, late_start: Mutex::default() }))
@@ -164,22 +164,22 @@ impl Clock {
     }
 }
 
-impl Source {
+impl TimeSource {
     fn now(&self) -> i64 {
         match self {
-            Source::System => {
+            TimeSource::System => {
                 let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
             }
-            Source::Manual { ahead, .. } => self.steady() + ahead.load(Ordering::SeqCst),
+            TimeSource::Manual { ahead, .. } => self.steady() + ahead.load(Ordering::SeqCst),
         }
     }
 
     fn steady(&self) -> i64 {
         match self {
-            Source::System => i64::try_from(time_since_boot().as_millis())
+            TimeSource::System => i64::try_from(time_since_boot().as_millis())
                 .expect("the machine started less than 292 million years ago"),
-            Source::Manual { steady, since, .. } => {
+            TimeSource::Manual { steady, since, .. } => {
                 steady.load(Ordering::SeqCst) + since.map_or(0, |since| since.elapsed().as_millis() as i64)
             }
         }
@@ -187,8 +187,8 @@ impl Source {
 
     fn manual(&self) -> (&AtomicI64, &AtomicI64) {
         match self {
-            Source::System => panic!("the system's clock cannot be set"),
-            Source::Manual { steady, ahead, .. } => (steady, ahead),
+            TimeSource::System => panic!("the system's clock cannot be set"),
+            TimeSource::Manual { steady, ahead, .. } => (steady, ahead),
         }
     }
 }

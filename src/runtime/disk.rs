@@ -22,12 +22,12 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// How far a read may go.
+/// Whether a read may wait for the disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Reach {
-    /// Only to memory, because other tasks wait for this thread.
+pub enum ReadMode {
+    /// Only data in memory is read, because other tasks wait for this thread.
     Memory,
-    /// To the disk.
+    /// The read may block.
     #[default]
     Disk,
 }
@@ -110,8 +110,8 @@ pub trait DiskWatcher: Debug + Send + Sync {
     ///
     /// # Errors
     /// `WouldBlock` if the data should appear not to be in memory, or the error that the disk should appear to return.
-    fn reads(&self, file: &File, range: Range<u64>, reach: Reach) -> io::Result<()> {
-        let _ = (file, range, reach);
+    fn reads(&self, file: &File, range: Range<u64>, read_mode: ReadMode) -> io::Result<()> {
+        let _ = (file, range, read_mode);
         Ok(())
     }
 
@@ -213,8 +213,8 @@ impl Disk {
         Ok(done)
     }
 
-    pub(super) fn reads(&self, file: &File, range: Range<u64>, reach: Reach) -> io::Result<()> {
-        self.watcher.as_ref().map_or(Ok(()), |watcher| watcher.reads(file, range, reach))
+    pub(super) fn reads(&self, file: &File, range: Range<u64>, read_mode: ReadMode) -> io::Result<()> {
+        self.watcher.as_ref().map_or(Ok(()), |watcher| watcher.reads(file, range, read_mode))
     }
 
     /// Creates an empty file for reading and writing. Truncates an existing one.

@@ -1,7 +1,7 @@
 //! Reads files without waiting for the disk where waiting is not allowed.
 //!
 //! Invariants:
-//! * with [`Reach::Memory`], a read never waits for the disk, except for the time to request a page from it (`preadv2` with `RWF_NOWAIT`).
+//! * with [`ReadMode::Memory`], a read never waits for the disk, except for the time to request a page from it (`preadv2` with `RWF_NOWAIT`).
 //!   If the file system does not support this, data is read as if it were in memory;
 //! * for data that is sent or mapped instead of read, one system call (`cachestat`) checks in advance whether it is in memory. On older
 //!   kernels, the last byte stands for all;
@@ -10,7 +10,7 @@
 //! Called by `storage` and by [`FileSlice`](super::FileSlice). Reads may bypass this module where waiting is always allowed, such as at
 //! startup and in retention.
 
-use super::{Disk, Reach, system_calls};
+use super::{Disk, ReadMode, system_calls};
 use rustix::fs::{Advice, fadvise, sendfile};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, retry_on_intr};
 use std::fs::File;
@@ -20,11 +20,11 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Once, OnceLock};
 use tracing::debug;
 
-/// Reads files, as far as its [`Reach`]. Cheap to clone. The default reads from the system's disk.
+/// Reads files, as far as its [`ReadMode`]. Cheap to clone. The default reads from the system's disk.
 #[derive(Clone, Debug, Default)]
 pub struct FileReader {
     disk: Disk,
-    reach: Reach,
+    read_mode: ReadMode,
 }
 
 /// The error of a read that is limited to memory when the data is only on disk.
@@ -34,8 +34,8 @@ pub fn not_in_memory() -> io::Error {
 
 impl FileReader {
     /// A reader for the files of `disk`.
-    pub fn new(disk: &Disk, reach: Reach) -> FileReader {
-        FileReader { disk: disk.clone(), reach }
+    pub fn new(disk: &Disk, read_mode: ReadMode) -> FileReader {
+        FileReader { disk: disk.clone(), read_mode }
     }
 
     /// The disk whose files are read.
@@ -44,8 +44,8 @@ impl FileReader {
     }
 
     /// How far reads go.
-    pub fn reach(&self) -> Reach {
-        self.reach
+    pub fn read_mode(&self) -> ReadMode {
+        self.read_mode
     }
 
     /// Fills `bytes` from `file`, starting at `position`.
@@ -53,10 +53,10 @@ impl FileReader {
     /// # Errors
     /// Errors of the system, `UnexpectedEof`, or `WouldBlock` if some of the data is out of reach.
     pub fn read_exact_at(&self, file: &File, bytes: &mut [u8], position: u64) -> io::Result<()> {
-        self.disk.reads(file, position..position + bytes.len() as u64, self.reach)?;
-        match self.reach {
-            Reach::Disk => file.read_exact_at(bytes, position),
-            Reach::Memory => read_from_memory(file, bytes, position),
+        self.disk.reads(file, position..position + bytes.len() as u64, self.read_mode)?;
+        match self.read_mode {
+            ReadMode::Disk => file.read_exact_at(bytes, position),
+            ReadMode::Memory => read_from_memory(file, bytes, position),
         }
     }
 }
@@ -64,7 +64,7 @@ impl FileReader {
 impl Disk {
     /// Whether a range of a file is completely in memory. Does not block.
     pub fn is_in_memory(&self, file: &File, position: u64, length: u64) -> bool {
-        if self.reads(file, position..position + length, Reach::Memory).is_err() {
+        if self.reads(file, position..position + length, ReadMode::Memory).is_err() {
             return false;
         }
         length == 0
@@ -82,7 +82,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system.
     pub fn bring_in(&self, file: &File, position: u64, length: u64) -> io::Result<()> {
-        self.reads(file, position..position + length, Reach::Disk)?;
+        self.reads(file, position..position + length, ReadMode::Disk)?;
         // `sendfile` makes the kernel read ahead in large chunks. After a hint (`fadvise`), it reads single pages, which cost three times
         // as much here and in each later send. It also copies nothing: a cached MiB takes 45 µs, and 160 µs with a read.
         let dev_null = dev_null()?;
@@ -159,8 +159,8 @@ mod tests {
     fn a_file_that_ends_too_early_fails_at_any_reach() {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(b"gorge").unwrap();
-        for reach in [Reach::Memory, Reach::Disk] {
-            let read = FileReader::new(&Disk::system(), reach).read_exact_at(&file, &mut [0; 6], 0);
+        for read_mode in [ReadMode::Memory, ReadMode::Disk] {
+            let read = FileReader::new(&Disk::system(), read_mode).read_exact_at(&file, &mut [0; 6], 0);
             assert_eq!(read.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
         }
         assert_eq!(Disk::system().bring_in(&file, 0, 6).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
@@ -170,8 +170,8 @@ mod tests {
     struct OnDiskOnly;
 
     impl DiskWatcher for OnDiskOnly {
-        fn reads(&self, _: &File, _: Range<u64>, reach: Reach) -> io::Result<()> {
-            if reach == Reach::Memory { Err(not_in_memory()) } else { Ok(()) }
+        fn reads(&self, _: &File, _: Range<u64>, read_mode: ReadMode) -> io::Result<()> {
+            if read_mode == ReadMode::Memory { Err(not_in_memory()) } else { Ok(()) }
         }
     }
 
@@ -182,8 +182,8 @@ mod tests {
         let disk = Disk::watched(Arc::new(OnDiskOnly));
         assert!(!disk.is_in_memory(&file, 0, 5));
         disk.bring_in(&file, 0, 5).unwrap();
-        let read = |reach| FileReader::new(&disk, reach).read_exact_at(&file, &mut [0; 5], 0);
-        assert_eq!(read(Reach::Memory).unwrap_err().kind(), io::ErrorKind::WouldBlock);
-        read(Reach::Disk).unwrap();
+        let read = |read_mode| FileReader::new(&disk, read_mode).read_exact_at(&file, &mut [0; 5], 0);
+        assert_eq!(read(ReadMode::Memory).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+        read(ReadMode::Disk).unwrap();
     }
 }

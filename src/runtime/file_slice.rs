@@ -76,7 +76,7 @@ impl FileSlice {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::{DiskWatcher, Reach, not_in_memory};
+    use crate::runtime::{DiskWatcher, ReadMode, not_in_memory};
     use std::io::Write;
     use std::ops::Range;
 
@@ -85,7 +85,7 @@ mod tests {
     struct Hole(u64);
 
     impl DiskWatcher for Hole {
-        fn reads(&self, _: &File, bytes: Range<u64>, _: Reach) -> io::Result<()> {
+        fn reads(&self, _: &File, bytes: Range<u64>, _: ReadMode) -> io::Result<()> {
             if bytes.contains(&self.0) { Err(not_in_memory()) } else { Ok(()) }
         }
     }

@@ -74,7 +74,7 @@ pub(super) struct TrustedCertificates {
 /// # Errors
 /// The store could not be read or opened, or contains no certificate.
 pub(super) fn read_trusted(store: &Store) -> Result<TrustedCertificates, StoreError> {
-    let source = Source::open(store)?;
+    let source = StoreContent::open(store)?;
     let (certificates, unused) = match source.format()? {
         Format::Certificate => (vec![CertificateDer::from(source.bytes.clone())], Vec::new()),
         Format::Pkcs12 => (source.pkcs12_certificates()?, Vec::new()),
@@ -96,7 +96,7 @@ pub(super) fn read_trusted(store: &Store) -> Result<TrustedCertificates, StoreEr
 /// # Errors
 /// The store could not be read or opened, the certificate or the key is missing, or they do not belong together.
 pub fn read_identity(store: &Store) -> Result<CertifiedKey, StoreError> {
-    let source = Source::open(store)?;
+    let source = StoreContent::open(store)?;
     let (certificates, keys) = match source.format()? {
         Format::Certificate => (vec![CertificateDer::from(source.bytes.clone())], Vec::new()),
         Format::Pkcs12 => source.pkcs12_identity()?,
@@ -139,20 +139,20 @@ enum Format {
 }
 
 /// The content of a file or setting, with its passwords.
-struct Source<'a> {
+struct StoreContent<'a> {
     place: String,
     bytes: Vec<u8>,
     password: Option<&'a Password>,
     key_password: Option<&'a Password>,
 }
 
-impl<'a> Source<'a> {
-    fn open(store: &'a Store) -> Result<Source<'a>, StoreError> {
+impl<'a> StoreContent<'a> {
+    fn open(store: &'a Store) -> Result<StoreContent<'a>, StoreError> {
         match store {
             Store::File { path, password, key_password, .. } => {
-                Source::read(path, password.as_ref(), key_password.as_ref())
+                StoreContent::read(path, password.as_ref(), key_password.as_ref())
             }
-            Store::Text { pem, key_password } => Ok(Source {
+            Store::Text { pem, key_password } => Ok(StoreContent {
                 place: "the certificates in the configuration".into(),
                 bytes: pem.0.clone().into_bytes(),
                 password: None,
@@ -165,9 +165,9 @@ impl<'a> Source<'a> {
         path: &Path,
         password: Option<&'a Password>,
         key_password: Option<&'a Password>,
-    ) -> Result<Source<'a>, StoreError> {
+    ) -> Result<StoreContent<'a>, StoreError> {
         let bytes = std::fs::read(path).map_err(|error| StoreError::Read { path: path.to_owned(), error })?;
-        Ok(Source { place: path.display().to_string(), bytes, password, key_password })
+        Ok(StoreContent { place: path.display().to_string(), bytes, password, key_password })
     }
 
     fn error(&self, reason: impl Into<String>) -> StoreError {
@@ -238,7 +238,7 @@ impl<'a> Source<'a> {
     fn keys_of_second_file(&self, store: &Store) -> Result<Vec<Key>, StoreError> {
         let Store::File { key_path, .. } = store else { return Err(self.error("no private key found")) };
         let files = identity_files(store);
-        let second = Source::read(&files[1], self.password, self.key_password);
+        let second = StoreContent::read(&files[1], self.password, self.key_password);
         let keys = match second {
             Err(StoreError::Read { error, .. }) if error.kind() == io::ErrorKind::NotFound && key_path.is_none() => {
                 Vec::new()

@@ -9,7 +9,7 @@ use super::window::{AcquiredRange, Candidate};
 use crate::config::RecordSelection;
 use crate::partition::{Bound, Partition, Read, ReadOutcome, Slice};
 use crate::record::{BatchView, Compacted, DECOMPRESSED_BYTES_MAX, Malformed, RecordAction, RecordView, compact};
-use crate::runtime::{BlockingPermits, Reach};
+use crate::runtime::{BlockingPermits, ReadMode};
 use crate::types::{Offset, ProducerId, TimestampMs};
 use bytes::Bytes;
 use siphasher::sip::SipHasher13;
@@ -60,13 +60,13 @@ pub(super) async fn read(
     bytes_max: usize,
     cold_reads: &BlockingPermits,
 ) -> Result<Batches, ShareError> {
-    let attempt = |reach| try_read(partition, &Read { bound, reach, ..Read::own(from, bytes_max) });
-    match attempt(Reach::Memory)? {
+    let attempt = |read_mode| try_read(partition, &Read { bound, read_mode, ..Read::own(from, bytes_max) });
+    match attempt(ReadMode::Memory)? {
         Some(batches) => Ok(batches),
         None => Ok(cold_reads
             .take()
             .await
-            .run_blocking(|| attempt(Reach::Disk))?
+            .run_blocking(|| attempt(ReadMode::Disk))?
             .expect("a read from the disk finds all data")),
     }
 }
@@ -76,7 +76,7 @@ fn try_read(partition: &Partition, read: &Read) -> Result<Option<Batches>, Share
     let ReadOutcome::Records(found) = partition.read(read)? else { return Ok(None) };
     let bytes = match found.slice {
         Some(Slice::Memory(bytes)) => bytes,
-        Some(Slice::File(slice)) if read.reach == Reach::Memory && slice.present_bytes() < slice.length => {
+        Some(Slice::File(slice)) if read.read_mode == ReadMode::Memory && slice.present_bytes() < slice.length => {
             return Ok(None);
         }
         Some(slice) => {

@@ -3,7 +3,7 @@
 use super::partition::{AcquiredRecords, FetchBudget, SharePartition};
 use super::{ShareConsumer, ShareError, SharePartitions};
 use crate::partition::{FetchWait, Minimum, Partition, Read, ReadError, ReadOutcome};
-use crate::runtime::Reach;
+use crate::runtime::ReadMode;
 use crate::types::Offset;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -84,7 +84,7 @@ async fn wait_for_bytes(shares: &[Arc<SharePartition>], limits: &FetchLimits) {
     let ready_bytes = |share: &Arc<SharePartition>| {
         let end = share.partition.positions().bound(bound).offset;
         let Some(wanted) = share.change(|window, _| window.wanted(Offset::ZERO, end))? else { return Some(0) };
-        let read = Read { bound, minimum: Minimum::Nothing, reach: Reach::Memory, ..Read::own(wanted.start, 0) };
+        let read = Read { bound, minimum: Minimum::Nothing, read_mode: ReadMode::Memory, ..Read::own(wanted.start, 0) };
         let Ok(ReadOutcome::Records(found)) = share.partition.read(&read) else { return None };
         Some(found.available_bytes)
     };

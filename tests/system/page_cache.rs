@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 
-use klamm::runtime::{Disk, FileReader, Reach};
+use klamm::runtime::{Disk, FileReader, ReadMode};
 use klamm::storage::evict_folder_from_page_cache;
 use rustix::fs::{Advice, fadvise};
 
@@ -30,7 +30,7 @@ fn evicted_file() -> File {
 fn data_on_disk_is_reported_and_can_be_read_into_memory() {
     let file = evicted_file();
     let (disk, mut bytes) = (Disk::system(), vec![0; 8192]);
-    let memory = FileReader::new(&disk, Reach::Memory);
+    let memory = FileReader::new(&disk, ReadMode::Memory);
     // The failed read already makes the kernel fetch the page, and a fast disk may deliver it before the call returns.
     if let Err(error) = memory.read_exact_at(&file, &mut bytes, MIB + 4000) {
         assert_eq!(error.kind(), io::ErrorKind::WouldBlock);

@@ -36,7 +36,7 @@ pub(in crate::config) struct File {
 /// # Errors
 /// All errors in the order of the lines, at least one.
 pub(in crate::config) fn parse(name: &str, text: &str) -> Result<File, Vec<Error>> {
-    let source = Source { name, text };
+    let source = TomlFile { name, text };
     let document = DeTable::parse(text).map_err(|error| vec![source.syntax(&error)])?;
     let (mut file, mut wrong) = (File::default(), Vec::new());
     for (section, value) in document.get_ref() {
@@ -70,12 +70,12 @@ pub(in crate::config) fn parse(name: &str, text: &str) -> Result<File, Vec<Error
     Err(wrong)
 }
 
-struct Source<'a> {
+struct TomlFile<'a> {
     name: &'a str,
     text: &'a str,
 }
 
-impl Source<'_> {
+impl TomlFile<'_> {
     fn place(&self, span: Range<usize>, key: &str) -> Place {
         let before = self.text.get(..span.start).unwrap_or(self.text);
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);

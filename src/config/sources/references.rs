@@ -63,7 +63,7 @@ pub struct Providers {
 #[derive(Clone, Debug)]
 struct Provider {
     /// Where values come from, or why the provider is unusable.
-    source: Result<Source, String>,
+    source: Result<ProviderKind, String>,
     /// `allowed.paths`. `None`: all paths.
     paths: Option<Vec<PathBuf>>,
     /// `allowlist.pattern`, or what is wrong with it. `None`: all variables.
@@ -71,7 +71,7 @@ struct Provider {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Source {
+enum ProviderKind {
     /// `EnvVarConfigProvider`.
     Variables,
     /// `FileConfigProvider`: a properties file.
@@ -82,10 +82,11 @@ enum Source {
 
 impl Default for Providers {
     fn default() -> Providers {
-        let provider = |(name, source): (&str, Source)| {
+        let provider = |(name, source): (&str, ProviderKind)| {
             (name.to_owned(), Provider { source: Ok(source), paths: None, variables: None })
         };
-        let sources = [("env", Source::Variables), ("file", Source::File), ("directory", Source::Directory)];
+        let sources =
+            [("env", ProviderKind::Variables), ("file", ProviderKind::File), ("directory", ProviderKind::Directory)];
         Providers { by_name: sources.map(provider).into(), variable: |name| std::env::var(name).ok() }
     }
 }
@@ -115,9 +116,9 @@ impl Providers {
         match setting.name {
             "class" => {
                 provider.source = match value.rsplit('.').next().unwrap_or_default() {
-                    "EnvVarConfigProvider" => Ok(Source::Variables),
-                    "FileConfigProvider" => Ok(Source::File),
-                    "DirectoryConfigProvider" => Ok(Source::Directory),
+                    "EnvVarConfigProvider" => Ok(ProviderKind::Variables),
+                    "FileConfigProvider" => Ok(ProviderKind::File),
+                    "DirectoryConfigProvider" => Ok(ProviderKind::Directory),
                     _ => Err(format!(
                         "Klamm cannot load the Java class {value}: use EnvVarConfigProvider, FileConfigProvider or \
                          DirectoryConfigProvider of org.apache.kafka.common.config.provider"
@@ -187,16 +188,18 @@ impl Providers {
         };
         let fetched = match &provider.source {
             Err(reason) => Err(reason.clone()),
-            Ok(Source::Variables) => self.variable(provider, key),
-            Ok(Source::File | Source::Directory) if path.as_os_str().is_empty() => {
+            Ok(ProviderKind::Variables) => self.variable(provider, key),
+            Ok(ProviderKind::File | ProviderKind::Directory) if path.as_os_str().is_empty() => {
                 Err(format!("the path is missing, as in ${{{name}:PATH:{key}}}"))
             }
-            Ok(Source::File | Source::Directory) if !provider.allows(path) => {
+            Ok(ProviderKind::File | ProviderKind::Directory) if !provider.allows(path) => {
                 Err(format!("{PROVIDER_PREFIX}{name}.param.allowed.paths does not contain the path"))
             }
-            Ok(Source::File) => value_in_file(path, key),
-            Ok(Source::Directory) if key.contains('/') => Err("the file must be directly in the directory".into()),
-            Ok(Source::Directory) => text::read(&path.join(key))
+            Ok(ProviderKind::File) => value_in_file(path, key),
+            Ok(ProviderKind::Directory) if key.contains('/') => {
+                Err("the file must be directly in the directory".into())
+            }
+            Ok(ProviderKind::Directory) => text::read(&path.join(key))
                 .map(|text| text.trim_end_matches(['\r', '\n']).to_owned())
                 .map_err(|error| error.to_string()),
         };

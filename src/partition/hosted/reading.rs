@@ -2,7 +2,7 @@
 
 use super::Partition;
 use crate::partition::ReadError;
-use crate::runtime::Reach;
+use crate::runtime::ReadMode;
 use crate::storage::{Bound, FoundRecord, LogRead, Minimum, Positions};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::cmp::Ordering;
@@ -34,7 +34,7 @@ pub struct Read {
     /// Whether the first batch is returned even if it exceeds the limit (KIP-74).
     pub minimum: Minimum,
     /// Whether the read may block on the disk.
-    pub reach: Reach,
+    pub read_mode: ReadMode,
 }
 
 impl Read {
@@ -48,7 +48,7 @@ impl Read {
             bound: Bound::HighWatermark,
             bytes_max,
             minimum: Minimum::OneBatch,
-            reach: Reach::Disk,
+            read_mode: ReadMode::Disk,
         }
     }
 }
@@ -129,9 +129,9 @@ impl Partition {
             }
         }
         let Read { from, bytes_max, minimum, .. } = *read;
-        let found = match read.reach {
-            Reach::Memory => self.log.read_from_memory(from, bytes_max, read.bound, minimum)?,
-            Reach::Disk => Some(self.log.read(from, bytes_max, read.bound, minimum)?),
+        let found = match read.read_mode {
+            ReadMode::Memory => self.log.read_from_memory(from, bytes_max, read.bound, minimum)?,
+            ReadMode::Disk => Some(self.log.read(from, bytes_max, read.bound, minimum)?),
         };
         Ok(found.map_or(ReadOutcome::NotInMemory, ReadOutcome::Records))
     }

@@ -266,7 +266,7 @@ mod tests {
     use crate::partition::maintenance::flushes::FlushQueue;
     use crate::partition::{Acks, IsrCriteria, Minimum, Replica};
     use crate::record::{BatchBuilder, BatchInfo};
-    use crate::runtime::{Clock, Reach};
+    use crate::runtime::{Clock, ReadMode};
     use crate::storage::{DataDirectory, LeaderBatch};
     use crate::types::{BrokerEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName};
 
@@ -326,7 +326,7 @@ mod tests {
             bound: Bound::LogEnd,
             bytes_max: 1 << 20,
             minimum: Minimum::OneBatch,
-            reach: Reach::Disk,
+            read_mode: ReadMode::Disk,
         };
         let fetcher = Fetcher { id: BrokerId(id), epoch: Some(EPOCH) };
         partition.read_for_follower(&read, fetcher, Offset::ZERO)

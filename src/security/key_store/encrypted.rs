@@ -1,11 +1,11 @@
 //! PKCS#12 files and encrypted private keys, which need the feature `key-stores`.
 
-use super::{Key, Source, StoreError};
+use super::{Key, StoreContent, StoreError};
 use crate::security::encrypted_key::{self, DecryptError};
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12Archive, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-impl Source<'_> {
+impl StoreContent<'_> {
     pub(super) fn decrypt(&self, encrypted: &[u8]) -> Result<Vec<u8>, StoreError> {
         let password = self.key_password.or(self.password);
         let password = password.ok_or_else(|| self.error("its private key is encrypted: set ssl.key.password"))?;

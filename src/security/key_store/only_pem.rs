@@ -1,9 +1,9 @@
 //! The errors of a build without the feature `key-stores`.
 
-use super::{Key, Source, StoreError};
+use super::{Key, StoreContent, StoreError};
 use rustls::pki_types::CertificateDer;
 
-impl Source<'_> {
+impl StoreContent<'_> {
     pub(super) fn decrypt(&self, _encrypted: &[u8]) -> Result<Vec<u8>, StoreError> {
         Err(self.missing_feature("an encrypted private key"))
     }

@@ -19,7 +19,6 @@ pub(super) mod clean_shutdown;
 pub(super) mod disk_reserve;
 mod failed_partitions;
 pub(super) mod last_stop;
-pub(super) mod leftovers;
 pub(super) mod lock;
 mod metadata;
 mod opening;
@@ -29,6 +28,7 @@ pub(super) mod properties;
 pub(super) mod registration;
 mod removals;
 pub(super) mod startup_reserve;
+pub(super) mod stray_files;
 mod truncation;
 
 pub use truncation::{Truncated, Truncation};

@@ -10,7 +10,7 @@
 //!
 //! Reads take only two locks, both of a segment and both briefly: one for the index of the active segment, one for the cached batch.
 
-use crate::runtime::{FileReader, Reach};
+use crate::runtime::{FileReader, ReadMode};
 use crate::storage::LogReadError;
 use crate::storage::log::Log;
 use crate::storage::log::positions::{Bound, Positions};
@@ -33,7 +33,7 @@ impl Log {
         bound: Bound,
         minimum: Minimum,
     ) -> Result<LogRead, LogReadError> {
-        self.read_by(&FileReader::new(&self.shared.disk, Reach::Disk), from, bytes_max, bound, minimum)
+        self.read_by(&FileReader::new(&self.shared.disk, ReadMode::Disk), from, bytes_max, bound, minimum)
     }
 
     /// As [`read`](Log::read), but never waits for the disk. Returns `None` if that would be necessary.
@@ -47,7 +47,7 @@ impl Log {
         bound: Bound,
         minimum: Minimum,
     ) -> Result<Option<LogRead>, LogReadError> {
-        let reader = FileReader::new(&self.shared.disk, Reach::Memory);
+        let reader = FileReader::new(&self.shared.disk, ReadMode::Memory);
         match self.read_by(&reader, from, bytes_max, bound, minimum) {
             Err(LogReadError::Failed(error)) if error.is_not_in_memory() => Ok(None),
             other => other.map(Some),
@@ -105,7 +105,7 @@ impl Log {
             return Err(LogReadError::Offline);
         }
         let positions = self.positions();
-        let reader = FileReader::new(&self.shared.disk, Reach::Disk);
+        let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);
         self.retry_unless_deleted(positions.log_start, || {
             let folder = self.folder();
             let segments = self.segments.load();
@@ -156,7 +156,7 @@ impl Log {
         if timestamp == TimestampMs::NONE {
             return Ok(None);
         }
-        let (reader, bound_bytes) = (FileReader::new(&self.shared.disk, Reach::Disk), positions.bound(bound).bytes);
+        let (reader, bound_bytes) = (FileReader::new(&self.shared.disk, ReadMode::Disk), positions.bound(bound).bytes);
         let Some(reader) = self.segment_reader(&segments[place], bound_bytes, &reader)? else { return Ok(None) };
         let Some((position, batch)) = reader.find(last_offset)? else { return Ok(None) };
         let found = reader.record_in(position, &batch, timestamp, positions.log_start)?;
@@ -174,7 +174,7 @@ impl Log {
             return Ok(None);
         }
         let segments = self.segments.load();
-        let reader = FileReader::new(&self.shared.disk, Reach::Disk);
+        let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);
         let reader = self.segment_reader(&segments[index_of(&segments, last)], positions.log_end.bytes, &reader)?;
         let Some(reader) = reader else { return Ok(None) };
         Ok(reader.find(last)?.map(|(_, batch)| batch.leader_epoch))
@@ -189,7 +189,7 @@ impl Log {
             return Ok(positions.high_watermark.bytes);
         }
         let segments = self.segments.load();
-        let reader = FileReader::new(&self.shared.disk, Reach::Disk);
+        let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);
         for segment in &segments[index_of(&segments, offset)..] {
             let Some(reader) = self.segment_reader(segment, positions.log_end.bytes, &reader)? else { continue };
             if let Some((position, _)) = reader.find(offset)? {
@@ -211,7 +211,7 @@ impl Log {
             return Ok(None);
         }
         let interval_bytes = self.config.load().index_interval_bytes;
-        let source = segment.source(&self.shared, &self.folder.load(), interval_bytes, reader.reach())?;
+        let source = segment.source(&self.shared, &self.folder.load(), interval_bytes, reader.read_mode())?;
         Ok(Some(SegmentReader { log: self, segment, source, reader, end, present_end: 0 }))
     }
 

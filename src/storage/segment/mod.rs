@@ -19,7 +19,7 @@ mod segment_index;
 pub(super) mod writer;
 
 use crate::record::BatchInfo;
-use crate::runtime::{DiskRwLock, FileReader, Reach, not_in_memory};
+use crate::runtime::{DiskRwLock, FileReader, ReadMode, not_in_memory};
 use crate::storage::Error;
 use crate::storage::segment::file_cache::OpenSegment;
 use crate::storage::segment::index::{Index, IndexProgress};
@@ -284,27 +284,27 @@ impl SegmentSource {
 }
 
 impl Segment {
-    /// Opens what a read needs. With [`Reach::Disk`], this may wait for the disk to open files and check indexes.
+    /// Opens what a read needs. With [`ReadMode::Disk`], this may wait for the disk to open files and check indexes.
     pub(super) fn source(
         &self,
         shared: &Shared,
         folder: &Path,
         interval_bytes: u32,
-        reach: Reach,
+        read_mode: ReadMode,
     ) -> Result<SegmentSource, Error> {
         let not_open = || Error::io("open", &self.path(folder, LOG))(not_in_memory());
         let index = self.index.read();
         if index.is_none() {
-            let open = match reach {
-                Reach::Memory => shared.files.get(self.key).ok_or_else(not_open)?,
-                Reach::Disk => self.open(shared, folder, interval_bytes)?,
+            let open = match read_mode {
+                ReadMode::Memory => shared.files.get(self.key).ok_or_else(not_open)?,
+                ReadMode::Disk => self.open(shared, folder, interval_bytes)?,
             };
             return Ok(SegmentSource::Closed(open));
         }
         drop(index);
         let file = match self.own_file() {
             Some(file) => file,
-            None if reach == Reach::Memory => return Err(not_open()),
+            None if read_mode == ReadMode::Memory => return Err(not_open()),
             None => {
                 // The appender may open the file at the same time. Both descriptors refer to the same file.
                 let path = self.path(folder, LOG);

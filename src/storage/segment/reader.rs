@@ -3,7 +3,7 @@
 //! Invariant: only whole batches below the end given by the caller are read or returned.
 
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX};
-use crate::runtime::{FileReader, FileSlice, Presence, Reach};
+use crate::runtime::{FileReader, FileSlice, Presence, ReadMode};
 use crate::storage::log::Log;
 use crate::storage::log::read::{FoundRecord, Minimum, Slice};
 use crate::storage::segment::headers::Headers;
@@ -53,7 +53,7 @@ impl SegmentReader<'_> {
         if from >= self.log.synced() {
             return Ok(self.end);
         }
-        if self.reader.reach() == Reach::Disk || self.source.map().is_none() {
+        if self.reader.read_mode() == ReadMode::Disk || self.source.map().is_none() {
             return Ok(0);
         }
         let start = self.position_for(from)?;
@@ -64,9 +64,9 @@ impl SegmentReader<'_> {
 
     fn headers(&self, position: u64) -> Headers<'_> {
         let map = self.source.map().map(Arc::as_ref);
-        let map_end = match self.reader.reach() {
-            Reach::Memory => self.present_end,
-            Reach::Disk => self.end,
+        let map_end = match self.reader.read_mode() {
+            ReadMode::Memory => self.present_end,
+            ReadMode::Disk => self.end,
         };
         Headers::new(self.source.file(), map, position, self.end).by(self.reader, map_end)
     }

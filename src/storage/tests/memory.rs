@@ -1,7 +1,7 @@
 //! Which reads check whether data is in memory, which need that, and how often the disk is read.
 
 use super::*;
-use crate::runtime::{Disk as Seam, DiskWatcher, Reach, not_in_memory};
+use crate::runtime::{Disk as Seam, DiskWatcher, ReadMode, not_in_memory};
 use std::fs::File;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 struct Uncached(AtomicUsize);
 
 impl DiskWatcher for Uncached {
-    fn reads(&self, _: &File, _: Range<u64>, reach: Reach) -> std::io::Result<()> {
-        match reach {
-            Reach::Memory => Err(not_in_memory()),
-            Reach::Disk => {
+    fn reads(&self, _: &File, _: Range<u64>, read_mode: ReadMode) -> std::io::Result<()> {
+        match read_mode {
+            ReadMode::Memory => Err(not_in_memory()),
+            ReadMode::Disk => {
                 self.0.fetch_add(1, Ordering::Relaxed);
                 Ok(())
             }
@@ -27,8 +27,8 @@ impl DiskWatcher for Uncached {
 struct Cached(AtomicUsize);
 
 impl DiskWatcher for Cached {
-    fn reads(&self, _: &File, _: Range<u64>, reach: Reach) -> std::io::Result<()> {
-        assert_eq!(reach, Reach::Memory);
+    fn reads(&self, _: &File, _: Range<u64>, read_mode: ReadMode) -> std::io::Result<()> {
+        assert_eq!(read_mode, ReadMode::Memory);
         self.0.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::runtime::{self, Change, DiskWatcher};
-use crate::storage::Leftovers;
+use crate::storage::StrayFiles;
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -41,7 +41,7 @@ fn records_are_set_aside_if_the_cut_is_below_the_high_watermark() {
         drop((truncated, directory));
         assert_eq!(contents(&disk.open().1).len(), end as usize);
         assert_eq!(set_aside(&disk), expected, "after a cut at {end} and a restart");
-        assert_eq!(Leftovers::count(disk.root.path()).unwrap().truncated, u64::from(end < 7));
+        assert_eq!(StrayFiles::count(disk.root.path()).unwrap().truncated, u64::from(end < 7));
     }
 }
 
@@ -75,7 +75,7 @@ fn after_a_failover_only_records_below_the_high_watermark_count_as_set_aside() {
         let (directory, log) = disk.open();
         let truncation = Truncation::AfterFailover { end: Offset(end), leader_start: Offset(0) };
         assert_eq!(disk.truncate(&directory, &log, truncation).set_aside, counted);
-        let Leftovers { strays, truncated, .. } = Leftovers::count(disk.root.path()).unwrap();
+        let StrayFiles { strays, truncated, .. } = StrayFiles::count(disk.root.path()).unwrap();
         assert_eq!((strays, truncated), if counted == 0 { (1, 0) } else { (0, 1) }, "after a cut at {end}");
     }
 }
@@ -220,7 +220,7 @@ fn a_log_keeps_its_records_if_there_is_no_space_to_set_them_aside() {
     fill(&log, 10);
     watcher.is_full.store(true, Ordering::Relaxed);
     assert!(directory.truncate_logs(&[(&log, to(4))], &disk.clock).remove(0).unwrap_err().is_disk_full());
-    assert_eq!((contents(&log).len(), Leftovers::count(disk.root.path()).unwrap().truncated), (10, 0));
+    assert_eq!((contents(&log).len(), StrayFiles::count(disk.root.path()).unwrap().truncated), (10, 0));
     watcher.is_full.store(false, Ordering::Relaxed);
     assert_eq!(disk.truncate(&directory, &log, to(4)).set_aside, 6);
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use klamm::runtime::{Disk, DiskWatcher, Reach, not_in_memory};
+use klamm::runtime::{Disk, DiskWatcher, ReadMode, not_in_memory};
 
 use super::broker::{InProcess, config};
 use crate::support::batch::Batch;
@@ -56,11 +56,11 @@ impl ColdFolder {
 }
 
 impl DiskWatcher for ColdFolder {
-    fn reads(&self, file: &File, range: Range<u64>, reach: Reach) -> io::Result<()> {
+    fn reads(&self, file: &File, range: Range<u64>, read_mode: ReadMode) -> io::Result<()> {
         if range.end - range.start <= self.warm_bytes || !self.holds(file)? {
             return Ok(());
         }
-        if reach == Reach::Memory {
+        if read_mode == ReadMode::Memory {
             return Err(not_in_memory());
         }
         let mut state = self.disk.lock().expect("no thread panics while it holds the lock");

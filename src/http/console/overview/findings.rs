@@ -14,7 +14,7 @@ use crate::http::history::grows;
 use crate::http::snapshot::Snapshot;
 use crate::security::{ListenerSecurity, Resource};
 use crate::share_partition::LedSharePartition;
-use crate::storage::Leftovers;
+use crate::storage::StrayFiles;
 use crate::types::{GroupId, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ fn check_disk(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
         let settings = format!("topics/{}/settings", state.name().topic);
         findings.push(Harm::Risk.finding("retention_blocked", problem, next_step).at(settings));
     }
-    let Leftovers { lost_files, strays, truncated } = request.running.history.lock().leftovers();
+    let StrayFiles { lost_files, strays, truncated } = request.running.history.lock().leftovers();
     if truncated > 0 {
         let problem = format!(
             "Directories ending in -truncated-stray, with records that a follower has set aside: {}.",

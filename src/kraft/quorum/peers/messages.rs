@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 /// The term and the index of an entry. A greater position belongs to a more complete log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) struct Position(Term, u64);
+pub(in crate::kraft::quorum) struct EntryPosition(Term, u64);
 
 /// A vote: its term, the candidate or leader, and whether that has won.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -53,9 +53,14 @@ pub(in crate::kraft::quorum) struct Sender {
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::kraft::quorum) enum Request {
     /// Appends the batches after the header. The recipient has `acknowledged` this index before. The response is [`Appended`].
-    Append { vote: Ballot, previous: Option<Position>, committed: Option<Position>, acknowledged: Option<u64> },
+    Append {
+        vote: Ballot,
+        previous: Option<EntryPosition>,
+        committed: Option<EntryPosition>,
+        acknowledged: Option<u64>,
+    },
     /// Asks for a vote. The response is [`Voted`].
-    Vote { vote: Ballot, last: Option<Position> },
+    Vote { vote: Ballot, last: Option<EntryPosition> },
     /// A part of a snapshot follows the header. The response is a [`Ballot`].
     Snapshot { vote: Ballot, id: String, position: usize, size: usize },
     /// Asks for the [`Status`].
@@ -82,7 +87,7 @@ pub(in crate::kraft::quorum) enum Appended {
 pub(in crate::kraft::quorum) struct Voted {
     pub(in crate::kraft::quorum) vote: Ballot,
     pub(in crate::kraft::quorum) is_granted: bool,
-    pub(in crate::kraft::quorum) last: Option<Position>,
+    pub(in crate::kraft::quorum) last: Option<EntryPosition>,
 }
 
 /// The identity and the state of a controller.
@@ -93,7 +98,7 @@ pub(in crate::kraft::quorum) struct Status {
     pub(in crate::kraft::quorum) voter: Voter,
     /// Whether it has neither voted nor stored an entry.
     pub(in crate::kraft::quorum) is_new: bool,
-    pub(in crate::kraft::quorum) last: Option<Position>,
+    pub(in crate::kraft::quorum) last: Option<EntryPosition>,
     /// Whether it leads, or is in contact with a leader.
     pub(in crate::kraft::quorum) has_leader: bool,
     /// The address of the active controller.
@@ -132,14 +137,14 @@ impl From<Ballot> for Vote {
     }
 }
 
-impl From<LogId> for Position {
-    fn from(id: LogId) -> Position {
-        Position(narrow(id.leader_id.term), id.index)
+impl From<LogId> for EntryPosition {
+    fn from(id: LogId) -> EntryPosition {
+        EntryPosition(narrow(id.leader_id.term), id.index)
     }
 }
 
-impl From<Position> for LogId {
-    fn from(Position(term, index): Position) -> LogId {
+impl From<EntryPosition> for LogId {
+    fn from(EntryPosition(term, index): EntryPosition) -> LogId {
         log_id(index.min(i64::MAX as u64), widen(term))
     }
 }

@@ -44,7 +44,7 @@ struct JointVoters {
 
 /// openraft's position in a snapshot.
 #[derive(Serialize, Deserialize)]
-struct Position {
+struct SnapshotPosition {
     index: u64,
     term: u64,
     /// The index and the term of the entry with the voters.
@@ -228,7 +228,7 @@ pub(in crate::kraft::quorum) fn snapshot_header(
     let mut header = SnapshotHeaderRecord::default().with_last_contained_log_timestamp(time.0);
     if let Some(last) = meta.last_log_id {
         let voters = meta.last_membership.log_id().map(|log_id| (log_id.index, log_id.leader_id.term));
-        let position = Position { index: last.index, term: last.leader_id.term, voters, ending };
+        let position = SnapshotPosition { index: last.index, term: last.leader_id.term, voters, ending };
         let position = serde_json::to_vec(&position).expect("it has only numbers");
         header = header.with_unknown_tagged_field(POSITION_TAG, position.into());
     }
@@ -245,7 +245,7 @@ pub(super) fn snapshot_position(snapshot: &[u8]) -> Option<(LogId, StoredMembers
         match record {
             ControlRecord::SnapshotHeader(header) => {
                 let tagged = header.unknown_tagged_fields.get(&POSITION_TAG)?;
-                position = Some(serde_json::from_slice::<Position>(tagged).ok()?);
+                position = Some(serde_json::from_slice::<SnapshotPosition>(tagged).ok()?);
             }
             ControlRecord::Voters(record) => membership = to_membership(&record),
             _ => {}

@@ -12,7 +12,7 @@ use crate::partition::{
     Slice,
 };
 use crate::quota::QuotaKind;
-use crate::runtime::Reach;
+use crate::runtime::ReadMode;
 use crate::security::Operation;
 use crate::server::api::errors::{lookup_error, read_error};
 use crate::server::api::{Call, Services, milliseconds};
@@ -167,12 +167,12 @@ pub(super) async fn read_once(
     limits: &Limits,
     context: &Context,
 ) -> Vec<FetchedPartition> {
-    let read_all = |reach| read_all(services, call, limits, context, reach);
-    match read_all(Reach::Memory) {
+    let read_all = |read_mode| read_all(services, call, limits, context, read_mode);
+    match read_all(ReadMode::Memory) {
         Ok(found) => found,
         Err(NotInMemory) => {
             let permit = services.cold_reads.take().await;
-            permit.run_blocking(|| read_all(Reach::Disk)).expect("a read from the disk finds all data")
+            permit.run_blocking(|| read_all(ReadMode::Disk)).expect("a read from the disk finds all data")
         }
     }
 }
@@ -183,7 +183,7 @@ fn read_all(
     call: &Call<'_>,
     limits: &Limits,
     context: &Context,
-    reach: Reach,
+    read_mode: ReadMode,
 ) -> Result<Vec<FetchedPartition>, NotInMemory> {
     let hosted = services.partitions.hosted();
     let partitions = context.partitions();
@@ -197,7 +197,7 @@ fn read_all(
         hosted: &hosted,
         image,
         limits,
-        reach,
+        read_mode,
         is_throttled,
         wait: due.map(|due| &due.wait),
         topic: None,
@@ -221,7 +221,7 @@ struct Reader<'a> {
     /// The metadata, for followers and for consumers that may be redirected to them.
     image: Option<Arc<ClusterImage>>,
     limits: &'a Limits,
-    reach: Reach,
+    read_mode: ReadMode,
     /// Whether the follower must wait for data of throttled replicas.
     is_throttled: bool,
     /// The session, if it already existed.
@@ -315,7 +315,7 @@ impl<'a> Reader<'a> {
             bound: self.limits.bound,
             bytes_max: usize::try_from(wanted.max_bytes).unwrap_or(0).min(self.bytes_left),
             minimum: if self.is_first { Minimum::OneBatch } else { Minimum::Nothing },
-            reach: self.reach,
+            read_mode: self.read_mode,
         };
         let is_late = |follower: Fetcher| self.is_throttled && throttle::must_wait(&partition, follower.id);
         let waits = self.limits.follower.is_some_and(is_late);

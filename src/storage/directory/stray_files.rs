@@ -8,7 +8,7 @@ use std::path::Path;
 
 /// What Klamm has set aside and never removes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Leftovers {
+pub struct StrayFiles {
     /// Folders of partitions that were deleted or moved, and of records that were never committed.
     pub strays: u64,
     /// Files with the end of a damaged log.
@@ -17,25 +17,25 @@ pub struct Leftovers {
     pub truncated: u64,
 }
 
-impl Leftovers {
+impl StrayFiles {
     /// Searches all partition folders. Blocks on the disk.
     ///
     /// # Errors
     /// The directory cannot be read. A folder that is removed meanwhile counts as empty.
-    pub fn count(data: &Path) -> io::Result<Leftovers> {
-        let mut leftovers = Leftovers::default();
+    pub fn count(data: &Path) -> io::Result<StrayFiles> {
+        let mut stray_files = StrayFiles::default();
         for entry in fs::read_dir(data)? {
             let entry = entry?;
             if entry.file_name().to_string_lossy().ends_with(TRUNCATED) {
-                leftovers.truncated += 1;
+                stray_files.truncated += 1;
             } else if entry.file_name().to_string_lossy().ends_with(STRAY) {
-                leftovers.strays += 1;
+                stray_files.strays += 1;
             } else if let Ok(files) = fs::read_dir(entry.path()) {
                 let is_lost = |file: &fs::DirEntry| file.file_name().to_string_lossy().ends_with(LOST);
-                leftovers.lost_files += files.flatten().filter(is_lost).count() as u64;
+                stray_files.lost_files += files.flatten().filter(is_lost).count() as u64;
             }
         }
-        Ok(leftovers)
+        Ok(stray_files)
     }
 }
 
@@ -53,7 +53,7 @@ mod tests {
         {
             fs::write(data.path().join(file), "").unwrap();
         }
-        assert_eq!(Leftovers::count(data.path()).unwrap(), Leftovers { strays: 1, lost_files: 2, truncated: 1 });
-        assert!(Leftovers::count(&data.path().join("none")).is_err());
+        assert_eq!(StrayFiles::count(data.path()).unwrap(), StrayFiles { strays: 1, lost_files: 2, truncated: 1 });
+        assert!(StrayFiles::count(&data.path().join("none")).is_err());
     }
 }
