@@ -67,11 +67,11 @@ impl BrokerConfig {
             node_id: voters::node_id(&settings),
             data_dir: data_dir(&settings)?,
             metadata_dir: settings
-                .text("metadata.log.dir")
+                .string("metadata.log.dir")
                 .map(str::trim)
                 .filter(|path| !path.is_empty())
                 .map(PathBuf::from),
-            rack: settings.text("broker.rack").map(str::trim).filter(|rack| !rack.is_empty()).map(str::to_owned),
+            rack: settings.string("broker.rack").map(str::trim).filter(|rack| !rack.is_empty()).map(str::to_owned),
             listeners,
             network: network(&settings)?,
             topics: TopicsConfig {
@@ -171,8 +171,8 @@ fn cleaner(settings: &Settings) -> Option<CleanerConfig> {
 }
 
 fn data_dir(settings: &Settings) -> Result<PathBuf, Error> {
-    let name = if settings.text("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
-    let text = settings.text(name).unwrap_or_default();
+    let name = if settings.string("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
+    let text = settings.string(name).unwrap_or_default();
     let directories: Vec<&str> = text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
     match directories[..] {
         [directory] => Ok(PathBuf::from(directory)),
@@ -226,7 +226,7 @@ fn request_memory(settings: &Settings, request_bytes_max: u32) -> Result<u64, Er
 
 fn per_address(settings: &Settings) -> Result<BTreeMap<IpAddr, u32>, Error> {
     let name = "max.connections.per.ip.overrides";
-    let text = settings.text(name).unwrap_or_default();
+    let text = settings.string(name).unwrap_or_default();
     let mut limits = BTreeMap::new();
     for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
         let wrong = |reason: &str| settings.invalid(name, format!("'{item}' in {name}: {reason}"));

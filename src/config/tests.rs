@@ -63,7 +63,7 @@ fn topic_settings_inherit_from_broker_settings_of_the_same_type() {
         };
         let inherited = super::tables::broker_table::find(broker_name).unwrap();
         assert_eq!(topic.kind, inherited.kind, "{}", topic.name);
-        let value = broker.settings.effective_text(inherited.name).or(topic.default.map(str::to_owned)).unwrap();
+        let value = broker.settings.effective_string(inherited.name).or(topic.default.map(str::to_owned)).unwrap();
         topic.parse(&value).unwrap();
     }
 }

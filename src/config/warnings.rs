@@ -167,7 +167,7 @@ impl Warnings<'_> {
         let name = "controller.listener.names";
         let names = self.config.settings.list(name);
         let is_opened = self.config.listeners.iter().any(|listener| listener.is_for_controllers);
-        let listeners = self.config.settings.text("listeners").unwrap_or_default();
+        let listeners = self.config.settings.string("listeners").unwrap_or_default();
         let is_listed = !listener::split(listeners, &names).0.is_empty();
         if self.config.cluster.is_none() && !is_opened && !is_listed && !names.is_empty() {
             self.add(

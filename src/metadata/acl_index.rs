@@ -155,7 +155,7 @@ fn grant(acl: &Acl) -> Option<(&str, Grant)> {
     let (kind, name) = acl.principal.split_once(':')?;
     let host = match acl.host.as_str() {
         WILDCARD => None,
-        host => Some(host.parse().ok().filter(|address| java_text(*address) == host)?),
+        host => Some(host.parse().ok().filter(|address| to_java_string(*address) == host)?),
     };
     let operations = operations(acl);
     let (allowed, denied) = match acl.permission {
@@ -292,7 +292,7 @@ impl Hasher for IdentityHasher {
 }
 
 /// An address in Java's notation, which ACLs use: IPv6 addresses are not abbreviated.
-pub fn java_text(address: IpAddr) -> String {
+pub fn to_java_string(address: IpAddr) -> String {
     match address {
         IpAddr::V4(address) => address.to_string(),
         IpAddr::V6(address) => address.segments().map(|segment| format!("{segment:x}")).join(":"),

@@ -3,7 +3,7 @@
 //! Kafka stores such ACLs without a warning, because it treats the names in them as plain text (`StandardAuthorizerData`).
 
 use super::CLUSTER_NAME;
-use crate::metadata::{Acl, PatternType, ResourceType, java_text};
+use crate::metadata::{Acl, PatternType, ResourceType, to_java_string};
 use crate::types::{InvalidTopicName, TopicName};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,8 +17,8 @@ pub fn unmatched_acls<'a>(acls: impl Iterator<Item = &'a Acl>) -> BTreeSet<Strin
 fn host(host: &str) -> Option<String> {
     let hint = match host.parse::<IpAddr>() {
         _ if host == "*" => return None,
-        Ok(address) if java_text(address) == host => return None,
-        Ok(address) => format!("write the address as {}", java_text(address)),
+        Ok(address) if to_java_string(address) == host => return None,
+        Ok(address) => format!("write the address as {}", to_java_string(address)),
         Err(_) => "write an IP address or *, as host names and ranges are not supported".into(),
     };
     Some(format!("ACLs for host {host} match no client: {hint}"))

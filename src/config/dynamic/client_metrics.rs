@@ -64,7 +64,7 @@ pub fn check(configs: &BTreeMap<String, String>) -> Result<(), DynamicConfigErro
                 )));
             }
             Value::List(items) => check_items(setting.name, &items)?,
-            Value::Boolean(_) | Value::Number(_) | Value::Fraction(_) | Value::Text(_) => {}
+            Value::Boolean(_) | Value::Number(_) | Value::Fraction(_) | Value::String(_) => {}
         }
     }
     Ok(())

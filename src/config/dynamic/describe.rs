@@ -87,11 +87,11 @@ pub fn broker_entries(broker: &BrokerConfig) -> Vec<ConfigEntry> {
         Visibility::WhenSet => broker.settings.assigned(setting.name).is_some(),
         Visibility::Internal => false,
     });
-    let throttles = broker_table::THROTTLES.iter().filter(|setting| broker.dynamic.text(setting.name).is_some());
+    let throttles = broker_table::THROTTLES.iter().filter(|setting| broker.dynamic.string(setting.name).is_some());
     // As in Kafka, a value that was set at run time replaces other units of the same setting in the file, which show their defaults.
     let value = |setting: &Setting| match broker_table::find(setting.name) {
-        Some(_) => broker.effective.text(setting.name),
-        None => broker.dynamic.text(setting.name),
+        Some(_) => broker.effective.string(setting.name),
+        None => broker.dynamic.string(setting.name),
     };
     let mut entries: Vec<ConfigEntry> = shown
         .chain(throttles)
@@ -143,7 +143,7 @@ fn overridden(
     broker: &BrokerConfig,
 ) -> ConfigEntry {
     let synonyms = own.broker_name.map_or(alone, |name| broker_synonyms(setting(name), broker));
-    let inherited = own.broker_name.and_then(|name| broker.effective.effective_text(name));
+    let inherited = own.broker_name.and_then(|name| broker.effective.effective_string(name));
     upon(own, synonyms, inherited, overrides, source)
 }
 

@@ -116,7 +116,7 @@ impl BrokerConfig {
     }
 
     fn rate(&self, name: &str) -> Option<u64> {
-        self.dynamic.text(name)?.trim().parse().ok()
+        self.dynamic.string(name)?.trim().parse().ok()
     }
 
     /// This configuration with other dynamic settings.
@@ -196,8 +196,8 @@ impl BrokerConfig {
             refuse_all(changed, text, |setting| setting.update == Update::PerBroker)?;
         }
         for name in THREADS.iter().chain(RESTART_ONLY) {
-            let at_start = self.settings.text(name).unwrap_or_default();
-            let (now, then) = (before.text(name).unwrap_or(at_start), after.text(name).unwrap_or(at_start));
+            let at_start = self.settings.string(name).unwrap_or_default();
+            let (now, then) = (before.string(name).unwrap_or(at_start), after.string(name).unwrap_or(at_start));
             check_at_run_time(name, now.trim(), then).map_err(invalid)?;
         }
         let Err(text) = self.with_dynamic(after) else { return Ok(()) };

@@ -27,7 +27,7 @@ impl AuthorizerConfig {
     /// # Errors
     /// The class is not one of Kafka's own, or a super user does not have the form User:NAME.
     pub(in crate::config) fn from_settings(settings: &Settings) -> Result<Option<AuthorizerConfig>, Error> {
-        let class = settings.text("authorizer.class.name").unwrap_or_default().trim();
+        let class = settings.string("authorizer.class.name").unwrap_or_default().trim();
         if class.is_empty() {
             return Ok(None);
         }
@@ -36,7 +36,7 @@ impl AuthorizerConfig {
             return Err(settings.invalid("authorizer.class.name", reason));
         }
         let mut super_users = Vec::new();
-        let given = settings.text("super.users").unwrap_or_default();
+        let given = settings.string("super.users").unwrap_or_default();
         for principal in given.split(';').map(str::trim).filter(|principal| !principal.is_empty()) {
             match principal.split_once(':') {
                 Some(("User", name)) if !name.is_empty() => super_users.push(name.to_owned()),

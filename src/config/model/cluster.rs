@@ -136,7 +136,7 @@ fn selects_by_rack(settings: &Settings) -> Result<bool, Error> {
     const BY_RACK: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
     const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
     let name = "replica.selector.class";
-    match settings.text(name).unwrap_or_default().trim() {
+    match settings.string(name).unwrap_or_default().trim() {
         BY_RACK => Ok(true),
         LEADER | "" => Ok(false),
         other => {
@@ -150,7 +150,7 @@ fn selects_by_rack(settings: &Settings) -> Result<bool, Error> {
 fn to_controllers(settings: &Settings, listeners: &[Listener]) -> Result<OutgoingConfig, Error> {
     let names = "controller.listener.names";
     let listener = settings.list(names).first().map(|name| name.to_uppercase());
-    let map = settings.text("listener.security.protocol.map").unwrap_or_default();
+    let map = settings.string("listener.security.protocol.map").unwrap_or_default();
     let mapped = listener.as_ref().and_then(|name| listener::mapped_protocol(name, map));
     let is_secured = listeners.iter().any(|listener| listener.protocol != Protocol::Plaintext);
     let listener = listener.unwrap_or_else(|| "CONTROLLER".into());
@@ -168,7 +168,7 @@ fn to_controllers(settings: &Settings, listeners: &[Listener]) -> Result<Outgoin
 /// How to connect to other brokers. Their listener has the same name as one of this broker's.
 fn to_brokers(settings: &Settings, listeners: &[Listener]) -> Result<OutgoingConfig, Error> {
     let (by_name, by_protocol) = ("inter.broker.listener.name", "security.inter.broker.protocol");
-    let named = settings.text(by_name).map(str::to_uppercase);
+    let named = settings.string(by_name).map(str::to_uppercase);
     let wanted = match (named, settings.assigned(by_protocol)) {
         (Some(_), Some(_)) => {
             let reason = format!("Only one of {by_name} and {by_protocol} should be set.");

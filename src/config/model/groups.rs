@@ -141,7 +141,9 @@ impl GroupsConfig {
                 },
                 size_max: settings.count("group.consumer.max.size"),
                 assignors: assignors(settings)?,
-                migration: MigrationPolicy::named(settings.text("group.consumer.migration.policy").unwrap_or_default()),
+                migration: MigrationPolicy::named(
+                    settings.string("group.consumer.migration.policy").unwrap_or_default(),
+                ),
             },
             share: ShareGroupsConfig {
                 size_max: settings.count("group.share.max.size"),

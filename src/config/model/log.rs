@@ -109,7 +109,7 @@ impl LogConfig {
             file_delete_delay: layers.duration("file.delete.delay.ms")?,
             message_bytes_max: layers.count("max.message.bytes")?,
             timestamp_type: match layers.value("message.timestamp.type")? {
-                Value::Text(text) if text == "LogAppendTime" => TimestampType::LogAppendTime,
+                Value::String(text) if text == "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
             timestamp_before_max: layers.duration("message.timestamp.before.max.ms")?,
@@ -134,7 +134,7 @@ impl Layers<'_> {
     fn value(&self, name: &'static str) -> Result<Value, InvalidConfig> {
         let setting = topic_table::find(name).expect("the name is in the table");
         let broker_name = setting.broker_name.expect("a topic's setting names the broker's");
-        let inherited = || self.broker.effective_text(broker_name).expect("each has a default");
+        let inherited = || self.broker.effective_string(broker_name).expect("each has a default");
         let text = self.overrides.get(name).cloned().unwrap_or_else(inherited);
         setting.parse(&text)
     }
@@ -166,7 +166,7 @@ impl Layers<'_> {
 
     fn compression(&self) -> Result<Option<TargetCompression>, InvalidConfig> {
         let level = |name| Ok(i32::try_from(self.number(name)?).expect("bounded by the table"));
-        let Value::Text(name) = self.value("compression.type")? else { panic!("compression.type is a text") };
+        let Value::String(name) = self.value("compression.type")? else { panic!("compression.type is a text") };
         Ok(Some(match name.as_str() {
             "producer" => return Ok(None),
             "uncompressed" => TargetCompression::None,

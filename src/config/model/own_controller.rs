@@ -93,7 +93,7 @@ fn has_public_address(settings: &Settings) -> bool {
 
 fn read_listeners(settings: &Settings, for_clients: &[Listener]) -> Result<Option<OwnController>, Error> {
     let names = settings.list("controller.listener.names");
-    if super::listeners::listener::split(settings.text("listeners").unwrap_or_default(), &names).0.is_empty() {
+    if super::listeners::listener::split(settings.string("listeners").unwrap_or_default(), &names).0.is_empty() {
         return Ok(None);
     }
     let listeners = listeners(settings, ListenersFor::Controllers)?;

@@ -157,7 +157,7 @@ impl BrokerConfig {
     /// The reason, and what to do.
     pub fn check_dead_letter_topic(&self, name: &str, configs: Option<&Configs>) -> Result<(), String> {
         let refuse = |reason: String| Err(format!("Cannot write dead letters to {name}: {reason}"));
-        let prefix = self.effective.text(TOPIC_PREFIX).unwrap_or_default().trim();
+        let prefix = self.effective.string(TOPIC_PREFIX).unwrap_or_default().trim();
         if name.starts_with("__") {
             return refuse("names that start with __ are for internal topics.".into());
         }

@@ -47,9 +47,9 @@ pub fn check_topic_configs(overrides: &BTreeMap<String, String>) -> Result<(), S
 pub fn topic_list_default(name: &str, dynamic: &DynamicSettings, broker: &BrokerConfig) -> Option<String> {
     let setting = topic_table::find(name).filter(|setting| setting.kind == Kind::List)?;
     match setting.broker_name {
-        Some(broker_name) => match dynamic.text(broker_name) {
+        Some(broker_name) => match dynamic.string(broker_name) {
             Some(text) => Some(text.to_owned()),
-            None => broker.settings.effective_text(broker_name),
+            None => broker.settings.effective_string(broker_name),
         },
         None => setting.default.map(str::to_owned),
     }

@@ -93,7 +93,7 @@ pub(in crate::config) fn with_defaults(mut settings: Settings) -> Settings {
     let own = format!("{}://{address}", names[0]);
     for name in ["listeners", "advertised.listeners"] {
         let is_used = has_role("broker") || settings.assigned(name).is_some();
-        let text = settings.text(name).filter(|_| is_used).unwrap_or_default().to_owned();
+        let text = settings.string(name).filter(|_| is_used).unwrap_or_default().to_owned();
         if listener::split(&text, &names).0.is_empty() {
             set(&mut settings, name, if text.is_empty() { own.clone() } else { format!("{text},{own}") });
         }

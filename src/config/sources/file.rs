@@ -170,7 +170,7 @@ impl TomlFile<'_> {
 
     fn read_key(&self, known: &NativeKey, value: &Spanned<DeValue<'_>>, file: &mut File) -> Result<(), Error> {
         let path = format!("{}.{}", known.section, known.key);
-        let text = known.text(value.get_ref()).map_err(|message| self.error(value.span(), &path, message))?;
+        let text = known.string(value.get_ref()).map_err(|message| self.error(value.span(), &path, message))?;
         match (text, known.setting()) {
             (None, _) => {}
             (Some(text), Some(setting)) => {

@@ -55,14 +55,14 @@ impl Flags {
             typed("listeners", text, format!("--listen {}", self.listen.join(" --listen ")));
         }
         let assigned = |name| layer.verbatim.iter().chain(&layer.typed).rfind(|given| given.setting.name == name);
-        let text = |name| assigned(name).map(|given| given.text.as_str()).or(below.text(name)).unwrap_or_default();
+        let text = |name| assigned(name).map(|given| given.text.as_str()).or(below.string(name)).unwrap_or_default();
         let controller_listeners: Vec<String> =
             text("controller.listener.names").split(',').map(|name| name.trim().into()).collect();
         let names = listener::names(&listener::split(text("listeners"), &controller_listeners).1);
         let map = "listener.security.protocol.map";
         if !self.listen.is_empty()
             && assigned(map).is_none()
-            && let Some(text) = listener::protocols_for(&names, below.text(map).unwrap_or_default())
+            && let Some(text) = listener::protocols_for(&names, below.string(map).unwrap_or_default())
         {
             let place = Place::Flag(format!("--listen {}", self.listen.join(" --listen ")));
             layer.typed.push(Assignment { setting: setting(map), scope: String::new(), text, place });

@@ -83,7 +83,7 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
                 }
                 Err(warning) => {
                     let value = if is_secret(&pair.name) { "[hidden]" } else { &pair.value };
-                    let line = format!(" {} = {}", toml_text(&pair.name), toml_text(value));
+                    let line = format!(" {} = {}", toml_string(&pair.name), toml_string(value));
                     comment(&format!(" Left out: {}", warning.message)) + &comment(&line)
                 }
             }),
@@ -117,16 +117,16 @@ fn written(given: &Assignment) -> String {
 
 fn toml_value(setting: &Setting, text: &str) -> String {
     if references::are_in(text) {
-        return toml_text(text);
+        return toml_string(text);
     }
     match setting.parse(text).expect("values were checked") {
         Value::Number(number) => number.to_string(),
         Value::Boolean(boolean) => boolean.to_string(),
-        Value::Fraction(_) | Value::Text(_) | Value::List(_) => toml_text(text.trim()),
+        Value::Fraction(_) | Value::String(_) | Value::List(_) => toml_string(text.trim()),
     }
 }
 
-fn toml_text(text: &str) -> String {
+fn toml_string(text: &str) -> String {
     toml::Value::String(text.into()).to_string()
 }
 

@@ -119,7 +119,7 @@ fn found_alone(settings: Settings, place: Place) -> Result<Settings, Error> {
     let is_controller = settings.list("process.roles").iter().any(|role| role == "controller");
     let names = settings.list("controller.listener.names");
     let address_in = |setting: &str| {
-        settings.text(setting)?.split(',').find_map(|item| {
+        settings.string(setting)?.split(',').find_map(|item| {
             let (name, address) = item.trim().split_once("://")?;
             names.first()?.eq_ignore_ascii_case(name).then(|| address.to_owned())
         })

@@ -27,7 +27,7 @@ impl fmt::Debug for LoginModule {
 
 impl LoginModule {
     /// The module as a value of `sasl.jaas.config`.
-    pub(super) fn to_text(&self) -> String {
+    pub(super) fn to_jaas_config(&self) -> String {
         let quoted =
             |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
         let options = self.options.iter().map(|(name, value)| format!(" {}={}", quoted(name), quoted(value)));
@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn a_formatted_module_parses_to_the_same_value() {
         let module = parse("C required 'user_a b'=\"c\\\"d\\\\e\\nf;\" g='h';").unwrap();
-        assert_eq!(parse(&module.to_text()).unwrap(), module);
+        assert_eq!(parse(&module.to_jaas_config()).unwrap(), module);
     }
 
     #[test]

@@ -66,7 +66,7 @@ impl LoginFile {
         let module = own.or(self.sections.get(SECTION))?.iter().find(|module| module.class == class)?;
         let place = Place::File { file: self.path.clone(), line: 1, column: 1, key: SECTION.into() };
         let setting = setting("sasl.jaas.config");
-        Some(Assignment { setting, scope: scope.into(), text: module.to_text(), place })
+        Some(Assignment { setting, scope: scope.into(), text: module.to_jaas_config(), place })
     }
 }
 

@@ -294,7 +294,7 @@ mod tests {
         let path = std::env::var("PATH").unwrap();
         assert_eq!((config.rack.as_ref(), config.topics.partitions), (Some(&path), 17));
         assert_eq!(config.admin.password.unwrap().0, path);
-        assert_eq!(config.settings.text("ssl.key.password"), Some("7"));
+        assert_eq!(config.settings.string("ssl.key.password"), Some("7"));
     }
 
     #[test]

@@ -104,7 +104,7 @@ impl Settings {
 
     /// Adds the listeners' ports to advertised addresses without one.
     pub(in crate::config) fn with_advertised_ports(mut self) -> Settings {
-        let listeners = self.text("listeners").unwrap_or_default().to_owned();
+        let listeners = self.string("listeners").unwrap_or_default().to_owned();
         if let Some(given) = self.common.get_mut("advertised.listeners") {
             given.text = listener::with_known_ports(&given.text, &listeners);
         }
@@ -185,22 +185,22 @@ impl Settings {
     }
 
     /// The value of `name`, or else its default; `None` for Kafka's `null`.
-    pub(in crate::config) fn text(&self, name: &str) -> Option<&str> {
+    pub(in crate::config) fn string(&self, name: &str) -> Option<&str> {
         let assigned = self.common.get(name).map(|assignment| assignment.text.as_str());
         assigned.or(setting(name).default)
     }
 
     /// The value that applies to `name` after considering its family, in the unit of the family's first setting.
-    pub(in crate::config) fn effective_text(&self, name: &str) -> Option<String> {
+    pub(in crate::config) fn effective_string(&self, name: &str) -> Option<String> {
         let members = match setting(name).family {
             Family::Scaled(members) => members,
-            Family::OrElse(other) => return self.text(name).or_else(|| self.text(other)).map(str::to_owned),
-            Family::Alone | Family::Aliases(_) => return self.text(name).map(str::to_owned),
+            Family::OrElse(other) => return self.string(name).or_else(|| self.string(other)).map(str::to_owned),
+            Family::Alone | Family::Aliases(_) => return self.string(name).map(str::to_owned),
         };
         // An empty value, which some settings accept, is not a number.
-        let number_of = |member: &str| match self.text(member).map(|_| self.value(member)) {
+        let number_of = |member: &str| match self.string(member).map(|_| self.value(member)) {
             Some(Value::Number(number)) => Some(number),
-            Some(Value::Boolean(_) | Value::Fraction(_) | Value::Text(_) | Value::List(_)) | None => None,
+            Some(Value::Boolean(_) | Value::Fraction(_) | Value::String(_) | Value::List(_)) | None => None,
         };
         let (number, factor) = members.iter().find_map(|(member, factor)| Some((number_of(member)?, factor)))?;
         // In Kafka, every negative retention means no limit.
@@ -208,7 +208,7 @@ impl Settings {
     }
 
     fn value(&self, name: &str) -> Value {
-        let text = self.text(name).unwrap_or_default();
+        let text = self.string(name).unwrap_or_default();
         setting(name).parse(text).expect("texts are checked when they are merged, and defaults by a test")
     }
 
@@ -279,7 +279,7 @@ fn scaled(setting: &Setting, value: Value) -> Value {
     match value {
         Value::Number(number) if number < 0 => Value::Number(-1),
         Value::Number(number) => Value::Number(number.saturating_mul(setting.family.factor(setting.name))),
-        Value::Boolean(_) | Value::Fraction(_) | Value::Text(_) | Value::List(_) => value,
+        Value::Boolean(_) | Value::Fraction(_) | Value::String(_) | Value::List(_) => value,
     }
 }
 

@@ -47,18 +47,18 @@ impl Check {
             Check::PositiveOrUnlimited => each_number(value, |number| {
                 if number != 0 { Ok(()) } else { Err("Value must be unlimited (-1) or at least 1".into()) }
             }),
-            Check::OneOf(allowed) => each_text(value, |text| {
+            Check::OneOf(allowed) => each_string(value, |text| {
                 let reason = || format!("String must be one of: {}", allowed.join(", "));
                 if allowed.contains(&text) { Ok(()) } else { Err(reason()) }
             }),
-            Check::OneOfAnyCase(allowed) => each_text(value, |text| {
+            Check::OneOfAnyCase(allowed) => each_string(value, |text| {
                 let reason = || format!("String must be one of (case insensitive): {}", allowed.join(", "));
                 if allowed.iter().any(|one| one.eq_ignore_ascii_case(text)) { Ok(()) } else { Err(reason()) }
             }),
             Check::NotEmpty => {
-                each_text(value, |text| if text.is_empty() { Err("String must be non-empty".into()) } else { Ok(()) })
+                each_string(value, |text| if text.is_empty() { Err("String must be non-empty".into()) } else { Ok(()) })
             }
-            Check::FirstOffset => each_text(value, |text| {
+            Check::FirstOffset => each_string(value, |text| {
                 FirstOffset::parse(text).map(drop).ok_or_else(|| {
                     format!(
                         "Invalid value `{text}` for configuration {name}. The value must be either 'earliest', 'latest' or of \
@@ -68,7 +68,7 @@ impl Check {
             }),
             Check::ThrottledReplicas => match value {
                 Value::List(items) => test_replicas(name, items),
-                Value::Boolean(_) | Value::Number(_) | Value::Fraction(_) | Value::Text(_) => Ok(()),
+                Value::Boolean(_) | Value::Number(_) | Value::Fraction(_) | Value::String(_) => Ok(()),
             },
         }
     }
@@ -79,7 +79,7 @@ fn at_least(least: i64, value: &Value) -> Result<(), (String, String)> {
     let is_less = match value {
         Value::Number(number) => *number < least,
         Value::Fraction(number) => *number < least as f64,
-        Value::Boolean(_) | Value::Text(_) | Value::List(_) => false,
+        Value::Boolean(_) | Value::String(_) | Value::List(_) => false,
     };
     if is_less { Err((value.to_string(), format!("Value must be at least {least}"))) } else { Ok(()) }
 }
@@ -88,7 +88,7 @@ fn at_most(most: i64, value: &Value) -> Result<(), (String, String)> {
     let is_more = match value {
         Value::Number(number) => *number > most,
         Value::Fraction(number) => *number > most as f64,
-        Value::Boolean(_) | Value::Text(_) | Value::List(_) => false,
+        Value::Boolean(_) | Value::String(_) | Value::List(_) => false,
     };
     if is_more { Err((value.to_string(), format!("Value must be no more than {most}"))) } else { Ok(()) }
 }
@@ -96,13 +96,13 @@ fn at_most(most: i64, value: &Value) -> Result<(), (String, String)> {
 fn each_number(value: &Value, test: impl Fn(i64) -> Result<(), String>) -> Result<(), (String, String)> {
     match value {
         Value::Number(number) => test(*number).map_err(|reason| (value.to_string(), reason)),
-        Value::Boolean(_) | Value::Fraction(_) | Value::Text(_) | Value::List(_) => Ok(()),
+        Value::Boolean(_) | Value::Fraction(_) | Value::String(_) | Value::List(_) => Ok(()),
     }
 }
 
-fn each_text(value: &Value, test: impl Fn(&str) -> Result<(), String>) -> Result<(), (String, String)> {
+fn each_string(value: &Value, test: impl Fn(&str) -> Result<(), String>) -> Result<(), (String, String)> {
     let texts = match value {
-        Value::Text(text) => std::slice::from_ref(text),
+        Value::String(text) => std::slice::from_ref(text),
         Value::List(items) => items,
         Value::Boolean(_) | Value::Number(_) | Value::Fraction(_) => &[],
     };

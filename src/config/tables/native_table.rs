@@ -43,14 +43,14 @@ impl Native {
     ///
     /// # Errors
     /// What to write instead.
-    pub(in crate::config) fn set_text(&mut self, key: &NativeKey, text: &str) -> Result<(), String> {
+    pub(in crate::config) fn set_string(&mut self, key: &NativeKey, text: &str) -> Result<(), String> {
         let value = match text.parse() {
             Ok(truth) if key.form == Form::Truth => DeValue::Boolean(truth),
             // An empty variable only means something for text keys. Others keep their defaults.
-            _ if text.is_empty() && key.form != Form::Text => return Ok(()),
+            _ if text.is_empty() && key.form != Form::String => return Ok(()),
             _ => DeValue::String(text.into()),
         };
-        match key.text(&value)? {
+        match key.string(&value)? {
             Some(text) => self.set(key.section, key.key, &text),
             None => Ok(()),
         }
@@ -119,8 +119,8 @@ impl Native {
 pub(in crate::config) enum Form {
     /// A whole number.
     Number,
-    /// A text. If it is empty, one of Kafka's settings counts as not set.
-    Text,
+    /// A string. If it is empty, one of Kafka's settings counts as not set.
+    String,
     /// A number with a unit of time, or −1 for no limit.
     Duration,
     /// A number with a unit of size, a number of bytes, or −1 for no limit.
@@ -158,16 +158,16 @@ impl NativeKey {
     ///
     /// # Errors
     /// What to write instead.
-    pub(in crate::config) fn text(&self, value: &DeValue<'_>) -> Result<Option<String>, String> {
+    pub(in crate::config) fn string(&self, value: &DeValue<'_>) -> Result<Option<String>, String> {
         let unlimited = "-1";
         match (self.form, value) {
             (Form::Number, DeValue::Integer(integer)) => whole_number(integer).map(|number| Some(number.to_string())),
             (Form::Number, DeValue::String(text)) if text.trim().parse::<i64>().is_ok() => Ok(Some(text.trim().into())),
             (Form::Number, _) => Err("write a whole number".into()),
             // `Native::set` handles empty texts of keys without a name in Kafka. Others keep their defaults.
-            (Form::Text, DeValue::String(text)) if text.is_empty() && self.setting().is_some() => Ok(None),
-            (Form::Text, DeValue::String(text)) => Ok(Some(text.to_string())),
-            (Form::Text, _) => Err("write a text in quotes".into()),
+            (Form::String, DeValue::String(text)) if text.is_empty() && self.setting().is_some() => Ok(None),
+            (Form::String, DeValue::String(text)) => Ok(Some(text.to_string())),
+            (Form::String, _) => Err("write a text in quotes".into()),
             (Form::Duration | Form::Size, DeValue::String(text)) if text.trim() == unlimited => {
                 Ok(Some(unlimited.into()))
             }
@@ -223,7 +223,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "node",
         key: "data_dir",
-        form: Form::Text,
+        form: Form::String,
         name: Some("log.dirs"),
         default: "./klamm-data",
         sentence: "The data directory. A relative path starts at the working directory.",
@@ -231,7 +231,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "node",
         key: "rack",
-        form: Form::Text,
+        form: Form::String,
         name: Some("broker.rack"),
         default: "",
         sentence: "The rack or availability zone of this node.",
@@ -297,7 +297,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "admin",
         key: "listen",
-        form: Form::Text,
+        form: Form::String,
         name: None,
         default: "127.0.0.1:9644",
         sentence: "The HTTP address of the console, metrics and health checks, as HOST:PORT. Empty disables them.",
@@ -305,7 +305,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "admin",
         key: "password",
-        form: Form::Text,
+        form: Form::String,
         name: None,
         default: "",
         sentence: "The password of the console, with any user name. Without one, only this machine can use the console.",
@@ -313,7 +313,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "admin",
         key: "users",
-        form: Form::Text,
+        form: Form::String,
         name: None,
         default: "",
         sentence: "The SCRAM users who can log in to the console with their own passwords, separated by commas.",
@@ -354,7 +354,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "admin",
         key: "mask",
-        form: Form::Text,
+        form: Form::String,
         name: None,
         default: "",
         sentence: "Fields that the console masks, as [TOPIC:]FIELD, separated by semicolons, such as orders:$.card; header.token.",
@@ -362,7 +362,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "admin",
         key: "schema_registry",
-        form: Form::Text,
+        form: Form::String,
         name: None,
         default: "",
         sentence: "The URL of a schema registry, with which the console decodes Avro, Protobuf and JSON Schema.",
@@ -378,7 +378,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "security",
         key: "first_users",
-        form: Form::Text,
+        form: Form::String,
         name: None,
         default: "",
         sentence: "A file with SCRAM users to create, one NAME:PASSWORD per line. Existing users keep their passwords.",

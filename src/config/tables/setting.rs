@@ -211,7 +211,7 @@ impl Setting {
             Ok(Value::Number(number)) => number.to_string(),
             Ok(Value::List(items)) => items.join(","),
             // Java and Rust format large and small fractions differently.
-            Ok(Value::Fraction(_) | Value::Text(_)) | Err(_) => text.trim().to_owned(),
+            Ok(Value::Fraction(_) | Value::String(_)) | Err(_) => text.trim().to_owned(),
         }
     }
 
@@ -227,7 +227,7 @@ impl Setting {
         };
         // A template can contain a line without a value. It stands for Kafka's `null`, which cannot be written.
         if self.disposition == Disposition::Refused && self.is_default(text) {
-            return Ok(self.kind.parse(self.default.unwrap_or_default()).unwrap_or(Value::Text(String::new())));
+            return Ok(self.kind.parse(self.default.unwrap_or_default()).unwrap_or(Value::String(String::new())));
         }
         let value = self.kind.parse(text).map_err(|reason| refuse(text, &reason))?;
         self.check.test(self.name, &value).map_err(|(part, reason)| refuse(&part, &reason))?;

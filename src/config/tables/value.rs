@@ -75,7 +75,7 @@ impl Kind {
             Kind::Boolean if trimmed.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),
             Kind::Boolean if trimmed.eq_ignore_ascii_case("false") => Ok(Value::Boolean(false)),
             Kind::Boolean => Err("Expected value to be either true or false".into()),
-            Kind::String | Kind::Class | Kind::Password => Ok(Value::Text(trimmed.into())),
+            Kind::String | Kind::Class | Kind::Password => Ok(Value::String(trimmed.into())),
             Kind::Short => trimmed
                 .parse::<i16>()
                 .map(|number| Value::Number(number.into()))
@@ -101,7 +101,7 @@ pub(in crate::config) enum Value {
     Boolean(bool),
     Number(i64),
     Fraction(f64),
-    Text(String),
+    String(String),
     List(Vec<String>),
 }
 
@@ -112,7 +112,7 @@ impl fmt::Display for Value {
             Value::Number(number) => number.fmt(f),
             // As in Java, whole numbers have a decimal point, too.
             Value::Fraction(number) => fmt::Debug::fmt(number, f),
-            Value::Text(text) => f.write_str(text),
+            Value::String(text) => f.write_str(text),
             Value::List(items) => f.write_str(&items.join(",")),
         }
     }

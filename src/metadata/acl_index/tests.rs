@@ -131,7 +131,7 @@ proptest! {
         let rules = AclIndex::new(&acls);
         for (user, host) in ["u", "v", "w"].into_iter().flat_map(|user| HOSTS.map(|host| (user, host))) {
             let address: IpAddr = host.parse().unwrap();
-            let (principal, host) = (format!("User:{user}"), java_text(address));
+            let (principal, host) = (format!("User:{user}"), to_java_string(address));
             for name in ["a", "ab", "abc", "abcd", "b", "c", "ü", "üab"] {
                 for kind in [ResourceType::Topic, ResourceType::Group] {
                     let decision = rules.decide(user, address, kind, name);

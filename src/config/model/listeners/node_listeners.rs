@@ -17,14 +17,14 @@ pub(in crate::config) enum ListenersFor {
 }
 
 pub(in crate::config) fn listeners(settings: &Settings, selected: ListenersFor) -> Result<Vec<Listener>, Error> {
-    let text = |name| settings.text(name).unwrap_or_default();
+    let text = |name| settings.string(name).unwrap_or_default();
     let names = settings.list("controller.listener.names");
     let select = |text: &str| match selected {
         ListenersFor::Clients => listener::split(text, &names).1,
         ListenersFor::Controllers => listener::split(text, &names).0,
         ListenersFor::OnlyControllers => text.to_owned(),
     };
-    let (bound, advertised) = (select(text("listeners")), settings.text("advertised.listeners").map(select));
+    let (bound, advertised) = (select(text("listeners")), settings.string("advertised.listeners").map(select));
     let mut protocols = text("listener.security.protocol.map").to_owned();
     let is_for_controllers = selected != ListenersFor::Clients;
     if is_for_controllers

@@ -69,13 +69,13 @@ pub(in crate::config) fn to(
         protocol,
         identity,
         trusted,
-        checks_names: !own.text("ssl.endpoint.identification.algorithm").unwrap_or_default().trim().is_empty(),
+        checks_names: !own.string("ssl.endpoint.identification.algorithm").unwrap_or_default().trim().is_empty(),
         login: if protocol.has_sasl() { Some(login(settings, listener, mechanism)?) } else { None },
     })
 }
 
 fn login(settings: &Settings, listener: &str, name: &'static str) -> Result<LoginConfig, Error> {
-    let text = settings.text(name).unwrap_or_default().trim();
+    let text = settings.string(name).unwrap_or_default().trim();
     let (mechanism, module) = match SaslMechanism::from_name(text) {
         Some(plain @ SaslMechanism::Plain) => (plain, "plain.PlainLoginModule"),
         Some(scram @ (SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512)) => (scram, "scram.ScramLoginModule"),

@@ -25,7 +25,7 @@ use std::time::Duration;
 /// The certificate or the trust store is missing, or a value is invalid.
 pub(in crate::config) fn tls(settings: &Settings, listener: &str) -> Result<TlsConfig, Error> {
     let settings = &settings.for_listener(listener, None);
-    let given = settings.text("ssl.client.auth").map(str::trim);
+    let given = settings.string("ssl.client.auth").map(str::trim);
     let client_auth = match given.filter(|_| !ignores_client_auth(settings, listener)) {
         Some("required") => ClientAuth::Required,
         Some("requested") => ClientAuth::Requested,
@@ -49,14 +49,14 @@ pub(in crate::config) fn tls(settings: &Settings, listener: &str) -> Result<TlsC
         client_auth,
         versions: versions(settings)?,
         cipher_suites: settings.list("ssl.cipher.suites"),
-        principal_rules: settings.text("ssl.principal.mapping.rules").unwrap_or_default().into(),
+        principal_rules: settings.string("ssl.principal.mapping.rules").unwrap_or_default().into(),
     })
 }
 
 /// Whether a listener with these settings ignores `ssl.client.auth`. On SASL_SSL only a value for the single listener applies
 /// (`ChannelBuilders.create`, KIP-684).
 pub(in crate::config) fn ignores_client_auth(settings: &Settings, listener: &str) -> bool {
-    let protocols = settings.text("listener.security.protocol.map").unwrap_or_default();
+    let protocols = settings.string("listener.security.protocol.map").unwrap_or_default();
     mapped_protocol(listener, protocols) == Some(Protocol::SaslSsl)
         && settings.assigned("ssl.client.auth").is_some_and(|given| given.scope.is_empty())
 }
@@ -73,7 +73,7 @@ fn versions(settings: &Settings) -> Result<Vec<TlsVersion>, Error> {
 }
 
 fn password(settings: &Settings, name: &str) -> Option<Password> {
-    settings.text(name).filter(|text| !text.is_empty()).map(|text| Password(text.into()))
+    settings.string(name).filter(|text| !text.is_empty()).map(|text| Password(text.into()))
 }
 
 /// The key store or the trust store, if it is set; `what` is "keystore" or "truststore".
@@ -85,12 +85,12 @@ pub(super) fn store(settings: &Settings, what: &str) -> Result<Option<Store>, Er
         "keystore" => ("ssl.keystore.type", "ssl.keystore.location", "ssl.keystore.certificate.chain"),
         _ => ("ssl.truststore.type", "ssl.truststore.location", "ssl.truststore.certificates"),
     };
-    let given = settings.text(kind).unwrap_or_default().trim().to_uppercase();
+    let given = settings.string(kind).unwrap_or_default().trim().to_uppercase();
     if !["JKS", "PEM", "PKCS12"].contains(&given.as_str()) {
         return Err(settings.invalid(kind, format!("{kind} must be PEM or PKCS12")));
     }
     let key_password = password(settings, "ssl.key.password");
-    let path = settings.text(location).map(str::trim).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let path = settings.string(location).map(str::trim).filter(|path| !path.is_empty()).map(PathBuf::from);
     match (path, password(settings, own)) {
         (Some(_), Some(_)) => Err(settings.invalid(own, format!("{location} and {own} are both set: leave one out"))),
         (Some(path), None) => {
@@ -161,7 +161,7 @@ const UNSECURED: &str = "OAuthBearerUnsecuredValidatorCallbackHandler";
 
 /// Accepts only Kafka's own handlers, which Klamm implements.
 fn check_handler(settings: &Settings, mechanism: SaslMechanism) -> Result<(), Error> {
-    let class = settings.text(HANDLER).unwrap_or_default().trim().rsplit('.').next().unwrap_or_default();
+    let class = settings.string(HANDLER).unwrap_or_default().trim().rsplit('.').next().unwrap_or_default();
     let known: &[&str] = match mechanism {
         SaslMechanism::OAuthBearer => &["", UNSECURED, "OAuthBearerValidatorCallbackHandler"],
         SaslMechanism::Plain => &["", "PlainServerCallbackHandler"],
@@ -215,8 +215,8 @@ pub(in crate::config) fn login_module(settings: &Settings) -> Result<Option<Logi
 fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
     let own = settings.for_listener(listener, Some(SaslMechanism::OAuthBearer));
     let name = "sasl.oauthbearer.jwks.endpoint.url";
-    let is_unsecured = own.text(HANDLER).is_some_and(|class| class.trim().ends_with(UNSECURED));
-    let keys = match own.text(name).map(str::trim).filter(|url| !url.is_empty()) {
+    let is_unsecured = own.string(HANDLER).is_some_and(|class| class.trim().ends_with(UNSECURED));
+    let keys = match own.string(name).map(str::trim).filter(|url| !url.is_empty()) {
         Some(_) if is_unsecured => {
             return Err(
                 own.invalid(HANDLER, format!("{UNSECURED} accepts any token, but {name} is set: leave one out"))
@@ -243,8 +243,8 @@ fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
         keys,
         refresh_interval: Duration::from_millis(u64::try_from(refresh_ms).unwrap_or(0).max(1000)),
         audiences: own.list("sasl.oauthbearer.expected.audience"),
-        issuer: own.text("sasl.oauthbearer.expected.issuer").filter(|issuer| !issuer.is_empty()).map(str::to_owned),
-        user_claim: own.text("sasl.oauthbearer.sub.claim.name").unwrap_or_default().trim().into(),
+        issuer: own.string("sasl.oauthbearer.expected.issuer").filter(|issuer| !issuer.is_empty()).map(str::to_owned),
+        user_claim: own.string("sasl.oauthbearer.sub.claim.name").unwrap_or_default().trim().into(),
         clock_skew: Duration::from_secs(
             u64::try_from(own.number("sasl.oauthbearer.clock.skew.seconds")).unwrap_or_default(),
         ),
