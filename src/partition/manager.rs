@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * the hosted partitions are one immutable value, replaced as a whole: a lookup takes no lock;
-//! * the data directory follows the metadata: the folder of an unknown topic is renamed to `-stray`, as in Kafka;
+//! * the data directory follows the metadata: the directory of an unknown topic is renamed to `-stray`, as in Kafka;
 //! * the dynamic broker settings are those of the applied image. New ones are published, and applied to all open logs, before further
 //!   partitions are opened;
 //! * an image counts as applied when its partitions accept appends with its settings.
@@ -133,8 +133,8 @@ impl PartitionManager {
         Ok(self.directory.lock().as_ref().map_or(Ok(()), DataDirectory::begin)?)
     }
 
-    /// Renames the folders of partitions that the metadata does not assign to this broker: leftovers of an interrupted deletion, or copies
-    /// from elsewhere. A folder without a topic id belongs to the topic of its name. Must be called once, before the first
+    /// Renames the directories of partitions that the metadata does not assign to this broker: leftovers of an interrupted deletion, or copies
+    /// from elsewhere. A directory without a topic id belongs to the topic of its name. Must be called once, before the first
     /// [`apply`](PartitionManager::apply).
     ///
     /// # Errors
@@ -143,7 +143,7 @@ impl PartitionManager {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Ok(()) };
         for found in directory.partitions()? {
-            let known = topic_of_folder(image, &found);
+            let known = topic_of_directory(image, &found);
             let is_reassigned = |topic: &metadata::Topic| {
                 let partition = topic.partition(found.topic_partition.partition);
                 partition.is_some_and(|partition| !partition.replicas.contains(&self.local))
@@ -161,7 +161,7 @@ impl PartitionManager {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return };
         let before = self.hosted.load_full();
-        // Deleted topics go first: a new topic may have the same name, and needs the folder.
+        // Deleted topics go first: a new topic may have the same name, and needs the directory.
         let (remaining, deleted): (Vec<_>, Vec<_>) =
             before.topics().cloned().partition(|topic| image.topic_by_id(topic.id).is_some());
         if !deleted.is_empty() {
@@ -172,7 +172,7 @@ impl PartitionManager {
             }
             // The files use disk space until all of their readers have closed them.
             self.background.deletions.notify_one();
-            self.request_checkpoint_of_folders();
+            self.request_checkpoint_of_directories();
         }
         let unchanged = |topic: &Arc<metadata::Topic>| {
             before.topic_by_id(topic.id).filter(|hosted| Arc::ptr_eq(&hosted.metadata, topic)).cloned()
@@ -329,8 +329,8 @@ impl PartitionManager {
     }
 }
 
-/// The topic with the name of a folder. Some file systems that ignore case list all names in lower case; the topic id then decides.
-fn topic_of_folder<'a>(image: &'a ClusterImage, found: &FoundPartition) -> Option<&'a Arc<metadata::Topic>> {
+/// The topic with the name of a directory. Some file systems that ignore case list all names in lower case; the topic id then decides.
+fn topic_of_directory<'a>(image: &'a ClusterImage, found: &FoundPartition) -> Option<&'a Arc<metadata::Topic>> {
     let name = found.topic_partition.topic.as_str();
     let index = found.topic_partition.partition.0;
     let by_id = found.topic_id.and_then(|id| image.topic_by_id(id)).filter(|topic| {

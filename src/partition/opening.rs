@@ -97,7 +97,7 @@ impl PartitionManager {
             Ok(partition) => {
                 // Records that recovery found may not be on disk yet.
                 partition.mark_synced(&partition.log().lock());
-                self.request_checkpoint_of_folders();
+                self.request_checkpoint_of_directories();
                 HostedPartition::Online(partition)
             }
             Err(source) => {
@@ -151,7 +151,7 @@ impl PartitionManager {
             }
         }
         self.background.deletions.notify_one();
-        self.request_checkpoint_of_folders();
+        self.request_checkpoint_of_directories();
         HostedPartition::NotHosted
     }
 

@@ -41,9 +41,9 @@ impl PartitionManager {
         }
     }
 
-    /// Asks for a checkpoint after a log was opened or removed. By its lines, the next process of a cluster's broker tells whether a folder
-    /// is [missing](crate::storage::DataDirectory::lacks_folders).
-    pub(super) fn request_checkpoint_of_folders(&self) {
+    /// Asks for a checkpoint after a log was opened or removed. By its lines, the next process of a cluster's broker tells whether a directory
+    /// is [missing](crate::storage::DataDirectory::lacks_directories).
+    pub(super) fn request_checkpoint_of_directories(&self) {
         if self.registration.lock().is_some() {
             self.background.recovery_points.notify_one();
         }

@@ -148,12 +148,12 @@ impl Disk {
         Disk { watcher: Some(watcher), monitor: None }
     }
 
-    /// The same disk, whose operations are timed until `stop` is cancelled. `folder` is a directory on it.
+    /// The same disk, whose operations are timed until `stop` is cancelled. `directory` must be on it.
     ///
     /// # Errors
     /// The thread of the monitor cannot be started.
-    pub fn monitored(self, folder: &Path, stop: CancellationToken) -> io::Result<Disk> {
-        let (watcher, path) = (self.watcher.clone(), folder.join(PROBE));
+    pub fn monitored(self, directory: &Path, stop: CancellationToken) -> io::Result<Disk> {
+        let (watcher, path) = (self.watcher.clone(), directory.join(PROBE));
         // Only the time counts. Errors show in the operations of the logs.
         let probe = move |monitor| drop(Disk { watcher: watcher.clone(), monitor: Some(monitor) }.probe(&path));
         Ok(Disk { monitor: Some(DiskMonitor::start(probe, stop)?), ..self })
@@ -468,8 +468,8 @@ mod tests {
         text.split([' ', '(']).next().unwrap_or_default().to_owned()
     }
 
-    fn use_all(disk: &Disk, folder: &Path) -> io::Result<()> {
-        let (inner, path, renamed) = (folder.join("f"), folder.join("f/a"), folder.join("f/b"));
+    fn use_all(disk: &Disk, directory: &Path) -> io::Result<()> {
+        let (inner, path, renamed) = (directory.join("f"), directory.join("f/a"), directory.join("f/b"));
         disk.create_folder(&inner)?;
         let file = disk.write_file(&path, b"gorge")?;
         disk.allocate(&file, 5, 4096)?;
@@ -499,21 +499,21 @@ mod tests {
 
     #[test]
     fn a_watcher_is_called_before_and_after_each_change() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let watcher = Arc::new(RecordingWatcher::default());
-        use_all(&Disk::watched(watcher.clone()), folder.path()).unwrap();
+        use_all(&Disk::watched(watcher.clone()), directory.path()).unwrap();
         let expected: Vec<&str> = ALL.into_iter().chain(["RemoveFolder"]).collect();
         assert_eq!(*watcher.before.lock(), expected);
         assert_eq!(*watcher.after.lock(), expected);
-        use_all(&Disk::system(), folder.path()).unwrap();
+        use_all(&Disk::system(), directory.path()).unwrap();
     }
 
     #[test]
     fn a_rejected_change_does_not_happen() {
         for refused in ALL.into_iter().chain(["RemoveFolder"]) {
-            let folder = tempfile::tempdir().unwrap();
+            let directory = tempfile::tempdir().unwrap();
             let watcher = Arc::new(RecordingWatcher { refuse: Some(refused), ..RecordingWatcher::default() });
-            let error = use_all(&Disk::watched(watcher.clone()), folder.path()).unwrap_err();
+            let error = use_all(&Disk::watched(watcher.clone()), directory.path()).unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::StorageFull);
             assert_eq!(watcher.before.lock().last().map(String::as_str), Some(refused));
             assert!(!watcher.after.lock().iter().any(|name| name == refused));
@@ -533,8 +533,8 @@ mod tests {
 
     #[test]
     fn missing_parent_directories_are_created() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a/b/c");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a/b/c");
         let disk = Disk::system();
         disk.create_folders(&path).unwrap();
         disk.create_folders(&path).unwrap();

@@ -35,9 +35,10 @@ const RENAMED: &[(&str, &str)] = &[
     ("share", "share_partition"),
     ("share::share_partition", "share_partition::partition"),
     ("storage::metadata_position", "storage::metadata_log::position"),
+    ("storage::partition_folder", "storage::directory::partition_directory"),
 ];
 
-/// Modules with log statements that have kept their name in another folder: the former parent, the current one, and the names.
+/// Modules with log statements that have kept their name in another directory: the former parent, the current one, and the names.
 const REGROUPED: &[(&str, &str, &[&str])] = &[
     ("broker", "broker::membership", &["bootstrap_address", "cluster_warnings"]),
     ("broker", "broker::controllers", &["cluster_controller", "takeover"]),
@@ -59,11 +60,7 @@ const REGROUPED: &[(&str, &str, &[&str])] = &[
     ("quorum", "kraft::quorum::peers", &["discovery", "namesakes", "network", "requests"]),
     ("quorum", "kraft::quorum::store", &["files", "json_log", "log_store", "state_machine"]),
     ("storage", "storage::log", &["appender", "epochs", "retention", "sync"]),
-    (
-        "storage",
-        "storage::directory",
-        &["boot", "checkpoint_files", "disk_reserve", "partition_folder", "startup_reserve"],
-    ),
+    ("storage", "storage::directory", &["boot", "checkpoint_files", "disk_reserve", "startup_reserve"]),
     ("storage", "storage", &["directory", "log", "metadata_log"]),
     ("storage", "storage::segment", &["index_files", "segment_index", "writer"]),
     ("storage", "storage::metadata_log", &["restore_mark"]),

@@ -35,8 +35,8 @@ fn config(path: &Path, password: Option<&str>, key_password: Option<&str>) -> Tl
 #[cfg(feature = "key-stores")]
 #[test]
 fn key_stores_of_every_kind_are_read() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name);
+    let directory = tempfile::tempdir().unwrap();
+    let file = |name: &str| directory.path().join(name);
     let (certificate, key) = certificate(&[(DnType::CommonName, "broker")]);
     std::fs::write(file("certificate"), certificate.pem()).unwrap();
     std::fs::write(file("key"), key.serialize_pem()).unwrap();
@@ -82,8 +82,8 @@ fn write_unnoticed(path: &Path, text: &str) {
 /// Like a renewed certificate that only root may read, until its owner or mode changes.
 #[test]
 fn files_that_could_not_be_used_are_read_again_though_they_have_not_changed() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("pem");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("pem");
     let (certificate, key) = certificate(&[]);
     let good = key.serialize_pem() + &certificate.pem();
     write_unnoticed(&path, &good);
@@ -102,15 +102,15 @@ fn files_that_could_not_be_used_are_read_again_though_they_have_not_changed() {
 
 #[test]
 fn certificate_and_key_in_two_files_are_renewed_together() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name);
-    let write = |folder: &Path, (certificate, key): &(rcgen::Certificate, KeyPair)| {
-        std::fs::create_dir_all(folder).unwrap();
-        std::fs::write(folder.join("tls.crt"), certificate.pem()).unwrap();
-        std::fs::write(folder.join("tls.key"), key.serialize_pem()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let file = |name: &str| directory.path().join(name);
+    let write = |directory: &Path, (certificate, key): &(rcgen::Certificate, KeyPair)| {
+        std::fs::create_dir_all(directory).unwrap();
+        std::fs::write(directory.join("tls.crt"), certificate.pem()).unwrap();
+        std::fs::write(directory.join("tls.key"), key.serialize_pem()).unwrap();
     };
     let (first, second, third) = (certificate(&[]), certificate(&[]), certificate(&[]));
-    write(folder.path(), &first);
+    write(directory.path(), &first);
     let tls = Tls::load(config(&file("tls.crt"), None, None)).unwrap();
     for renewed in [&second, &third] {
         std::fs::write(file("tls.crt"), renewed.0.pem()).unwrap();
@@ -142,8 +142,8 @@ fn certificate_and_key_in_two_files_are_renewed_together() {
 
 #[test]
 fn cipher_suites_have_kafkas_names() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("pem");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("pem");
     let (certificate, key) = certificate(&[]);
     std::fs::write(&path, key.serialize_pem() + &certificate.pem()).unwrap();
     let with = |suites: &[&str]| {
@@ -161,8 +161,8 @@ fn cipher_suites_have_kafkas_names() {
 /// As `new X500Principal(…).getName()` returns them in Java 17.
 #[test]
 fn names_in_certificates_are_written_as_java_writes_them() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("pem");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("pem");
     let email = DnType::CustomDnType(vec![1, 2, 840, 113549, 1, 9, 1]);
     for (name, expected) in [
         (

@@ -16,13 +16,13 @@ use std::path::{Path, PathBuf};
 
 const VERSION: i64 = 0;
 
-/// Replaces a file durably: writes a temporary file, syncs and renames it, then syncs the folder.
+/// Replaces a file durably: writes a temporary file, syncs and renames it, then syncs the directory.
 pub(super) fn replace(disk: &Disk, path: &Path, contents: &[u8]) -> Result<(), Error> {
     let temporary = temporary_path(path);
     let written = disk.write_file(&temporary, contents).and_then(|file| disk.sync_data(&file));
     written.map_err(Error::io("write", &temporary))?;
     disk.rename(&temporary, path).map_err(Error::io("replace", path))?;
-    path.parent().map_or(Ok(()), |folder| sync_folder(disk, folder))
+    path.parent().map_or(Ok(()), |directory| sync_directory(disk, directory))
 }
 
 /// As [`replace`], with contents that depend on the new file itself.
@@ -38,7 +38,7 @@ pub(super) fn replace_by(
     });
     written.map_err(Error::io("write", &temporary))?;
     disk.rename(&temporary, path).map_err(Error::io("replace", path))?;
-    path.parent().map_or(Ok(()), |folder| sync_folder(disk, folder))
+    path.parent().map_or(Ok(()), |directory| sync_directory(disk, directory))
 }
 
 /// As [`replace`], but without any sync: the old or new file survives the end of this process, but perhaps not a power cut.
@@ -68,8 +68,8 @@ pub(super) fn sync_file(disk: &Disk, path: &Path) -> Result<(), Error> {
     disk.sync_data(&file).map_err(Error::io("sync", path))
 }
 
-/// Makes creations, renames and removals in a folder durable.
-pub(super) fn sync_folder(disk: &Disk, path: &Path) -> Result<(), Error> {
+/// Makes creations, renames and removals in a directory durable.
+pub(super) fn sync_directory(disk: &Disk, path: &Path) -> Result<(), Error> {
     disk.sync_folder(path).map_err(Error::io("sync", path))
 }
 

@@ -1,4 +1,4 @@
-//! Files and folders that have been renamed and will be deleted after `file.delete.delay.ms`.
+//! Files and directories that have been renamed and will be deleted after `file.delete.delay.ms`.
 
 use crate::types::TimestampMs;
 use parking_lot::Mutex;

@@ -16,7 +16,7 @@ pub enum Error {
     Io {
         /// What was attempted, as a verb.
         operation: &'static str,
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -84,7 +84,7 @@ pub enum Error {
         /// The file that names it.
         file: PathBuf,
     },
-    /// The separate directory of the metadata log would be taken for the folder of a partition.
+    /// The separate directory of the metadata log would be taken for that of a partition.
     #[error("metadata.log.dir {} is named like a partition of the data directory: choose another name", path.display())]
     MetadataInPartition {
         /// The directory.
@@ -179,12 +179,12 @@ pub enum Error {
         /// The newest supported version.
         known: i64,
     },
-    /// The folder belongs to another topic, such as an earlier one of the same name.
+    /// The directory belongs to another topic, such as an earlier one of the same name.
     #[error("{} belongs to topic id {found}, not to topic id {expected}", path.display())]
     OtherTopic {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
-        /// The topic id in the folder.
+        /// The topic id in the directory.
         found: TopicId,
         /// The topic id of the partition.
         expected: TopicId,

@@ -14,10 +14,10 @@ use std::time::Duration;
 const STEP_BYTES: u64 = 2 << 20;
 const STEP_PAUSE: Duration = Duration::from_micros(500);
 
-/// Evicts all files of a folder from the page cache. Blocks, with pauses.
-pub fn evict_folder_from_page_cache(folder: &Path) {
-    // An unreadable folder is reported when it is to be deleted.
-    let Ok(entries) = fs::read_dir(folder) else { return };
+/// Evicts all files of a directory from the page cache. Blocks, with pauses.
+pub fn evict_directory_from_page_cache(directory: &Path) {
+    // An unreadable directory is reported when it is to be deleted.
+    let Ok(entries) = fs::read_dir(directory) else { return };
     entries.flatten().for_each(|entry| evict_path(&entry.path()));
 }
 

@@ -1,4 +1,4 @@
-//! Opens the folder of a partition: finds out what is valid, and repairs or rebuilds the rest.
+//! Opens the directory of a partition: finds out what is valid, and repairs or rebuilds the rest.
 //!
 //! Invariants:
 //! * below the recovery point only a few batch headers are read: those that lead to it ([`synced_part`]) and those of the last 16 MiB
@@ -52,17 +52,17 @@
 //! | swap-ready | `.swap` files: a compaction was about to replace segments, or had begun to | complete it |
 //! | swap-begun | a segment has `.swap` and `.cleaned` files | remove both, keep the old segment |
 //! | swap-indexes | `.swap` files of indexes only | remove them and the index files in place, rebuild the indexes |
-//! | half-created | a folder without segments or without a topic id | create an empty log at its start, write the id |
+//! | half-created | a directory without segments or without a topic id | create an empty log at its start, write the id |
 //! | deleted-folder | a folder that ends in `-delete` | removed when the directory is opened |
-//! | unknown-partition | a folder whose topic is not in the metadata | rename it to `-stray` as Kafka does, log |
-//! | foreign-files | other files and folders | leave them alone |
+//! | unknown-partition | a directory whose topic is not in the metadata | rename it to `-stray` as Kafka does, log |
+//! | foreign-files | other files and directories | leave them alone |
 //!
 //! Source: Kafka's `LogLoader`, `LogSegment.recover`, `UnifiedLog.rebuildProducerState`, `LogManager.loadLog`. Kafka always cuts a log at
 //! the first invalid batch, and deletes everything after it.
 
 mod aborted;
+mod directory;
 mod finish;
-mod folder;
 pub(super) mod scan;
 pub(super) mod set_aside;
 mod state;
@@ -81,7 +81,7 @@ use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
-use folder::{Files, Folder};
+use directory::{Directory, Files};
 use scan::{ActiveSegment, CheckedSegment, ScanRules};
 use state::LogPart;
 use std::fs::File;
@@ -102,13 +102,13 @@ pub(super) struct LogCheckpoints {
     pub(super) cleaned: Option<Offset>,
 }
 
-/// The folder to recover, and what is known about it.
+/// The directory to recover, and what is known about it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Opening<'a> {
     pub(super) disk: &'a Disk,
     pub(super) topic_partition: &'a TopicPartition,
-    pub(super) folder: &'a Path,
-    /// The names of the files in the folder.
+    pub(super) directory: &'a Path,
+    /// The names of the files in the directory.
     pub(super) names: &'a [String],
     pub(super) config: &'a LogConfig,
     pub(super) last_stop: LastStop,
@@ -127,12 +127,12 @@ impl Opening<'_> {
     }
 }
 
-/// Recovers the log in a partition's folder.
+/// Recovers the log in a partition's directory.
 ///
 /// # Errors
 /// [`Error::Damaged`] and [`Error::Corrupt`], after which nothing was changed; or a file cannot be accessed.
 pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
-    let Opening { disk, topic_partition, folder, names, config, last_stop, checkpoints, checked_bytes } = opening;
+    let Opening { disk, topic_partition, directory, names, config, last_stop, checkpoints, checked_bytes } = opening;
     let interval_bytes = config.index_interval_bytes;
     let gaps_below = match checkpoints.recovery_point {
         Some(_) => checkpoints.cleaned.unwrap_or(Offset::ZERO),
@@ -141,15 +141,15 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     let is_compacted = config.compaction.is_some() || checkpoints.cleaned.is_some();
     let recovery = Recovery {
         topic_partition,
-        folder: Folder { disk, path: folder, interval_bytes },
+        directory: Directory { disk, path: directory, interval_bytes },
         last_stop,
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
-    let mut files = Files::select(names, disk, folder)?;
+    let mut files = Files::select(names, disk, directory)?;
     if files.bases.is_empty() {
         let base = checkpoints.log_start.unwrap_or(Offset::ZERO);
-        recovery.folder.create_segment(base)?;
+        recovery.directory.create_segment(base)?;
         files.bases.push(base);
     }
     recovery.run(&files)
@@ -157,7 +157,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
 
 struct Recovery<'a> {
     topic_partition: &'a TopicPartition,
-    folder: Folder<'a>,
+    directory: Directory<'a>,
     last_stop: LastStop,
     checkpoints: LogCheckpoints,
     rules: ScanRules<'a>,
@@ -180,7 +180,7 @@ impl Recovery<'_> {
     fn run(&self, files: &Files) -> Result<Recovered, Error> {
         let mut segments: Vec<Arc<Segment>> = Vec::new();
         for base in &files.bases {
-            let path = segment::file_path(self.folder.path, *base, segment::LOG);
+            let path = segment::file_path(self.directory.path, *base, segment::LOG);
             let length = path.metadata().map_err(Error::io("inspect", &path))?.len();
             segments.push(Arc::new(Segment::closed(*base, 0, length)));
         }
@@ -213,7 +213,7 @@ impl Recovery<'_> {
         files: &Files,
     ) -> Result<LogContents, Error> {
         let whole = LogPart {
-            folder: &self.folder,
+            directory: &self.directory,
             segments: &segments,
             index: &active.index,
             position: active.end,
@@ -223,7 +223,7 @@ impl Recovery<'_> {
         let last = segments.last().expect("there is at least one");
         self.check_complete(last, active.end, active.progress.next_offset)?;
         let recovery_place = (segments.len() - 1, active.end);
-        let aborted = aborted::read_below(&self.folder, files, active.progress.next_offset)?;
+        let aborted = aborted::read_below(&self.directory, files, active.progress.next_offset)?;
         Ok(LogContents { segments, active, index_files: Some(index_files), producers, aborted, epochs, recovery_place })
     }
 
@@ -232,13 +232,13 @@ impl Recovery<'_> {
         let recovery_point = self.checkpoints.recovery_point.unwrap_or(Offset::ZERO);
         // Include a segment that ends at the recovery point: it may have been closed later, and not durably.
         let place = segments.partition_point(|s| s.base_offset < recovery_point).saturating_sub(1);
-        let (segment, interval_bytes) = (&segments[place], self.folder.interval_bytes);
-        let file = self.folder.open_log_file(segment.base_offset)?;
+        let (segment, interval_bytes) = (&segments[place], self.directory.interval_bytes);
+        let file = self.directory.open_log_file(segment.base_offset)?;
         // A compacted segment may end with missing offsets. The next segment shows where.
         let end = segments.get(place + 1).filter(|_| self.rules.is_compacted).map(|next| next.base_offset);
-        let synced = SyncedPart::find(segment, end, &file, self.folder.path, recovery_point, interval_bytes)?;
+        let synced = SyncedPart::find(segment, end, &file, self.directory.path, recovery_point, interval_bytes)?;
         let below = LogPart {
-            folder: &self.folder,
+            directory: &self.directory,
             segments: &segments[..=place],
             index: &synced.index,
             position: synced.position,
@@ -246,7 +246,7 @@ impl Recovery<'_> {
         };
         let (mut epochs, mut producers) = (below.epochs()?, below.producers(&files.snapshots)?);
         let recovery_place = (place, synced.position);
-        let mut aborted = aborted::read_below(&self.folder, files, synced.progress.next_offset)?;
+        let mut aborted = aborted::read_below(&self.directory, files, synced.progress.next_offset)?;
         let transactions = (&mut producers, &mut aborted);
         let active = self.check_segments(place, synced, &mut segments, transactions, &mut epochs)?;
         Ok(LogContents { segments, active, index_files: None, producers, aborted, epochs, recovery_place })
@@ -254,18 +254,19 @@ impl Recovery<'_> {
 
     /// Reads the state of the active segment after a clean stop. Returns `None` if the segment is not as a clean stop leaves it.
     fn read_clean_segment(&self, segment: &Segment) -> Result<Option<(ActiveSegment, IndexFiles)>, Error> {
-        let Folder { path: folder, interval_bytes, .. } = self.folder;
-        let file = self.folder.open_log_file(segment.base_offset)?;
-        let index_files = self.folder.read_index_files(segment.base_offset, segment.end())?;
-        let (index, progress) = match segment.complete_index(index_files.index.clone(), &file, folder, interval_bytes) {
-            Ok(loaded) => loaded,
-            Err(Error::Corrupt { path, what }) => {
-                warn!(path = %path.display(), error = what, "segment damaged after a clean stop; checking it");
-                return Ok(None);
-            }
-            Err(other) => return Err(other),
-        };
-        let first = Headers::new(&file, None, 0, segment.end()).next().map_err(|f| f.at(folder))?;
+        let Directory { path: directory, interval_bytes, .. } = self.directory;
+        let file = self.directory.open_log_file(segment.base_offset)?;
+        let index_files = self.directory.read_index_files(segment.base_offset, segment.end())?;
+        let (index, progress) =
+            match segment.complete_index(index_files.index.clone(), &file, directory, interval_bytes) {
+                Ok(loaded) => loaded,
+                Err(Error::Corrupt { path, what }) => {
+                    warn!(path = %path.display(), error = what, "segment damaged after a clean stop; checking it");
+                    return Ok(None);
+                }
+                Err(other) => return Err(other),
+            };
+        let first = Headers::new(&file, None, 0, segment.end()).next().map_err(|f| f.at(directory))?;
         let first_timestamp = first.map(|(_, batch)| batch.max_timestamp);
         Ok(Some((ActiveSegment { index, progress, first_timestamp, end: segment.end() }, index_files)))
     }
@@ -282,8 +283,8 @@ impl Recovery<'_> {
         let mut epochs_changed = false;
         let active = loop {
             let segment = segments[place].clone();
-            let file = self.folder.open_log_file(segment.base_offset)?;
-            let path = segment.path(self.folder.path, segment::LOG);
+            let file = self.directory.open_log_file(segment.base_offset)?;
+            let path = segment.path(self.directory.path, segment::LOG);
             let checked = scan::check(&segment, &file, &path, synced, &self.rules, |position, batch| {
                 aborted::add_if_aborted(aborted, producers, (&file, &path), position, batch)?;
                 producers.replay(batch);
@@ -300,8 +301,8 @@ impl Recovery<'_> {
             let mut index = checked.active.index;
             index.push_time(segment.base_offset, checked.active.progress.largest);
             let (offsets, times) = (segment::INDEX, segment::TIME_INDEX);
-            let path = |ending| segment.path(self.folder.path, ending);
-            index.write_synced_unless_full(self.folder.disk, &path(offsets), &path(times))?;
+            let path = |ending| segment.path(self.directory.path, ending);
+            index.write_synced_unless_full(self.directory.disk, &path(offsets), &path(times))?;
             place += 1;
             synced = SyncedPart::empty(segments[place].base_offset);
         };
@@ -314,10 +315,10 @@ impl Recovery<'_> {
     /// Whether the log ends in a checked segment. If it does, everything after its end has been cut off.
     fn ends_here(&self, segment: &Segment, checked: &CheckedSegment, after: &[Arc<Segment>]) -> Result<bool, Error> {
         let (end, offset) = (checked.active.end, checked.active.progress.next_offset);
-        let path = segment.path(self.folder.path, segment::LOG);
+        let path = segment.path(self.directory.path, segment::LOG);
         let tail = match &checked.fault {
             Some(_) => {
-                let file = self.folder.open_log_file(segment.base_offset)?;
+                let file = self.directory.open_log_file(segment.base_offset)?;
                 tail::inspect(&file, end, segment.end()).map_err(Error::io("read", &path))?
             }
             None => Tail::Zeros,
@@ -335,7 +336,7 @@ impl Recovery<'_> {
             return Ok(true);
         };
         if tail == Tail::Zeros && next < offset {
-            let path = after[0].path(self.folder.path, segment::LOG);
+            let path = after[0].path(self.directory.path, segment::LOG);
             return Err(Error::Corrupt { path, what: format!("the previous segment ends at offset {offset}") });
         }
         let continues = next == offset || (next <= self.rules.gaps_below && checked.fault.is_none());
@@ -377,15 +378,15 @@ impl Recovery<'_> {
         let what = checked.fault.clone().unwrap_or_else(gap);
         match self.last_stop {
             LastStop::Killed => {
-                let path = segment.path(self.folder.path, segment::LOG);
+                let path = segment.path(self.directory.path, segment::LOG);
                 let what = format!("{what}, and the machine has not restarted since this was written");
                 Err(Error::Damaged { path, position, offset, what })
             }
             LastStop::Clean | LastStop::Lost => {
-                let lost = set_aside::set_end_aside(&self.folder, segment, (position, content_end), offset, after)?;
+                let lost = set_aside::set_end_aside(&self.directory, segment, (position, content_end), offset, after)?;
                 self.set_length(segment, position)?;
                 // Sync the renames: if the old segments came back after new appends, nothing would show which records are valid.
-                checkpoint::sync_folder(self.folder.disk, self.folder.path)?;
+                checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
                 let TopicPartition { topic, partition } = self.topic_partition;
                 let (bytes, segments) = (lost.bytes, lost.segments);
                 let high_watermark = self.checkpoints.high_watermark.unwrap_or(offset).max(offset);
@@ -413,7 +414,7 @@ impl Recovery<'_> {
         match known.filter(|known| log_end < *known) {
             None => Ok(()),
             Some(known) => {
-                let path = segment.path(self.folder.path, segment::LOG);
+                let path = segment.path(self.directory.path, segment::LOG);
                 let what = format!("the log ends here, but records up to offset {known} {why}");
                 Err(Error::Damaged { path, position, offset: log_end, what })
             }
@@ -421,11 +422,11 @@ impl Recovery<'_> {
     }
 
     fn set_length(&self, segment: &Segment, length: u64) -> Result<(), Error> {
-        let path = segment.path(self.folder.path, segment::LOG);
+        let path = segment.path(self.directory.path, segment::LOG);
         let file = File::options().write(true).open(&path).map_err(Error::io("open", &path))?;
-        let cut = self.folder.disk.set_length(&file, length);
+        let cut = self.directory.disk.set_length(&file, length);
         // Sync the cut: old bytes must not come back among new batches. The checksum would not detect that in the leader epoch.
-        cut.and_then(|()| self.folder.disk.sync_data(&file)).map_err(Error::io("cut", &path))?;
+        cut.and_then(|()| self.directory.disk.sync_data(&file)).map_err(Error::io("cut", &path))?;
         segment.set_end(length);
         Ok(())
     }

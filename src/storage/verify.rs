@@ -22,7 +22,7 @@ pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 use crate::storage::directory::boot::{self, BootRecord};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::properties::{self, FormattedBy, MetaProperties};
-use crate::storage::directory::{checkpoint_files, clean_shutdown, lock, partition_folder};
+use crate::storage::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicId, TopicPartition};
 use context::PartitionContext;
@@ -41,9 +41,9 @@ pub struct Verifier {
     offsets: Offsets,
     /// Damaged checkpoint files, to be reported with the findings of the directory.
     unreadable: Vec<Finding>,
-    folders: BTreeMap<TopicPartition, PathBuf>,
-    /// The folder of Klamm's metadata log. Kafka's is verified like a partition.
-    metadata_folder: Option<PathBuf>,
+    directories: BTreeMap<TopicPartition, PathBuf>,
+    /// The directory of Klamm's metadata log. Kafka's is verified like a partition.
+    metadata_log_directory: Option<PathBuf>,
 }
 
 /// The contents of the checkpoint files.
@@ -82,21 +82,21 @@ impl Verifier {
             high_watermarks: read(checkpoint_files::HIGH_WATERMARKS),
             cleaned: read(checkpoint_files::CLEANED),
         };
-        let (mut folders, mut metadata_folder) = (BTreeMap::new(), None);
-        for name in partition_folder::folders(path)? {
-            if name == partition_folder::CLUSTER_METADATA && meta.formatted_by == FormattedBy::Us {
-                metadata_folder = Some(path.join(name));
-            } else if let Some(topic_partition) = partition_folder::parse_folder_name(&name) {
-                folders.insert(topic_partition, path.join(name));
+        let (mut directories, mut metadata_log_directory) = (BTreeMap::new(), None);
+        for name in partition_directory::directories(path)? {
+            if name == partition_directory::CLUSTER_METADATA && meta.formatted_by == FormattedBy::Us {
+                metadata_log_directory = Some(path.join(name));
+            } else if let Some(topic_partition) = partition_directory::parse_directory_name(&name) {
+                directories.insert(topic_partition, path.join(name));
             }
         }
-        let metadata_directory = crate::storage::metadata_log::directory::find(path)?;
-        if metadata_directory != path {
-            let folder = metadata_directory.join(partition_folder::CLUSTER_METADATA);
-            if folder.is_dir() {
-                metadata_folder = Some(folder);
+        let metadata_root = crate::storage::metadata_log::directory::find(path)?;
+        if metadata_root != path {
+            let directory = metadata_root.join(partition_directory::CLUSTER_METADATA);
+            if directory.is_dir() {
+                metadata_log_directory = Some(directory);
             } else {
-                unreadable.push(Finding::problem(&folder, "the metadata log is missing".to_owned()));
+                unreadable.push(Finding::problem(&directory, "the metadata log is missing".to_owned()));
             }
         }
         let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
@@ -113,8 +113,8 @@ impl Verifier {
             failed,
             offsets,
             unreadable,
-            folders,
-            metadata_folder,
+            directories,
+            metadata_log_directory,
         })
     }
 
@@ -123,9 +123,9 @@ impl Verifier {
         self.last_stop == LastStop::Clean
     }
 
-    /// The partitions that have a folder here, sorted.
+    /// The partitions that have a directory here, sorted.
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.folders.keys()
+        self.directories.keys()
     }
 
     /// Verifies everything that does not belong to a single partition.
@@ -139,7 +139,7 @@ impl Verifier {
             (checkpoint_files::LOG_STARTS, &self.offsets.log_starts),
             (checkpoint_files::HIGH_WATERMARKS, &self.offsets.high_watermarks),
         ] {
-            let mut missing: Vec<_> = offsets.keys().filter(|p| !self.folders.contains_key(p)).collect();
+            let mut missing: Vec<_> = offsets.keys().filter(|p| !self.directories.contains_key(p)).collect();
             missing.sort_unstable();
             for topic_partition in missing {
                 // The lines of a deleted topic stay until the checkpoints are written again.
@@ -148,8 +148,8 @@ impl Verifier {
             }
         }
         self.compare_topic_ids(&mut reporter);
-        if let Some(folder) = &self.metadata_folder {
-            metadata::verify(folder, self.last_stop, &mut reporter);
+        if let Some(directory) = &self.metadata_log_directory {
+            metadata::verify(directory, self.last_stop, &mut reporter);
         }
         VerifierSummary { problems: reporter.finish(), ..VerifierSummary::default() }
     }
@@ -160,7 +160,7 @@ impl Verifier {
         topic_partition: &TopicPartition,
         on_event: &mut dyn FnMut(VerifierEvent<'_>),
     ) -> VerifierSummary {
-        let Some(folder) = self.folders.get(topic_partition) else { return VerifierSummary::default() };
+        let Some(directory) = self.directories.get(topic_partition) else { return VerifierSummary::default() };
         let last_stop = self.failed.get(topic_partition).copied().unwrap_or(self.last_stop);
         let recovery_point = self.offsets.recovery_points.get(topic_partition).copied();
         // An interrupted compaction has not saved its progress, but it cannot have passed the recovery point.
@@ -168,7 +168,7 @@ impl Verifier {
         let cleaned = cleaned.max(cleaned.and(recovery_point).filter(|_| last_stop != LastStop::Clean));
         let context = PartitionContext {
             topic_partition,
-            folder,
+            directory,
             last_stop,
             recovery_point,
             log_start: self.offsets.log_starts.get(topic_partition).copied(),
@@ -190,11 +190,11 @@ impl Verifier {
     /// Checks that all partitions of a topic have the same topic id.
     fn compare_topic_ids(&self, reporter: &mut Reporter<'_>) {
         let mut ids: HashMap<&str, (TopicId, &TopicPartition)> = HashMap::new();
-        for (topic_partition, folder) in &self.folders {
-            let Ok(Some(id)) = partition_folder::read_topic_id(folder) else { continue };
+        for (topic_partition, directory) in &self.directories {
+            let Ok(Some(id)) = partition_directory::read_topic_id(directory) else { continue };
             let (first_id, first) = *ids.entry(topic_partition.topic.as_str()).or_insert((id, topic_partition));
             if first_id != id {
-                let path = folder.join(partition_folder::METADATA);
+                let path = directory.join(partition_directory::METADATA);
                 let what = format!("the topic id is {id}, but {first} has {first_id}");
                 reporter.report(Finding::problem(&path, what));
             }

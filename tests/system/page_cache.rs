@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 
 use klamm::runtime::{Disk, FileReader, ReadMode};
-use klamm::storage::evict_folder_from_page_cache;
+use klamm::storage::evict_directory_from_page_cache;
 use rustix::fs::{Advice, fadvise};
 
 const MIB: u64 = 1 << 20;
@@ -64,7 +64,7 @@ fn a_large_file_is_evicted_from_the_page_cache_before_it_is_deleted_and_stays_re
     std::fs::write(&path, &bytes).unwrap();
     let file = File::open(&path).unwrap();
     file.sync_all().unwrap();
-    evict_folder_from_page_cache(directory.path());
+    evict_directory_from_page_cache(directory.path());
     assert!(!Disk::system().is_in_memory(&file, 16 << 20, 1), "{NOT_EVICTED}");
     assert!(!Disk::system().is_in_memory(&file, 0, 1));
     let mut found = vec![0; bytes.len()];

@@ -185,7 +185,7 @@ pub(super) fn identity(
         ))
     })?;
     let is_overwritten = directory.may_be_overwritten();
-    let is_intact = !is_overwritten && !directory.lacks_folders();
+    let is_intact = !is_overwritten && !directory.lacks_directories();
     Ok(MembershipConfig {
         ignores_case: ignores_case(config),
         node_id: config.node_id,

@@ -81,7 +81,7 @@ pub struct BrokerConfig {
 }
 
 impl BrokerConfig {
-    /// The folder of the metadata log.
+    /// The directory of the metadata log.
     pub fn metadata_folder(&self) -> PathBuf {
         self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)
     }

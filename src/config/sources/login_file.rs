@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn the_login_file_in_kafka_opts_contains_the_users_of_plain() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("broker_jaas.conf");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("broker_jaas.conf");
         let file = format!(
             "\u{feff}// made by hand\r\nKafkaServer {{\r\n  a.ScramLoginModule required username=\"x\" password=\"y\";\r\n  {PLAIN}\r\n  \
              username=\"admin\" password=\"admin-secret\"\r\n  user_admin=\"admin-secret\"\r\n  user_alice=\"${{alice}}\";\r\n}};\r\n\
@@ -146,8 +146,8 @@ mod tests {
 
     #[test]
     fn an_unusable_login_file_is_named_in_the_error_about_missing_users() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("jaas.conf");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("jaas.conf");
         let option = || ("KAFKA_OPTS", format!("-Djava.security.auth.login.config={}", path.display()));
         let message = load(&[option()]).unwrap_err().to_string();
         assert!(message.contains("has no users") && message.contains("jaas.conf: No such file"), "{message}");

@@ -241,10 +241,10 @@ mod tests {
 
     #[test]
     fn values_come_from_variables_files_and_directories() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().display();
-        std::fs::write(folder.path().join("secrets.properties"), "a.b = x\\\n  y\nempty=\n").unwrap();
-        std::fs::write(folder.path().join("password"), "sesame\n").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().display();
+        std::fs::write(directory.path().join("secrets.properties"), "a.b = x\\\n  y\nempty=\n").unwrap();
+        std::fs::write(directory.path().join("password"), "sesame\n").unwrap();
         let mut providers = Providers::default();
         assert_eq!(providers.resolve(&format!("<${{file:{path}/secrets.properties:a.b}}>")).unwrap(), "<xy>");
         assert_eq!(providers.resolve(&format!("${{file:{path}/secrets.properties:empty}}")).unwrap(), "");
@@ -282,9 +282,9 @@ mod tests {
 
     #[test]
     fn references_work_in_every_source() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("seven"), "7\n").unwrap();
-        let seven = format!("${{mine:{}:seven}}", folder.path().display());
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("seven"), "7\n").unwrap();
+        let seven = format!("${{mine:{}:seven}}", directory.path().display());
         let text = format!(
             "[node]\nrack = \"${{env:PATH}}\"\n[admin]\npassword = \"${{env:PATH}}\"\n[kafka]\n\"num.partitions\" = \"1{seven}\"\n\
              \"config.providers\" = \"mine\"\n\"config.providers.mine.class\" = \"{CLASSES}.DirectoryConfigProvider\"\n"

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * names, types, defaults and allowed values are those of Apache Kafka 4.3 (`AbstractKafkaConfig.CONFIG_DEF`), as a running broker's
 //!   DescribeConfigs shows them; a comment explains each exception;
-//! * every setting of Kafka's is here once, apart from its internal ones: those that take effect in the files of this folder, the
+//! * every setting of Kafka's is here once, apart from its internal ones: those that take effect in the files of this directory, the
 //!   others in `without_effect.txt`.
 
 mod authorizer;

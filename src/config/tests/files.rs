@@ -11,8 +11,8 @@ fn latin1(text: &str) -> Vec<u8> {
     text.chars().map(|character| character as u8).collect()
 }
 
-fn saved(folder: &tempfile::TempDir, name: &str, bytes: impl AsRef<[u8]>) -> PathBuf {
-    let path = folder.path().join(name);
+fn saved(directory: &tempfile::TempDir, name: &str, bytes: impl AsRef<[u8]>) -> PathBuf {
+    let path = directory.path().join(name);
     std::fs::write(&path, bytes).unwrap();
     path
 }
@@ -53,14 +53,14 @@ fn import_escapes_texts() {
 
 #[test]
 fn a_server_properties_works_as_configuration_file() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (name, bytes) in [
         ("server.properties", PROPERTIES.into()),
         ("latin1.properties", latin1(PROPERTIES)),
         ("WINDOWS.PROPERTIES.bak", PROPERTIES.replace('\n', "\r\n").into_bytes()),
         ("mac.properties", PROPERTIES.replace('\n', "\r").into_bytes()),
     ] {
-        let path = saved(&folder, name, &bytes);
+        let path = saved(&directory, name, &bytes);
         let config = BrokerConfig::load(Some(&path), &Flags::default()).unwrap();
         assert_eq!(config.data_dir.to_str(), Some("/var/lib/kafka"));
         assert_eq!(config.log.retention, Some(std::time::Duration::from_secs(240 * 3600)));
@@ -68,13 +68,13 @@ fn a_server_properties_works_as_configuration_file() {
         assert_eq!(BrokerConfig::check(&path).unwrap(), config);
         assert_eq!(import_file(&path).unwrap().text, import_properties("", PROPERTIES).unwrap().text);
     }
-    let path = saved(&folder, "ours.properties", "[node]\nid = 7");
+    let path = saved(&directory, "ours.properties", "[node]\nid = 7");
     assert_eq!(
         BrokerConfig::load(Some(&path), &Flags::default()).unwrap().node_id.0,
         7,
         "a file with sections is TOML"
     );
-    let path = saved(&folder, "server.conf", "node.id=1\nlisteners=PLAINTEXT://:9092\n");
+    let path = saved(&directory, "server.conf", "node.id=1\nlisteners=PLAINTEXT://:9092\n");
     let message = BrokerConfig::load(Some(&path), &Flags::default()).unwrap_err().to_string();
     assert!(message.contains(":2:11: ") && message.contains("klamm config import FILE"), "{message}");
 }

@@ -344,8 +344,8 @@ proptest::proptest! {
 
 #[test]
 fn the_environment_takes_precedence_over_the_file_and_flags_over_both() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("klamm.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("klamm.toml");
     let text = "topics.partitions = 2\n[kafka]\nlog.retention.ms = 1000\nmax.connections = 7";
     std::fs::write(&file, text).unwrap();
     let environment: Environment = [

@@ -86,7 +86,7 @@ impl StoredLog {
         run(move || {
             let mut files = files.lock();
             files.state.klamm.iter_mut().for_each(|owner| owner.origin.founded_at = time.0);
-            if let Err(error) = files.state.write(files.log.disk(), files.log.folder()) {
+            if let Err(error) = files.state.write(files.log.disk(), files.log.directory()) {
                 warn!(%error, "could not store when the cluster was founded");
             }
         })
@@ -138,7 +138,7 @@ async fn run(work: impl FnOnce() + Send + 'static) {
 
 impl Files {
     fn write(&mut self, must_sync: bool) -> Result<(), storage::Error> {
-        let folder = self.log.folder().to_owned();
+        let folder = self.log.directory().to_owned();
         let failed = |operation| move |source| storage::Error::Io { operation, path: folder, source };
         self.log.reserve(self.pending.len() as u64).map_err(failed.clone()("extend"))?;
         self.log.append_unsynced(&self.pending, self.end).map_err(failed.clone()("write"))?;
@@ -151,7 +151,7 @@ impl Files {
             return Ok(());
         }
         self.save_snapshot(replay)?;
-        let folder = self.log.folder().to_owned();
+        let folder = self.log.directory().to_owned();
         let deleted = self.log.delete_old_segments(replay.image().position.offset);
         deleted.map_err(|source| storage::Error::Io { operation: "shorten", path: folder, source })
     }

@@ -25,7 +25,7 @@ pub(super) fn build(directory: &KafkaDirectory, replay: &Replay) -> Result<Plan,
         let count = image.acls.len();
         notes.push(format!("{count} ACLs are taken over; as in Kafka they count with authorizer.class.name"));
     }
-    let unreadable = check_folders(directory, &image, &mut refused, &mut notes)?;
+    let unreadable = check_directories(directory, &image, &mut refused, &mut notes)?;
     keep_broker_configs(&mut image, node_id, &mut notes);
     let mut changes = Vec::new();
     for topic in image.topics() {
@@ -72,8 +72,8 @@ fn keep_all(topic: &Topic, left_out: &[(String, String)]) -> String {
     format!("topic {} keeps all records {until}{}", topic.name, before.concat())
 }
 
-/// Compares the folders with the metadata. Returns the topics with unreadable records.
-fn check_folders(
+/// Compares the directories with the metadata. Returns the topics with unreadable records.
+fn check_directories(
     directory: &KafkaDirectory,
     image: &ClusterImage,
     refused: &mut Vec<String>,

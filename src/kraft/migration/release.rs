@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * nothing changes before all checks have passed;
-//! * each partition of a single broker must have its folder, because Kafka would silently create an empty one;
+//! * each partition of a single broker must have its directory, because Kafka would silently create an empty one;
 //! * the only controller of a cluster keeps its metadata log, which its brokers follow. One of several is rejected.
 
 use super::{Error, encode};
@@ -58,7 +58,7 @@ pub fn release(path: &Path, clock: &Clock) -> Result<Released, Error> {
 /// Checks a directory. Returns the metadata only for a single broker.
 pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterImage>, Released), Error> {
     let (node_id, cluster_id) = (directory.node_id(), directory.cluster_id().clone());
-    let metadata = directory.metadata_folder();
+    let metadata = directory.metadata_log_directory();
     let found = directory.partitions()?;
     let as_it_is = |is_broker_only| {
         let topics = found.iter().map(|found| &found.topic_partition.topic).collect::<HashSet<_>>().len();

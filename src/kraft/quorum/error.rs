@@ -57,13 +57,13 @@ pub enum Error {
         path.display()
     )]
     VoteLost {
-        /// The folder of the log.
+        /// The directory of the log.
         path: PathBuf,
     },
     /// There is no quorum to recover.
     #[error("{}: this node has never joined a quorum, or has handed its cluster over to Apache Kafka", path.display())]
     NoQuorum {
-        /// The folder of the log.
+        /// The directory of the log.
         path: PathBuf,
     },
     /// openraft failed before this node could lead.

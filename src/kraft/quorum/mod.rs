@@ -75,7 +75,7 @@ pub struct QuorumConfig {
     pub disk: Disk,
 }
 
-/// The contents of a folder for a metadata log.
+/// The contents of a directory for a metadata log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
     /// The log of a voter, with the cluster and the node that it belongs to; `None` if the file that names them is lost.
@@ -148,7 +148,7 @@ impl QuorumConfig {
 }
 
 impl Quorum {
-    /// Finds out what the folder `path` contains. Changes nothing.
+    /// Finds out what the directory `path` contains. Changes nothing.
     ///
     /// # Errors
     /// The log is damaged or has a newer format.
@@ -175,7 +175,7 @@ impl Quorum {
         Self::open_retaining(path, config, Retention::default(), PeerSettings::default()).await
     }
 
-    /// Opens the metadata log in the folder `path`, or creates it. The only voter wins the election and replays the log.
+    /// Opens the metadata log in the directory `path`, or creates it. The only voter wins the election and replays the log.
     ///
     /// # Errors
     /// The log belongs to another cluster or node, has a newer format or is damaged, or the quorum failed.
@@ -190,7 +190,7 @@ impl Quorum {
         Self::open_retaining(path, config, Retention::default(), peers).await
     }
 
-    /// Creates a metadata log in an empty folder. It begins with this image, and continues with an epoch after `epoch`.
+    /// Creates a metadata log in an empty directory. It begins with this image, and continues with an epoch after `epoch`.
     ///
     /// # Errors
     /// A file cannot be written.

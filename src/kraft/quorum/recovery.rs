@@ -29,7 +29,7 @@ const BATCH_RECORDS_MAX: usize = 2000;
 
 /// The metadata log of a stopped controller, which can become the only voter.
 pub struct Recovery {
-    folder: PathBuf,
+    directory: PathBuf,
     config: QuorumConfig,
     /// Its state has all entries applied.
     files: OpenedFiles,
@@ -49,22 +49,22 @@ pub struct Losses {
 }
 
 impl Recovery {
-    /// Reads the log in a folder. Changes nothing.
+    /// Reads the log in a directory. Changes nothing.
     ///
     /// # Errors
     /// The log is damaged or empty, or its cluster was handed over to Apache Kafka.
-    pub fn read(folder: &Path, mut config: QuorumConfig) -> Result<Recovery, Error> {
-        let mut files = read_files_unchecked(folder, &config)?;
+    pub fn read(directory: &Path, mut config: QuorumConfig) -> Result<Recovery, Error> {
+        let mut files = read_files_unchecked(directory, &config)?;
         for stored in files.entries.values() {
             files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
         }
         if files.voters.is_empty() || files.snapshot.ending.is_some() {
-            return Err(Error::NoQuorum { path: folder.to_owned() });
+            return Err(Error::NoQuorum { path: directory.to_owned() });
         }
-        if let Some(directory) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
-            config.directory_id = directory.0;
+        if let Some(id) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
+            config.directory_id = id.0;
         }
-        Ok(Recovery { folder: folder.to_owned(), config, files })
+        Ok(Recovery { directory: directory.to_owned(), config, files })
     }
 
     /// The voters that the recovery removes.
@@ -110,7 +110,7 @@ impl Recovery {
                 RecoveryPoint { end: image.position.offset, last_epoch: image.position.epoch.0, next_epoch: epoch };
             owner.origin.recoveries.push(point);
         }
-        state.write(&self.config.disk, &self.folder)?;
+        state.write(&self.config.disk, &self.directory)?;
         let (mut log, _) = stored.open(self.config.disk.clone())?;
         let mut append = |payload| {
             // A batch does not contain the index of its entry.
@@ -119,7 +119,7 @@ impl Recovery {
             let info = *BatchView::parse(&batch).expect("the batch was just built").info();
             let end = OffsetAndEpoch { offset: info.next_offset(), epoch: info.leader_epoch };
             let appended = log.append(&batch, end).map(|()| end.offset);
-            appended.map_err(|source| storage::Error::Io { operation: "write", path: self.folder.clone(), source })
+            appended.map_err(|source| storage::Error::Io { operation: "write", path: self.directory.clone(), source })
         };
         let mut end = append(EntryPayload::Blank)?;
         for records in skipping_records(&image, own, skips).chunks(BATCH_RECORDS_MAX) {

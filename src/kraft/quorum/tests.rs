@@ -1,7 +1,7 @@
 mod cluster;
 mod conversion;
+mod directory;
 mod distorted;
-mod folder;
 mod identity;
 mod messages;
 mod network;
@@ -78,10 +78,11 @@ struct Stores;
 
 impl StoreBuilder<Engine, LogStore, StateMachine, (TempDir, Failure)> for Stores {
     async fn build(&self) -> Result<((TempDir, Failure), LogStore, StateMachine), openraft::StorageError<u64>> {
-        let (folder, failure) = (tempfile::tempdir().unwrap(), Failure::new());
-        let (state_machine, log, _) = open_files(folder.path(), &config(), (SMALL, &PeerSettings::default()), &failure)
-            .map_err(|error| StorageIOError::read(AnyError::new(&error)))?;
-        Ok(((folder, failure), log, state_machine))
+        let (directory, failure) = (tempfile::tempdir().unwrap(), Failure::new());
+        let (state_machine, log, _) =
+            open_files(directory.path(), &config(), (SMALL, &PeerSettings::default()), &failure)
+                .map_err(|error| StorageIOError::read(AnyError::new(&error)))?;
+        Ok(((directory, failure), log, state_machine))
     }
 }
 
@@ -92,24 +93,24 @@ fn the_stores_pass_the_suite_of_the_engine() {
 
 #[tokio::test]
 async fn everything_is_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     create(&quorum, 1..=10).await;
     let before = quorum.image();
     quorum.shutdown().await;
-    let quorum = open(folder.path()).await;
+    let quorum = open(directory.path()).await;
     let mut expected = ClusterImage::clone(&before);
     expected.position = OffsetAndEpoch { offset: before.position.offset.plus(1), epoch: LeaderEpoch(2) };
     assert_eq!(*quorum.image(), expected, "the same in a new leader epoch");
     create(&quorum, [11]).await;
     assert_eq!(names(&quorum), 11);
-    assert_eq!(files(folder.path()), ["00000000000000000000.log", "partition.metadata", "quorum-state"]);
+    assert_eq!(files(directory.path()), ["00000000000000000000.log", "partition.metadata", "quorum-state"]);
 }
 
 #[tokio::test]
 async fn a_change_is_published_before_its_proposal_is_answered() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     let mut images = quorum.subscribe();
     images.mark_unchanged();
     let end = propose(&quorum, vec![topic(1)]).await.unwrap();
@@ -120,9 +121,9 @@ async fn a_change_is_published_before_its_proposal_is_answered() {
 
 #[tokio::test]
 async fn the_state_includes_each_change_and_each_start_begins_an_epoch() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for start in 0..3 {
-        let quorum = open(folder.path()).await;
+        let quorum = open(directory.path()).await;
         for number in 0..20 {
             create(&quorum, [start * 100 + number]).await;
             let state = quorum.state();
@@ -136,8 +137,8 @@ async fn the_state_includes_each_change_and_each_start_begins_an_epoch() {
 
 #[tokio::test]
 async fn a_stale_decision_changes_nothing_and_may_be_decided_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     let outdated = quorum.image().position.offset;
     create(&quorum, [1]).await;
     assert_eq!(quorum.propose(change(outdated, vec![topic(2)])).await, Err(ProposeError::Stale));
@@ -147,8 +148,8 @@ async fn a_stale_decision_changes_nothing_and_may_be_decided_again() {
 
 #[tokio::test]
 async fn of_two_decisions_on_one_image_only_one_takes_effect() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     let decided_on = quorum.image().position.offset;
     let proposal = || quorum.propose(change(decided_on, vec![topic(1)]));
     // Unless the quorum's thread is very fast, both pass the first check, and the second one is rejected only at its place in the log.
@@ -156,28 +157,28 @@ async fn of_two_decisions_on_one_image_only_one_takes_effect() {
     let stale = [&first, &second].into_iter().filter(|outcome| **outcome == Err(ProposeError::Stale)).count();
     assert_eq!((stale, names(&quorum)), (1, 1));
     quorum.shutdown().await;
-    assert_eq!(names(&open(folder.path()).await), 1);
+    assert_eq!(names(&open(directory.path()).await), 1);
 }
 
 #[tokio::test]
 async fn records_that_do_not_fit_never_reach_the_log() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     create(&quorum, [1]).await;
-    let before = fs::read(folder.path().join(LOG)).unwrap();
+    let before = fs::read(directory.path().join(LOG)).unwrap();
     let refused = propose(&quorum, vec![topic(2), topic(1)]).await;
     assert!(matches!(refused, Err(ProposeError::Inconsistent(_))));
-    assert_eq!(fs::read(folder.path().join(LOG)).unwrap(), before);
+    assert_eq!(fs::read(directory.path().join(LOG)).unwrap(), before);
     create(&quorum, [2]).await;
 }
 
 #[tokio::test]
 async fn several_quorums_live_in_one_process() {
-    let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let mut quorums = Vec::new();
-    for (folder, number) in folders.iter().zip(1..) {
+    for (directory, number) in directories.iter().zip(1..) {
         let config = QuorumConfig { node_id: BrokerId(number), cluster_id: ClusterId::random(), ..config() };
-        quorums.push(Quorum::open(folder.path(), config).await.unwrap());
+        quorums.push(Quorum::open(directory.path(), config).await.unwrap());
     }
     for (quorum, count) in quorums.iter().zip(1..) {
         create(quorum, 1..=count).await;
@@ -187,8 +188,8 @@ async fn several_quorums_live_in_one_process() {
 
 #[tokio::test]
 async fn an_entry_that_cannot_be_applied_is_fatal_and_proposals_say_so() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     let missing: MetadataRecord = RemoveTopicRecord { topic_id: TopicId(Uuid::from_u128(1)) }.into();
     let decided_on = quorum.image().position.offset;
     let mut batch = BatchBuilder::new(decided_on);
@@ -216,8 +217,8 @@ async fn a_panic_in_a_part_of_the_engine_is_a_failure() {
 
 #[tokio::test]
 async fn a_shutdown_is_no_failure() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     let failed = Arc::new(AtomicBool::new(false));
     let watch = tokio::spawn({
         let (fatal, failed) = (quorum.fatal(), failed.clone());
@@ -237,8 +238,8 @@ async fn a_shutdown_is_no_failure() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn an_idle_quorum_sleeps() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     create(&quorum, 1..=3).await;
     let thread = quorum.0.node.raft.with_raft_state(|_| fs::read_link("/proc/thread-self").unwrap()).await.unwrap();
     let status = || fs::read_to_string(Path::new("/proc").join(&thread).join("status")).unwrap();
@@ -272,10 +273,10 @@ impl DiskWatcher for Full {
 
 #[tokio::test]
 async fn a_full_disk_rejects_only_the_change_that_does_not_fit() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let full = Arc::new(Full::default());
     let config = QuorumConfig { disk: Disk::watched(full.clone()), ..config() };
-    let quorum = Quorum::open(folder.path(), config).await.unwrap();
+    let quorum = Quorum::open(directory.path(), config).await.unwrap();
     full.0.store(1, Ordering::Relaxed);
     create(&quorum, [1]).await;
     full.0.store(2, Ordering::Relaxed);

@@ -10,7 +10,7 @@ pub(super) mod flushes;
 
 use super::hosted::Partition;
 use super::manager::PartitionManager;
-use crate::storage::{self, evict_folder_from_page_cache};
+use crate::storage::{self, evict_directory_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
 use flushes::DueFlushes;
@@ -48,7 +48,7 @@ impl Maintenance {
         self.schedule_deletions();
     }
 
-    /// Deletes the files and folders whose delay has passed, and returns the time until the next ones are due. Blocks on the disk.
+    /// Deletes the files and directories whose delay has passed, and returns the time until the next ones are due. Blocks on the disk.
     pub fn delete_due(&self) -> Option<Duration> {
         let now = self.partitions.clock.steady();
         let mut next = Vec::new();
@@ -61,7 +61,7 @@ impl Maintenance {
         // Without the lock, because it takes time.
         let due =
             self.partitions.directory.lock().as_ref().map(|directory| directory.removals_due(now)).unwrap_or_default();
-        due.iter().for_each(|folder| evict_folder_from_page_cache(folder));
+        due.iter().for_each(|path| evict_directory_from_page_cache(path));
         match self.partitions.directory.lock().as_ref().map(|directory| directory.delete_due(now)) {
             Some(Ok(at)) => next.extend(at),
             Some(Err(e)) => error!(error = %e, "could not delete the folder of a removed partition"),

@@ -77,18 +77,18 @@ fn all_certificates_of_a_trust_store_count_and_other_blocks_are_named() {
     assert_eq!(trusted.certificates, [one.authority.der().clone(), two.authority.der().clone()]);
     assert_eq!(trusted.unused, ["PKCS7"]);
     // Windows saves a single certificate as DER.
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("authority.cer");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("authority.cer");
     std::fs::write(&file, one.authority.der()).unwrap();
     assert_eq!(read_trusted(&in_file(&file, None)).unwrap().certificates, [one.authority.der().clone()]);
 }
 
 #[test]
 fn a_key_may_be_in_a_second_file() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let Made { certificate, key, .. } = make("broker");
     for (first, second) in [("tls.crt", "tls.key"), ("fullchain.pem", "privkey.pem"), ("broker.pem", "broker.key")] {
-        let (first, second) = (folder.path().join(first), folder.path().join(second));
+        let (first, second) = (directory.path().join(first), directory.path().join(second));
         std::fs::write(&first, certificate.pem()).unwrap();
         let message = read_identity(&in_file(&first, None)).unwrap_err().to_string();
         assert!(message.contains(&format!("none in {}", second.display())), "{message}");
@@ -96,20 +96,20 @@ fn a_key_may_be_in_a_second_file() {
         read_identity(&in_file(&first, None)).unwrap();
         assert_eq!(identity_files(&in_file(&first, None)), [first, second]);
     }
-    let (path, key_path) = (folder.path().join("tls.crt"), Some(folder.path().join("other")));
+    let (path, key_path) = (directory.path().join("tls.crt"), Some(directory.path().join("other")));
     let named = Store::File { path, key_path, password: None, key_password: None };
     assert!(matches!(read_identity(&named), Err(StoreError::Read { .. })));
-    std::fs::write(folder.path().join("other"), key.serialize_pem()).unwrap();
+    std::fs::write(directory.path().join("other"), key.serialize_pem()).unwrap();
     read_identity(&named).unwrap();
 }
 
 #[cfg(feature = "key-stores")]
 #[test]
 fn keys_are_opened_in_every_encryption_that_kafka_opens_and_the_cause_is_named_for_others() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let text = |name: &str| std::fs::read_to_string(made_by_openssl(name)).unwrap();
     let read = |kind: &str, password: &str| {
-        let both = folder.path().join("both");
+        let both = directory.path().join("both");
         std::fs::write(&both, text("certificate.pem") + &text(&format!("{kind}.key"))).unwrap();
         read_identity(&in_file(&both, Some(password))).map_err(|error| error.to_string())
     };

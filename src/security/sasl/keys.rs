@@ -152,8 +152,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_withdrawn_key_is_gone_after_the_refresh_interval() {
         const INTERVAL: Duration = Duration::from_secs(5);
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("keys.json");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("keys.json");
         let publish = |id: &str| std::fs::write(&file, key_set(id)).unwrap();
         let (old, new) = (token("HS256", Some("old"), &SECRET), token("HS256", Some("new"), &SECRET));
         let (old, new) = (SignedToken::parse(&old).unwrap(), SignedToken::parse(&new).unwrap());

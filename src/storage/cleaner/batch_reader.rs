@@ -32,7 +32,7 @@ pub(super) struct BatchReader {
 
 impl BatchReader {
     pub(super) fn open(log: &Log, segment: &Segment) -> Result<BatchReader, Error> {
-        let path = segment.path(&log.folder(), segment::LOG);
+        let path = segment.path(&log.directory(), segment::LOG);
         let file = File::open(&path).map_err(Error::io("open", &path))?;
         let (base_offset, end) = (segment.base_offset, segment.end());
         Ok(BatchReader { file, path, block: BytesMut::new(), block_start: 0, position: 0, end, base_offset })
@@ -96,6 +96,6 @@ impl BatchReader {
 
 /// The error for a batch whose records cannot be read.
 pub(super) fn unreadable(log: &Log, segment: &Segment, batch: &BatchInfo, error: &Malformed) -> Error {
-    let path = segment.path(&log.folder(), segment::LOG);
+    let path = segment.path(&log.directory(), segment::LOG);
     Error::Corrupt { path, what: format!("at offset {}: {error}", batch.base_offset) }
 }

@@ -185,7 +185,7 @@ impl Log {
     /// The closed segments that may be cleaned; `None` if none of them is dirty.
     fn cleanable(&self, compaction: &Compaction, durable: Offset, now: TimestampMs) -> Result<Option<Range>, Error> {
         self.check_online()?;
-        let (segments, positions, folder) = (self.segments.load_full(), self.positions(), self.folder());
+        let (segments, positions, directory) = (self.segments.load_full(), self.positions(), self.directory());
         let cleaned = self.cleaned().filter(|to| *to >= positions.log_start && *to <= positions.log_end.offset);
         let first_dirty = cleaned.unwrap_or(positions.log_start);
         let bound = positions.last_stable.offset.min(durable);
@@ -194,7 +194,8 @@ impl Log {
         for pair in segments.windows(2) {
             let next = pair[1].base_offset;
             let is_dirty = next > first_dirty;
-            if next > bound || (is_dirty && !compaction.lag_min.is_zero() && pair[0].largest(&folder)?.0 > youngest) {
+            if next > bound || (is_dirty && !compaction.lag_min.is_zero() && pair[0].largest(&directory)?.0 > youngest)
+            {
                 break;
             }
             (count, end) = (count + 1, next);
@@ -207,7 +208,7 @@ impl Log {
     fn oldest(&self, segments: &[Arc<Segment>]) -> Result<Option<TimestampMs>, Error> {
         let mut oldest = None;
         for segment in segments {
-            let path = segment.path(&self.folder(), segment::LOG);
+            let path = segment.path(&self.directory(), segment::LOG);
             let file = File::open(&path).map_err(Error::io("open", &path))?;
             let first = Headers::new(&file, None, 0, segment.end()).next().map_err(|fault| fault.at(&path))?;
             let time = first.map(|(_, batch)| batch.max_timestamp).filter(|time| *time >= TimestampMs(0));
@@ -252,12 +253,12 @@ impl Log {
     /// The end of a group of segments that begins at `first` and becomes one segment. The group must fit the segment size and the indexes
     /// (`Cleaner.groupSegmentsBySize`).
     fn group_end(&self, range: &Range, first: usize, end: usize) -> usize {
-        let (config, folder) = (self.config(), self.folder());
+        let (config, directory) = (self.config(), self.directory());
         let (mut bytes, mut index_bytes) = (0, 0);
         let fits = |nth: &usize| {
             let segment = &range.segments[*nth];
             bytes += segment.end();
-            index_bytes += segment.path(&folder, segment::INDEX).metadata().map_or(0, |found| found.len());
+            index_bytes += segment.path(&directory, segment::INDEX).metadata().map_or(0, |found| found.len());
             let is_indexable = index::relative(range.segments[first].base_offset, range.end_of(*nth)).is_some();
             bytes <= segment_bytes(&config) && index_bytes <= u64::from(config.segment_index_bytes) && is_indexable
         };

@@ -151,7 +151,7 @@ impl Log {
         let mut output = Output::create(self, group[0].base_offset, bytes)?;
         for segment in group {
             let mut source = BatchReader::open(self, segment)?;
-            let index = segment.read_index_files(&self.folder())?;
+            let index = segment.read_index_files(&self.directory())?;
             let (mut offset, mut relevant) = (segment.base_offset, segment.base_offset);
             loop {
                 if offset >= relevant {
@@ -183,7 +183,7 @@ impl Log {
         }
         output.finish()?;
         // Retention uses the file's time for segments without timestamps (`LogSegment.lastModified`).
-        let newest = group[group.len() - 1].path(&self.folder(), segment::LOG);
+        let newest = group[group.len() - 1].path(&self.directory(), segment::LOG);
         let modified =
             newest.metadata().and_then(|found| found.modified()).and_then(|time| output.file.set_modified(time));
         modified.map_err(Error::io("inspect", &newest))?;

@@ -3,8 +3,8 @@
 //! | step | on disk | after a crash, the next start |
 //! |---|---|---|
 //! | 1 | the new files end in `.cleaned`; they and their names are synced | removes them, and the log is as before |
-//! | 2 | they are renamed to `.swap`, and the folder is synced | uses the new segment and continues here |
-//! | 3 | the files of all old segments but the first are renamed to `.deleted`, and the folder is synced | does the same |
+//! | 2 | they are renamed to `.swap`, and the directory is synced | uses the new segment and continues here |
+//! | 3 | the files of all old segments but the first are renamed to `.deleted`, and the directory is synced | does the same |
 //! | 4 | `.swap` is removed from the names, which replaces the files of the first old segment and needs no space | finds the new segment |
 //!
 //! If a segment has both `.cleaned` and `.swap` files, all of them are removed: not all were renamed, and the old segments still exist.
@@ -13,7 +13,7 @@
 //! ([`Segment::keep_readable`]). Source: Kafka's `LocalLog.replaceSegments`, `LogLoader`.
 
 use crate::runtime::Disk;
-use crate::storage::directory::partition_folder;
+use crate::storage::directory::partition_directory;
 use crate::storage::log::Log;
 use crate::storage::producer::aborted_transactions::write_index;
 use crate::storage::segment::headers::Headers;
@@ -35,23 +35,23 @@ pub(in crate::storage) const SWAP: &str = ".swap";
 const CLEANED_ENDINGS: [&str; 3] = [segment::TIME_INDEX, segment::INDEX, segment::LOG];
 const INDEX_ENDINGS: [&str; 2] = [segment::INDEX, segment::TIME_INDEX];
 
-fn path(folder: &Path, base_offset: Offset, ending: &str, suffix: &str) -> PathBuf {
-    segment::file_path(folder, base_offset, &format!("{ending}{suffix}"))
+fn path(directory: &Path, base_offset: Offset, ending: &str, suffix: &str) -> PathBuf {
+    segment::file_path(directory, base_offset, &format!("{ending}{suffix}"))
 }
 
 /// The path at which the cleaner writes a file.
 pub(super) fn cleaned_path(log: &Log, base_offset: Offset, ending: &str) -> PathBuf {
-    path(&log.folder(), base_offset, ending, CLEANED)
+    path(&log.directory(), base_offset, ending, CLEANED)
 }
 
 /// Removes files of a segment, if they exist.
-fn remove(disk: &Disk, folder: &Path, base_offset: Offset, endings: &[&str], suffix: &str) -> Result<(), Error> {
-    endings.iter().try_for_each(|ending| checkpoint::remove(disk, &path(folder, base_offset, ending, suffix)))
+fn remove(disk: &Disk, directory: &Path, base_offset: Offset, endings: &[&str], suffix: &str) -> Result<(), Error> {
+    endings.iter().try_for_each(|ending| checkpoint::remove(disk, &path(directory, base_offset, ending, suffix)))
 }
 
 /// Removes the files that the cleaner wrote.
 pub(super) fn remove_cleaned(log: &Log, base_offset: Offset) -> Result<(), Error> {
-    remove(&log.shared.disk, &log.folder(), base_offset, &CLEANED_ENDINGS, CLEANED)
+    remove(&log.shared.disk, &log.directory(), base_offset, &CLEANED_ENDINGS, CLEANED)
 }
 
 /// A segment that the cleaner has written and synced, under names that end in `.cleaned`.
@@ -75,20 +75,21 @@ impl Log {
             remove_cleaned(self, new.base_offset)?;
             return Ok(0);
         };
-        let (disk, folder) = (&self.shared.disk, self.folder());
+        let (disk, directory) = (&self.shared.disk, self.directory());
         let rename = |ending, from, to| {
-            let (from, to) = (path(&folder, new.base_offset, ending, from), path(&folder, new.base_offset, ending, to));
+            let (from, to) =
+                (path(&directory, new.base_offset, ending, from), path(&directory, new.base_offset, ending, to));
             disk.rename(&from, &to).map_err(Error::io("rename", &from))
         };
         for segment in old {
-            segment.keep_readable(&folder, self.config().index_interval_bytes)?;
+            segment.keep_readable(&directory, self.config().index_interval_bytes)?;
         }
         self.merge_transaction_indexes(old)?;
-        checkpoint::sync_folder(disk, &folder)?;
+        checkpoint::sync_directory(disk, &directory)?;
         let prepared = CLEANED_ENDINGS.iter().try_for_each(|ending| rename(ending, CLEANED, SWAP));
-        if let Err(error) = prepared.and_then(|()| checkpoint::sync_folder(disk, &folder)) {
+        if let Err(error) = prepared.and_then(|()| checkpoint::sync_directory(disk, &directory)) {
             // A later start must not find these files: the log may have changed by then.
-            let removed = remove(disk, &folder, new.base_offset, &CLEANED_ENDINGS, SWAP);
+            let removed = remove(disk, &directory, new.base_offset, &CLEANED_ENDINGS, SWAP);
             removed.inspect_err(|error| self.take_offline(error))?;
             return Err(error);
         }
@@ -97,7 +98,7 @@ impl Log {
             for segment in &old[1..] {
                 self.delete_files_later(segment)?;
             }
-            checkpoint::sync_folder(disk, &folder)?;
+            checkpoint::sync_directory(disk, &directory)?;
             CLEANED_ENDINGS.iter().rev().try_for_each(|ending| rename(ending, SWAP, ""))
         })();
         swapped.inspect_err(|error| self.take_offline(error))?;
@@ -123,13 +124,17 @@ impl Log {
         let listed = self.segments.load();
         let (first, last) = (segments[0].base_offset, segments[segments.len() - 1].base_offset);
         let end = listed.iter().map(|segment| segment.base_offset).find(|base| *base > last);
-        write_index(&self.shared.disk, &self.folder(), (first, end), &self.aborted.entries())
+        write_index(&self.shared.disk, &self.directory(), (first, end), &self.aborted.entries())
     }
 }
 
-/// Completes or undoes a replacement that a crash has interrupted. `names` are the files in `folder`; returns the new names if anything
+/// Completes or undoes a replacement that a crash has interrupted. `names` are the files in `directory`; returns the new names if anything
 /// changed.
-pub(in crate::storage) fn finish(disk: &Disk, folder: &Path, names: &[String]) -> Result<Option<Vec<String>>, Error> {
+pub(in crate::storage) fn finish(
+    disk: &Disk,
+    directory: &Path,
+    names: &[String],
+) -> Result<Option<Vec<String>>, Error> {
     if !names.iter().any(|name| name.ends_with(SWAP)) {
         return Ok(None);
     }
@@ -144,17 +149,17 @@ pub(in crate::storage) fn finish(disk: &Disk, folder: &Path, names: &[String]) -
     let bases: BTreeSet<Offset> =
         names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).collect();
     for base in &logs {
-        let end = end_of(&path(folder, *base, segment::LOG, SWAP), *base)?;
+        let end = end_of(&path(directory, *base, segment::LOG, SWAP), *base)?;
         for replaced in bases.range(*base..end.max(base.plus(1))) {
             // The first segment's index of aborted transactions covers all of them.
             let endings = if replaced == base { &CLEANED_ENDINGS[..] } else { &ENDINGS[..] };
-            remove(disk, folder, *replaced, endings, "")?;
+            remove(disk, directory, *replaced, endings, "")?;
         }
         // The old segment's log file may be gone already, but not its indexes.
-        remove(disk, folder, *base, &INDEX_ENDINGS, "")?;
-        checkpoint::sync_folder(disk, folder)?;
+        remove(disk, directory, *base, &INDEX_ENDINGS, "")?;
+        checkpoint::sync_directory(disk, directory)?;
         for ending in CLEANED_ENDINGS.iter().rev() {
-            let (from, to) = (path(folder, *base, ending, SWAP), segment::file_path(folder, *base, ending));
+            let (from, to) = (path(directory, *base, ending, SWAP), segment::file_path(directory, *base, ending));
             match disk.rename(&from, &to) {
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 other => other.map_err(Error::io("rename", &from))?,
@@ -163,11 +168,11 @@ pub(in crate::storage) fn finish(disk: &Disk, folder: &Path, names: &[String]) -
     }
     // Without a log file to swap in, the log file in place is valid, whether old or new. Its indexes are rebuilt.
     for base in with(SWAP, &CLEANED_ENDINGS).filter(|base| !logs.contains(base)) {
-        remove(disk, folder, base, &CLEANED_ENDINGS, SWAP)?;
-        remove(disk, folder, base, &INDEX_ENDINGS, "")?;
+        remove(disk, directory, base, &CLEANED_ENDINGS, SWAP)?;
+        remove(disk, directory, base, &INDEX_ENDINGS, "")?;
     }
-    checkpoint::sync_folder(disk, folder)?;
-    Ok(Some(partition_folder::names(folder)?.unwrap_or_default()))
+    checkpoint::sync_directory(disk, directory)?;
+    Ok(Some(partition_directory::names(directory)?.unwrap_or_default()))
 }
 
 /// The offset after the last batch in the log file of a segment.

@@ -17,7 +17,7 @@
 use crate::runtime::Disk;
 use crate::storage::directory::boot::{self, BootRecord};
 use crate::storage::directory::checkpoint_files::{self, CheckpointFiles};
-use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA};
+use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::metadata_log::directory;
 use crate::storage::recovery::tail::{self, Tail};
@@ -61,7 +61,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     let meta = meta.filter(|meta| meta.formatted_by == FormattedBy::Us);
     let meta = meta.ok_or_else(|| refuse("the source is not a data directory of Klamm"))?;
     let disk = Disk::system();
-    // If a folder does not exist yet, its nearest existing parent counts.
+    // If a directory does not exist yet, its nearest existing parent counts.
     let resolved = |path: &Path| path.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
     if resolved(&std::path::absolute(to).map_err(Error::io("find", to))?).starts_with(resolved(from)) {
         return Err(refuse("the target is inside the source"));
@@ -78,8 +78,10 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
         copied: CheckpointFiles::default(),
         bytes: 0,
     };
-    let mut partitions: Vec<TopicPartition> =
-        partition_folder::folders(from)?.iter().filter_map(|name| partition_folder::parse_folder_name(name)).collect();
+    let mut partitions: Vec<TopicPartition> = partition_directory::directories(from)?
+        .iter()
+        .filter_map(|name| partition_directory::parse_directory_name(name))
+        .collect();
     partitions.retain(|partition| partition.to_string() != CLUSTER_METADATA);
     partitions.sort_by_key(|partition| (!partition.topic.is_internal(), partition.clone()));
     let mut count = 0;
@@ -87,13 +89,15 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
         count += usize::from(copying.partition(partition)?);
     }
     let metadata = directory::find(from)?;
-    copying.folder(&metadata, CLUSTER_METADATA, |_| Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
+    copying
+        .copy_directory(&metadata, CLUSTER_METADATA, |_| Ok(()))?
+        .ok_or_else(|| refuse("the source has no metadata log"))?;
     let Copying { copied, bytes, .. } = copying;
     CheckpointFiles::default().replace(&disk, copied, to)?;
     let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
     let time = IsoTime::format_utc(now, 0);
     BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
-    File::open(to).and_then(|folder| Ok(rustix::fs::syncfs(&folder)?)).map_err(Error::io("sync", to))?;
+    File::open(to).and_then(|directory| Ok(rustix::fs::syncfs(&directory)?)).map_err(Error::io("sync", to))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     meta.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions: count, bytes })
@@ -109,7 +113,7 @@ struct Copying<'a> {
     bytes: u64,
 }
 
-/// An open file in a folder.
+/// An open file in a directory.
 struct Opened {
     name: String,
     file: File,
@@ -122,7 +126,7 @@ impl Copying<'_> {
     fn partition(&mut self, partition: &TopicPartition) -> Result<bool, Error> {
         let from = self.from;
         let mut checkpoints = std::mem::take(&mut self.checkpoints);
-        let is_copied = self.folder(from, &partition.to_string(), |copied| {
+        let is_copied = self.copy_directory(from, &partition.to_string(), |copied| {
             let now = checkpoints.now(from)?;
             if now.recovery_points.is_some() {
                 copied.recovery_points.get_or_insert_default();
@@ -135,8 +139,8 @@ impl Copying<'_> {
         Ok(is_copied?.is_some())
     }
 
-    /// Copies the files of a folder as they are at one moment, and calls `on_opened` at that moment. `None` if the folder does not exist.
-    fn folder(
+    /// Copies the files of a directory as they are at one moment, and calls `on_opened` at that moment. `None` if the directory does not exist.
+    fn copy_directory(
         &mut self,
         directory: &Path,
         name: &str,
@@ -180,8 +184,8 @@ impl Copying<'_> {
 }
 
 /// The sorted names of the files to copy.
-fn names_of(folder: &Path) -> Result<Option<Vec<String>>, Error> {
-    let names = partition_folder::names(folder)?;
+fn names_of(directory: &Path) -> Result<Option<Vec<String>>, Error> {
+    let names = partition_directory::names(directory)?;
     Ok(names.map(|mut names| {
         names.retain(|name| !LEFT_OUT.iter().any(|ending| name.ends_with(ending)));
         names.sort_unstable();
@@ -190,10 +194,10 @@ fn names_of(folder: &Path) -> Result<Option<Vec<String>>, Error> {
 }
 
 /// Opens all files. `None` if one of them no longer exists.
-fn open_all(folder: &Path, names: &[String]) -> Result<Option<Vec<Opened>>, Error> {
+fn open_all(directory: &Path, names: &[String]) -> Result<Option<Vec<Opened>>, Error> {
     let mut files = Vec::new();
     for name in names {
-        let path = folder.join(name);
+        let path = directory.join(name);
         let file = match File::open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(Error::io("open", &path))?,
@@ -204,12 +208,12 @@ fn open_all(folder: &Path, names: &[String]) -> Result<Option<Vec<Opened>>, Erro
     Ok(Some(files))
 }
 
-fn is_unchanged(folder: &Path, names: &[String], files: &[Opened]) -> Result<bool, Error> {
-    if names_of(folder)?.as_deref() != Some(names) {
+fn is_unchanged(directory: &Path, names: &[String], files: &[Opened]) -> Result<bool, Error> {
+    if names_of(directory)?.as_deref() != Some(names) {
         return Ok(false);
     }
     // An inode number is not reused while the file is open.
-    Ok(files.iter().all(|file| folder.join(&file.name).metadata().is_ok_and(|found| found.ino() == file.number)))
+    Ok(files.iter().all(|file| directory.join(&file.name).metadata().is_ok_and(|found| found.ino() == file.number)))
 }
 
 /// The end of the last whole batch. After it there is preallocated space, or a batch that is being stored. If the log is damaged, the whole
@@ -246,7 +250,7 @@ struct CheckpointCache {
 type FileIdentity = (u64, i64, i64);
 
 impl CheckpointCache {
-    fn now(&mut self, folder: &Path) -> Result<&CheckpointFiles, Error> {
+    fn now(&mut self, directory: &Path) -> Result<&CheckpointFiles, Error> {
         let names = [
             checkpoint_files::RECOVERY_POINTS,
             checkpoint_files::LOG_STARTS,
@@ -254,12 +258,12 @@ impl CheckpointCache {
             checkpoint_files::CLEANED,
         ];
         let identity = |name: &str| {
-            let found = folder.join(name).metadata();
+            let found = directory.join(name).metadata();
             found.ok().map(|found| (found.ino(), found.ctime(), found.ctime_nsec()))
         };
         let identities: Vec<_> = names.iter().map(|name| identity(name)).collect();
         if self.known.as_ref().is_none_or(|(known, _)| *known != identities) {
-            self.known = Some((identities, CheckpointFiles::read(folder)?));
+            self.known = Some((identities, CheckpointFiles::read(directory)?));
         }
         Ok(&self.known.as_ref().expect("it was just read").1)
     }
@@ -271,7 +275,7 @@ mod tests {
     use crate::storage::DataDirectory;
 
     #[test]
-    fn a_backup_needs_a_folder_of_its_own_and_a_refused_one_changes_nothing() {
+    fn a_backup_needs_a_directory_of_its_own_and_a_refused_one_changes_nothing() {
         let root = tempfile::tempdir().unwrap();
         let (data, full) = (root.path().join("data"), root.path().join("full"));
         let mut directory = DataDirectory::open(&data, BrokerId(1)).unwrap();

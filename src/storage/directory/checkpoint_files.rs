@@ -35,15 +35,15 @@ pub(in crate::storage) struct CheckpointFiles {
 }
 
 impl CheckpointFiles {
-    pub(in crate::storage) fn read(folder: &Path) -> Result<CheckpointFiles, Error> {
-        let recovery_points = folder.join(RECOVERY_POINTS);
+    pub(in crate::storage) fn read(directory: &Path) -> Result<CheckpointFiles, Error> {
+        let recovery_points = directory.join(RECOVERY_POINTS);
         let is_written = recovery_points.metadata().is_ok_and(|metadata| metadata.len() > 0);
         Ok(CheckpointFiles {
             recovery_points: if is_written { read(&recovery_points)? } else { None },
-            log_starts: read(&folder.join(LOG_STARTS))?.unwrap_or_default(),
-            high_watermarks: read(&folder.join(HIGH_WATERMARKS))?.unwrap_or_default(),
-            cleaned: read(&folder.join(CLEANED))?.unwrap_or_default(),
-            unconfirmed: read(&folder.join(UNCONFIRMED))?.unwrap_or_default(),
+            log_starts: read(&directory.join(LOG_STARTS))?.unwrap_or_default(),
+            high_watermarks: read(&directory.join(HIGH_WATERMARKS))?.unwrap_or_default(),
+            cleaned: read(&directory.join(CLEANED))?.unwrap_or_default(),
+            unconfirmed: read(&directory.join(UNCONFIRMED))?.unwrap_or_default(),
             removed: HashSet::new(),
         })
     }
@@ -53,12 +53,12 @@ impl CheckpointFiles {
         &mut self,
         disk: &Disk,
         now: CheckpointFiles,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<(), Error> {
         if self.recovery_points != now.recovery_points
             && let Some(offsets) = now.recovery_points
         {
-            checkpoint::write_offsets(disk, &folder.join(RECOVERY_POINTS), &offsets)?;
+            checkpoint::write_offsets(disk, &directory.join(RECOVERY_POINTS), &offsets)?;
             self.recovery_points = Some(offsets);
         }
         let files = [
@@ -69,7 +69,7 @@ impl CheckpointFiles {
         ];
         for (name, known, now) in files {
             if *known != now {
-                checkpoint::write_offsets(disk, &folder.join(name), &now)?;
+                checkpoint::write_offsets(disk, &directory.join(name), &now)?;
                 *known = now;
             }
         }
@@ -106,7 +106,7 @@ impl CheckpointFiles {
         &mut self,
         disk: &Disk,
         ends: &[(&TopicPartition, Offset)],
-        folder: &Path,
+        directory: &Path,
     ) -> Result<(), Error> {
         let is_above = |(topic_partition, end): &(&TopicPartition, Offset)| {
             self.all().any(|offsets| offsets.get(*topic_partition).is_some_and(|offset| offset > end))
@@ -114,7 +114,7 @@ impl CheckpointFiles {
         if !ends.iter().any(is_above) {
             return Ok(());
         }
-        self.change(disk, folder, |now| {
+        self.change(disk, directory, |now| {
             let others = [&mut now.log_starts, &mut now.high_watermarks, &mut now.cleaned, &mut now.unconfirmed];
             for offsets in others.into_iter().chain(&mut now.recovery_points) {
                 for (topic_partition, end) in ends {
@@ -131,26 +131,26 @@ impl CheckpointFiles {
         &mut self,
         disk: &Disk,
         topic_partition: &TopicPartition,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<(), Error> {
         self.removed.remove(topic_partition);
         if !self.all().any(|offsets| offsets.contains_key(topic_partition)) {
             return Ok(());
         }
-        self.change(disk, folder, |now| now.remove(topic_partition))
+        self.change(disk, directory, |now| now.remove(topic_partition))
     }
 
     /// Changes some lines durably.
     pub(in crate::storage) fn change(
         &mut self,
         disk: &Disk,
-        folder: &Path,
+        directory: &Path,
         change: impl FnOnce(&mut CheckpointFiles),
     ) -> Result<(), Error> {
         let mut now = self.clone();
         self.removed.iter().for_each(|topic_partition| now.remove(topic_partition));
         change(&mut now);
-        self.replace(disk, now, folder)
+        self.replace(disk, now, directory)
     }
 
     fn all(&self) -> impl Iterator<Item = &Offsets> {

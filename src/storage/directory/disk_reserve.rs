@@ -296,10 +296,10 @@ mod tests {
 
     #[test]
     fn the_reserve_of_a_small_file_system_is_an_eighth_of_it() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let disk = Disk::system();
-        let space = disk.space(folder.path()).unwrap();
-        let reserve = DiskReserve::new(disk, folder.path(), u64::MAX);
+        let space = disk.space(directory.path()).unwrap();
+        let reserve = DiskReserve::new(disk, directory.path(), u64::MAX);
         let free = reserve.refresh(&mut reserve.known.lock(), TimestampMs(0));
         assert!(free.abs_diff(space.free_bytes.saturating_sub(space.total_bytes / 8)) < space.total_bytes / 8);
     }

@@ -8,7 +8,7 @@
 //!   failure;
 //! * `klamm.boot` names the current boot of the machine only after everything from an earlier boot was recovered ([`boot`]);
 //! * if a partition could not be opened, its files and its lines in the checkpoints stay as they are;
-//! * folders that end in `-delete` or `-stray` are not partitions. The former are removed when the directory is opened, the latter stay.
+//! * directories that end in `-delete` or `-stray` are not partitions. The former are removed when the data directory is opened, the latter stay.
 //!
 //! Source: Kafka's `LogManager`, `LogDirUtils`, `PartitionMetadataFile`, `CleanShutdownFileHandler`.
 
@@ -23,7 +23,7 @@ pub(super) mod lock;
 mod metadata;
 mod opening;
 mod original;
-pub(super) mod partition_folder;
+pub(super) mod partition_directory;
 pub(super) mod properties;
 pub(super) mod registration;
 mod removals;
@@ -40,7 +40,7 @@ use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMAR
 use crate::storage::directory::disk_reserve::DiskReserve;
 use crate::storage::directory::failed_partitions::FailedPartitions;
 use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::partition_folder::FoundPartition;
+use crate::storage::directory::partition_directory::FoundPartition;
 use crate::storage::directory::properties::{FormattedBy, MetaProperties};
 use crate::storage::directory::registration::Registration;
 use crate::storage::directory::startup_reserve::StartupReserve;
@@ -100,7 +100,7 @@ pub struct DataDirectory {
     checked_bytes: AtomicU64,
     checkpoints: Mutex<CheckpointFiles>,
     shared: Arc<Shared>,
-    /// Folders of removed partitions.
+    /// Directories of removed partitions.
     removals: PendingDeletions,
     startup_reserve: Mutex<StartupReserve>,
 }
@@ -206,11 +206,11 @@ impl DataDirectory {
     /// Marks the directory as in use, and removes the remains of deleted partitions. To be called before the first log is opened.
     ///
     /// # Errors
-    /// A file or folder cannot be removed.
+    /// A file or directory cannot be removed.
     pub fn begin(&self) -> Result<(), Error> {
         if self.last_stop == LastStop::Clean {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
-            checkpoint::sync_folder(&self.shared.disk, &self.path)?;
+            checkpoint::sync_directory(&self.shared.disk, &self.path)?;
         }
         self.remove_leftovers()
     }
@@ -318,9 +318,9 @@ impl DataDirectory {
 
     /// Whether the previous process left logs that it had not closed.
     pub fn needs_recovery(&self) -> bool {
-        let is_partition = |name: &String| partition_folder::parse_folder_name(name).is_some();
+        let is_partition = |name: &String| partition_directory::parse_directory_name(name).is_some();
         !self.was_cleanly_stopped()
-            && partition_folder::folders(&self.path).is_ok_and(|names| names.iter().any(is_partition))
+            && partition_directory::directories(&self.path).is_ok_and(|names| names.iter().any(is_partition))
     }
 
     /// The broker epoch of the previous process, if it stopped cleanly. This proves to the controllers that no records were lost (KIP-966).
@@ -348,9 +348,9 @@ impl DataDirectory {
         is_changed
     }
 
-    /// Whether a partition of the last checkpoint has no folder, for example because somebody has deleted it. One that was empty then
+    /// Whether a partition of the last checkpoint has no directory, for example because somebody has deleted it. One that was empty then
     /// counts too, because it may have got records since.
-    pub fn lacks_folders(&self) -> bool {
+    pub fn lacks_directories(&self) -> bool {
         let checkpoints = self.checkpoints.lock();
         checkpoints.high_watermarks.keys().any(|partition| !self.path.join(partition.to_string()).exists())
     }
@@ -371,12 +371,12 @@ impl DataDirectory {
         self.broker_epoch = epoch.0;
     }
 
-    /// The partitions that have a folder here.
+    /// The partitions that have a directory here.
     ///
     /// # Errors
-    /// A folder cannot be read.
+    /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
-        partition_folder::partitions(&self.path)
+        partition_directory::partitions(&self.path)
     }
 
     /// The size of the records that recovery has checked so far.
@@ -492,7 +492,7 @@ impl DataDirectory {
         }
         if unsynced.len() > SYNC_ONE_BY_ONE_MAX {
             // After this, syncing each file is quick. Errors are ignored here, because those syncs report them.
-            let _ = File::open(&self.path).map(|folder| rustix::fs::syncfs(&folder));
+            let _ = File::open(&self.path).map(|directory| rustix::fs::syncfs(&directory));
         }
         let threads = if unsynced.len() > SYNC_ONE_BY_ONE_MAX { SYNCS_AT_ONCE } else { 1 };
         let synced = in_parallel(

@@ -4,7 +4,7 @@ use super::DataDirectory;
 use crate::config::LogConfig;
 use crate::runtime::Clock;
 use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::partition_folder;
+use crate::storage::directory::partition_directory;
 use crate::storage::log::{Log, LogIdentity};
 use crate::storage::recovery::{self, Opening};
 use crate::storage::{Error, LogReadError};
@@ -16,7 +16,7 @@ impl DataDirectory {
     /// Opens the log of a partition: recovers an existing one, or creates it.
     ///
     /// # Errors
-    /// The folder belongs to another topic id, its files are damaged, or it cannot be accessed.
+    /// The directory belongs to another topic id, its files are damaged, or it cannot be accessed.
     pub fn open_log(
         &self,
         topic_partition: &TopicPartition,
@@ -61,29 +61,29 @@ impl DataDirectory {
         start: Option<Offset>,
     ) -> Result<Log, Error> {
         let disk = &self.shared.disk;
-        let folder = self.path.join(topic_partition.to_string());
-        let listed = partition_folder::names(&folder)?;
+        let directory = self.path.join(topic_partition.to_string());
+        let listed = partition_directory::names(&directory)?;
         let is_new = listed.is_none();
         if is_new {
             // The checkpoints may still have lines of an earlier topic with this name.
             self.checkpoints.lock().remove_durably(disk, topic_partition, &self.path)?;
-            disk.create_folder(&folder).map_err(Error::io("create", &folder))?;
+            disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
         }
-        match partition_folder::known_topic_id(&folder)? {
-            None => partition_folder::write_topic_id(disk, &folder, topic_id)?,
+        match partition_directory::known_topic_id(&directory)? {
+            None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
             Some(found) if found == topic_id => {}
-            Some(found) => return Err(Error::OtherTopic { path: folder, found, expected: topic_id }),
+            Some(found) => return Err(Error::OtherTopic { path: directory, found, expected: topic_id }),
         }
         let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
         let names = listed.unwrap_or_default();
-        let (folder_path, checked_bytes) = (&*folder, &self.checked_bytes);
+        let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
         let opening = Opening {
             disk,
             topic_partition,
-            folder: folder_path,
+            directory: directory_path,
             names: &names,
             config: &config,
             last_stop,
@@ -98,7 +98,7 @@ impl DataDirectory {
             }
             other => other?,
         };
-        let identity = LogIdentity { topic_partition: topic_partition.clone(), topic_id, folder };
+        let identity = LogIdentity { topic_partition: topic_partition.clone(), topic_id, directory };
         let log = Log::new(identity, config, clock.clone(), self.shared.clone(), recovered);
         log.lock().restore_open_transactions().map_err(|error| match error {
             LogReadError::Failed(error) => error,
@@ -110,7 +110,7 @@ impl DataDirectory {
             log.set_cleaned(cleaned);
         }
         if is_new || last_stop != LastStop::Clean {
-            log.durability.record_new_folder();
+            log.durability.record_new_directory();
         }
         if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {
             // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.

@@ -3,7 +3,7 @@
 //! A copy in another place has another inode number. A copy over the original may keep it, but no tool can set the time of an inode's last
 //! change (ctime). `chown` and `chmod` move that time too, so the original can be mistaken for a copy, which callers must tolerate.
 
-use crate::storage::directory::partition_folder;
+use crate::storage::directory::partition_directory;
 use crate::storage::segment;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -32,19 +32,19 @@ pub(super) fn modified_at(file: &Metadata) -> i128 {
     nanos(file.mtime(), file.mtime_nsec())
 }
 
-/// Whether a partition's folder or its last segment got an earlier time of modification after `since`, as from `cp -a`, `rsync -a` or
+/// Whether a partition's directory or its last segment got an earlier time of modification after `since`, as from `cp -a`, `rsync -a` or
 /// `tar`. A broker sets that time only for older segments.
-pub(super) fn was_restored(folder: &Path, since: i128) -> bool {
-    let names = partition_folder::names(folder).ok().flatten().unwrap_or_default();
+pub(super) fn was_restored(directory: &Path, since: i128) -> bool {
+    let names = partition_directory::names(directory).ok().flatten().unwrap_or_default();
     let last = names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).max();
-    let last = last.map(|base_offset| segment::file_path(folder, base_offset, segment::LOG));
-    let mut found = last.as_deref().into_iter().chain([folder]).filter_map(|path| path.metadata().ok());
+    let last = last.map(|base_offset| segment::file_path(directory, base_offset, segment::LOG));
+    let mut found = last.as_deref().into_iter().chain([directory]).filter_map(|path| path.metadata().ok());
     found.any(|file| changed_at(&file) > since.max(modified_at(&file) + CHANGE_NANOS_MAX))
 }
 
-/// Whether the file with a partition's topic id was written after `since`. A broker writes it only when it creates the folder.
-pub(super) fn was_created(folder: &Path, since: i128) -> bool {
-    folder.join(partition_folder::METADATA).metadata().is_ok_and(|file| changed_at(&file) > since)
+/// Whether the file with a partition's topic id was written after `since`. A broker writes it only when it creates the directory.
+pub(super) fn was_created(directory: &Path, since: i128) -> bool {
+    directory.join(partition_directory::METADATA).metadata().is_ok_and(|file| changed_at(&file) > since)
 }
 
 fn nanos(seconds: i64, nanos: i64) -> i128 {

@@ -15,7 +15,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::directory::checkpoint_files::HIGH_WATERMARKS;
-use crate::storage::directory::{original, partition_folder, properties};
+use crate::storage::directory::{original, partition_directory, properties};
 use crate::storage::{Error, checkpoint};
 use crate::types::{TopicId, TopicPartition};
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ impl Registration {
         let [incarnation, identity, stamp] = first.split(' ').collect::<Vec<_>>()[..] else { return None };
         let file = path.metadata().ok()?;
         let is_original = original::has_identity(&file, identity) && stamp == directory_stamp(directory).ok()?;
-        if !is_original || has_copied_folder(directory, original::modified_at(&file), is_in_checkpoint)? {
+        if !is_original || has_copied_directory(directory, original::modified_at(&file), is_in_checkpoint)? {
             return None;
         }
         let synced_topics = topics.iter().map(|id| id.parse().ok().map(TopicId)).collect::<Option<_>>()?;
@@ -101,7 +101,7 @@ impl RegistrationFile {
     pub fn remove(&mut self) -> Result<(), Error> {
         self.listed = None;
         checkpoint::remove(&self.disk, &self.directory.join(FILE_NAME))?;
-        checkpoint::sync_folder(&self.disk, &self.directory)
+        checkpoint::sync_directory(&self.disk, &self.directory)
     }
 }
 
@@ -110,22 +110,22 @@ fn directory_stamp(directory: &Path) -> io::Result<String> {
     Ok(original::changed_at(&directory.join(properties::FILE_NAME).metadata()?).to_string())
 }
 
-/// Whether another program has written the folder of a partition after `since`; `None` if the folders cannot be listed.
-fn has_copied_folder(
+/// Whether another program has written the directory of a partition after `since`; `None` if the directories cannot be listed.
+fn has_copied_directory(
     directory: &Path,
     since: i128,
     is_in_checkpoint: impl Fn(&TopicPartition) -> bool,
 ) -> Option<bool> {
-    // A partition enters the checkpoint after its folder was created.
+    // A partition enters the checkpoint after its directory was created.
     let listed_at = directory.join(HIGH_WATERMARKS).metadata().map_or(since, |file| original::changed_at(&file));
     let is_copied = |name: &String| {
-        let Some(partition) = partition_folder::parse_folder_name(name) else { return false };
-        let folder = directory.join(name);
-        original::was_restored(&folder, since)
-            || (is_in_checkpoint(&partition) && original::was_created(&folder, listed_at.max(since)))
+        let Some(partition) = partition_directory::parse_directory_name(name) else { return false };
+        let path = directory.join(name);
+        original::was_restored(&path, since)
+            || (is_in_checkpoint(&partition) && original::was_created(&path, listed_at.max(since)))
     };
-    let names = partition_folder::folders(directory).ok()?;
-    Some(names.iter().filter(|name| *name != partition_folder::CLUSTER_METADATA).any(is_copied))
+    let names = partition_directory::directories(directory).ok()?;
+    Some(names.iter().filter(|name| *name != partition_directory::CLUSTER_METADATA).any(is_copied))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! Removes partitions from the data directory: their folders are renamed at once, and deleted later or kept.
+//! Removes partitions from the data directory: their directories are renamed at once, and deleted later or kept.
 
 use super::DataDirectory;
-use crate::storage::directory::partition_folder::{self, DELETE, FoundPartition, STRAY};
+use crate::storage::directory::partition_directory::{self, DELETE, FoundPartition, STRAY};
 use crate::storage::log::Log;
 use crate::storage::{Error, checkpoint};
 use crate::types::{TimestampMs, TopicId, TopicPartition};
@@ -12,45 +12,45 @@ use uuid::Uuid;
 const FILE_NAME_BYTES_MAX: usize = 255;
 
 impl DataDirectory {
-    /// Removes a log: it goes offline, and its folder is renamed. [`delete_due`](DataDirectory::delete_due) deletes the folder after
+    /// Removes a log: it goes offline, and its directory is renamed. [`delete_due`](DataDirectory::delete_due) deletes the directory after
     /// `file.delete.delay.ms`.
     ///
     /// # Errors
-    /// The folder cannot be renamed.
+    /// The directory cannot be renamed.
     pub fn remove_log(&self, log: &Log) -> Result<(), Error> {
         let renamed = self.rename_log(log, DELETE)?;
         self.removals.push(log.deletion_time(), renamed);
         Ok(())
     }
 
-    /// Takes a log offline, and gives its folder a name with this suffix. Returns the new path.
+    /// Takes a log offline, and gives its directory a name with this suffix. Returns the new path.
     pub(super) fn rename_log(&self, log: &Log, suffix: &str) -> Result<PathBuf, Error> {
         let _removals = log.segments.lock_removals();
         let appender = log.lock();
         log.retire();
-        let renamed = self.rename(&log.folder(), log.topic_partition(), suffix)?;
-        log.set_folder(&renamed);
+        let renamed = self.rename(&log.directory(), log.topic_partition(), suffix)?;
+        log.set_directory(&renamed);
         drop(appender);
         self.checkpoints.lock().removed.insert(log.topic_partition().clone());
         Ok(renamed)
     }
 
     /// As [`remove_log`](DataDirectory::remove_log), for a partition whose log could not be opened. There is no delay, because it has no
-    /// readers. A folder of another topic stays.
+    /// readers. A directory of another topic stays.
     ///
     /// # Errors
-    /// The folder cannot be read or renamed.
+    /// The directory cannot be read or renamed.
     pub fn remove_failed_partition(&self, topic_partition: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
-        if let Some(folder) = self.take_failed_folder(topic_partition, topic_id)? {
-            self.removals.push(TimestampMs(i64::MIN), self.rename(&folder, topic_partition, DELETE)?);
+        if let Some(directory) = self.take_failed_directory(topic_partition, topic_id)? {
+            self.removals.push(TimestampMs(i64::MIN), self.rename(&directory, topic_partition, DELETE)?);
         }
         Ok(())
     }
 
-    /// Takes a log offline, and keeps its files in a folder that ends in `-stray`. Returns the path of that folder.
+    /// Takes a log offline, and keeps its files in a directory that ends in `-stray`. Returns the path of that directory.
     ///
     /// # Errors
-    /// The folder cannot be renamed.
+    /// The directory cannot be renamed.
     pub fn keep_as_stray(&self, log: &Log) -> Result<PathBuf, Error> {
         // The files of a log that has failed stay as they are.
         let _ = log.check_online().and_then(|()| complete_files(log));
@@ -60,46 +60,46 @@ impl DataDirectory {
     /// As [`keep_as_stray`](DataDirectory::keep_as_stray), for a partition whose log could not be opened; `None` if it has no records.
     ///
     /// # Errors
-    /// The folder cannot be read or renamed.
+    /// The directory cannot be read or renamed.
     pub fn keep_failed_as_stray(
         &self,
         topic_partition: &TopicPartition,
         topic_id: TopicId,
     ) -> Result<Option<PathBuf>, Error> {
-        let Some(folder) = self.take_failed_folder(topic_partition, topic_id)? else { return Ok(None) };
-        let names = partition_folder::names(&folder)?.unwrap_or_default();
-        let is_empty = |name: &String| folder.join(name).metadata().is_ok_and(|file| file.len() == 0);
+        let Some(directory) = self.take_failed_directory(topic_partition, topic_id)? else { return Ok(None) };
+        let names = partition_directory::names(&directory)?.unwrap_or_default();
+        let is_empty = |name: &String| directory.join(name).metadata().is_ok_and(|file| file.len() == 0);
         if names.iter().filter(|name| name.contains(".log")).all(is_empty) {
             return self.remove_failed_partition(topic_partition, topic_id).map(|()| None);
         }
-        self.rename(&folder, topic_partition, STRAY).map(Some)
+        self.rename(&directory, topic_partition, STRAY).map(Some)
     }
 
-    /// Ends the failure of a partition. Returns its folder, unless there is none or it belongs to another topic.
-    fn take_failed_folder(
+    /// Ends the failure of a partition. Returns its directory, unless there is none or it belongs to another topic.
+    fn take_failed_directory(
         &self,
         topic_partition: &TopicPartition,
         topic_id: TopicId,
     ) -> Result<Option<PathBuf>, Error> {
         self.failed.lock().remove(topic_partition);
-        let folder = self.path.join(topic_partition.to_string());
-        let is_own =
-            folder.exists() && partition_folder::known_topic_id(&folder)?.is_none_or(|found| found == topic_id);
-        Ok(is_own.then_some(folder))
+        let directory = self.path.join(topic_partition.to_string());
+        let is_own = directory.exists()
+            && partition_directory::known_topic_id(&directory)?.is_none_or(|found| found == topic_id);
+        Ok(is_own.then_some(directory))
     }
 
-    /// Makes the removal of logs durable. Until then, a power cut may bring their folders back as strays.
+    /// Makes the removal of logs durable. Until then, a power cut may bring their directories back as strays.
     ///
     /// # Errors
     /// The directory cannot be synced.
     pub fn sync_removals(&self) -> Result<(), Error> {
-        checkpoint::sync_folder(&self.shared.disk, &self.path)
+        checkpoint::sync_directory(&self.shared.disk, &self.path)
     }
 
-    /// Renames the folder of a partition that does not belong here so that it ends in `-stray`. As in Kafka, it is kept, because a removal could not be undone.
+    /// Renames the directory of a partition that does not belong here so that it ends in `-stray`. As in Kafka, it is kept, because a removal could not be undone.
     ///
     /// # Errors
-    /// The folder cannot be renamed.
+    /// The directory cannot be renamed.
     pub fn rename_stray_partition(&self, found: &FoundPartition) -> Result<(), Error> {
         let renamed = self.rename(&found.path, &found.topic_partition, STRAY)?;
         let TopicPartition { topic, partition } = &found.topic_partition;
@@ -112,17 +112,17 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// The folders that [`delete_due`](DataDirectory::delete_due) would delete at this time of the
+    /// The directories that [`delete_due`](DataDirectory::delete_due) would delete at this time of the
     /// [steady clock](crate::runtime::Clock::steady).
     pub fn removals_due(&self, now: TimestampMs) -> Vec<PathBuf> {
         self.removals.due(now)
     }
 
-    /// Deletes the renamed folders that are due by the [steady clock](crate::runtime::Clock::steady). Returns when the next one will be.
+    /// Deletes the renamed directories that are due by the [steady clock](crate::runtime::Clock::steady). Returns when the next one will be.
     /// Blocks.
     ///
     /// # Errors
-    /// A folder cannot be deleted. The others are.
+    /// A directory cannot be deleted. The others are.
     pub fn delete_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, Error> {
         let (due, next) = self.removals.take_due(now);
         let mut result = Ok(next);
@@ -135,7 +135,7 @@ impl DataDirectory {
     }
 
     pub(super) fn remove_leftovers(&self) -> Result<(), Error> {
-        for name in partition_folder::folders(&self.path)?.iter().filter(|name| name.ends_with(DELETE)) {
+        for name in partition_directory::directories(&self.path)?.iter().filter(|name| name.ends_with(DELETE)) {
             let path = self.path.join(name);
             info!(path = %path.display(), "removing the folder of a deleted partition");
             self.shared.disk.remove_folder(&path).map_err(Error::io("remove", &path))?;
@@ -143,10 +143,10 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Renames a folder to a [unique name](Self::unique_path). Not synced, because that would take 3 ms for each partition of a topic.
-    fn rename(&self, folder: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
+    /// Renames a directory to a [unique name](Self::unique_path). Not synced, because that would take 3 ms for each partition of a topic.
+    fn rename(&self, directory: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
         let renamed = self.unique_path(topic_partition, suffix);
-        self.shared.disk.rename(folder, &renamed).map_err(Error::io("rename", folder))?;
+        self.shared.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
         Ok(renamed)
     }
 

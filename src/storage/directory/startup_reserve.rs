@@ -29,8 +29,8 @@ pub(in crate::storage) struct StartupReserve {
 
 impl StartupReserve {
     /// Finds the reserve of a data directory.
-    pub(in crate::storage) fn find(disk: &Disk, folder: &Path) -> StartupReserve {
-        let path = folder.join(FILE_NAME);
+    pub(in crate::storage) fn find(disk: &Disk, directory: &Path) -> StartupReserve {
+        let path = directory.join(FILE_NAME);
         let bytes = path.metadata().map_or(0, |found| found.len());
         StartupReserve { disk: disk.clone(), path, bytes, is_refused: false }
     }
@@ -39,8 +39,8 @@ impl StartupReserve {
     ///
     /// # Errors
     /// The file cannot be shortened.
-    pub(in crate::storage) fn release(&mut self, folder: &Path) -> Result<(), Error> {
-        let free_bytes = self.disk.space(folder).map_or(u64::MAX, |space| space.free_bytes);
+    pub(in crate::storage) fn release(&mut self, directory: &Path) -> Result<(), Error> {
+        let free_bytes = self.disk.space(directory).map_or(u64::MAX, |space| space.free_bytes);
         if self.bytes > 0 && free_bytes < PART_BYTES {
             self.bytes = self.bytes.saturating_sub(PART_BYTES);
             let file = File::options().write(true).open(&self.path);
@@ -84,14 +84,14 @@ mod tests {
 
     #[test]
     fn each_start_on_a_full_disk_frees_a_part_and_the_file_grows_again_when_there_is_space() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let free = Arc::new(Free(AtomicU64::new(1 << 30)));
         let disk = Disk::watched(free.clone());
-        let bytes = || folder.path().join(FILE_NAME).metadata().unwrap().len();
-        let disk_reserve = DiskReserve::new(disk.clone(), folder.path(), 1 << 20);
+        let bytes = || directory.path().join(FILE_NAME).metadata().unwrap().len();
+        let disk_reserve = DiskReserve::new(disk.clone(), directory.path(), 1 << 20);
         let open = || {
-            let mut reserve = StartupReserve::find(&disk, folder.path());
-            reserve.release(folder.path()).unwrap();
+            let mut reserve = StartupReserve::find(&disk, directory.path());
+            reserve.release(directory.path()).unwrap();
             reserve
         };
         open().restore(&disk_reserve);

@@ -1,6 +1,6 @@
-//! Counts the files and folders that were set aside in a data directory. They stay until an operator removes them.
+//! Counts the files and directories that were set aside in a data directory. They stay until an operator removes them.
 
-use crate::storage::directory::partition_folder::{STRAY, TRUNCATED};
+use crate::storage::directory::partition_directory::{STRAY, TRUNCATED};
 use crate::storage::segment::LOST;
 use std::fs;
 use std::io;
@@ -9,19 +9,19 @@ use std::path::Path;
 /// What Klamm has set aside and never removes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StrayFiles {
-    /// Folders of partitions that were deleted or moved, and of records that were never committed.
+    /// Directories of partitions that were deleted or moved, and of records that were never committed.
     pub strays: u64,
     /// Files with the end of a damaged log.
     pub lost_files: u64,
-    /// Folders with records that a follower has set aside.
+    /// Directories with records that a follower has set aside.
     pub truncated: u64,
 }
 
 impl StrayFiles {
-    /// Searches all partition folders. Blocks on the disk.
+    /// Searches all partition directories. Blocks on the disk.
     ///
     /// # Errors
-    /// The directory cannot be read. A folder that is removed meanwhile counts as empty.
+    /// The data directory cannot be read. A subdirectory that is removed meanwhile counts as empty.
     pub fn count(data: &Path) -> io::Result<StrayFiles> {
         let mut stray_files = StrayFiles::default();
         for entry in fs::read_dir(data)? {
@@ -44,10 +44,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_and_folders_that_were_set_aside_are_counted() {
+    fn files_and_directories_that_were_set_aside_are_counted() {
         let data = tempfile::tempdir().unwrap();
-        for folder in ["a-0", "b-0.0123-stray", "c-0", "c-0.4567-truncated-stray"] {
-            fs::create_dir(data.path().join(folder)).unwrap();
+        for directory in ["a-0", "b-0.0123-stray", "c-0", "c-0.4567-truncated-stray"] {
+            fs::create_dir(data.path().join(directory)).unwrap();
         }
         for file in ["meta.properties", "a-0/1.log.lost", "a-0/1.index.lost", "a-0/1.log", "b-0.0123-stray/1.log.lost"]
         {

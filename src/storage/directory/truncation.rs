@@ -1,9 +1,9 @@
 //! Truncates the logs of followers, and starts them again at another offset.
 //!
 //! Invariants:
-//! * truncated records that are committed, or may be, move to a folder that ends in `-truncated-stray`. Klamm never removes it. If there
+//! * truncated records that are committed, or may be, move to a directory that ends in `-truncated-stray`. Klamm never removes it. If there
 //!   is no space for them, the log stays as it is;
-//! * if only the metadata shows that they are not committed, the folder ends in `-uncommitted-stray`, which fires no alert;
+//! * if only the metadata shows that they are not committed, the directory ends in `-uncommitted-stray`, which fires no alert;
 //! * a truncated log is opened again. As after a kill, recovery rebuilds its indexes, producers and epochs;
 //! * the checkpoint files are written a fixed number of times, however many logs are truncated.
 //!
@@ -13,7 +13,7 @@ use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
 use crate::runtime::{Clock, Parallel, in_parallel};
 use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::partition_folder::{self, TRUNCATED, UNCOMMITTED};
+use crate::storage::directory::partition_directory::{self, TRUNCATED, UNCOMMITTED};
 use crate::storage::log::Log;
 use crate::storage::log::cut::Cut;
 use crate::storage::segment::LOST;
@@ -61,9 +61,9 @@ pub struct Truncated {
 
 /// What is left to do for a log after its lines in the checkpoint files were changed.
 enum Step {
-    /// Records that are set aside go to a folder with this suffix.
+    /// Records that are set aside go to a directory with this suffix.
     Cut(Offset, &'static str),
-    /// The folder of the log was renamed.
+    /// The directory of the log was renamed.
     Create { start: Offset, set_aside: u64 },
 }
 
@@ -115,7 +115,7 @@ impl DataDirectory {
         let is_uncommitted =
             matches!(truncation, Truncation::AfterFailover { .. }) && end >= log.high_watermark() && !lacks_records;
         let suffix = if is_uncommitted { UNCOMMITTED } else { TRUNCATED };
-        // Cut in place: if a new folder could not be created, the log would later start at 0, although its replica may be electable.
+        // Cut in place: if a new directory could not be created, the log would later start at 0, although its replica may be electable.
         let keeps_start = end > Offset::ZERO && end == log_start && end == leader_start;
         if (end > log_start || keeps_start) && !lacks_records {
             Ok(Step::Cut(end, suffix))
@@ -149,21 +149,21 @@ impl DataDirectory {
         Ok(Step::Create { start, set_aside: log_end.0.abs_diff(offset.0) })
     }
 
-    /// Creates the log that replaces `old`, whose folder was renamed.
+    /// Creates the log that replaces `old`, whose directory was renamed.
     fn create_again(&self, old: &Log, start: Offset, clock: &Clock) -> Result<Log, Error> {
-        let (disk, old_folder) = (self.disk(), old.folder());
+        let (disk, old_directory) = (self.disk(), old.directory());
         let log = self.reopen(old, Some(start), clock)?;
         // The checkpoint has no line for this start yet. Without one, it looks like retention after a crash.
         log.set_saved_log_start(Offset::ZERO);
         // Only the operator deletes what recovery has set aside.
-        let names = partition_folder::names(&old_folder)?.unwrap_or_default();
+        let names = partition_directory::names(&old_directory)?.unwrap_or_default();
         for name in names.iter().filter(|name| name.ends_with(LOST)) {
-            let path = old_folder.join(name);
-            disk.rename(&path, &log.folder().join(name)).map_err(Error::io("rename", &path))?;
+            let path = old_directory.join(name);
+            disk.rename(&path, &log.directory().join(name)).map_err(Error::io("rename", &path))?;
         }
         // The name of the empty segment is the only record of the log start, and the next checkpoint has it as the recovery point.
-        checkpoint::sync_folder(disk, &log.folder())?;
-        checkpoint::sync_folder(disk, &self.path)?;
+        checkpoint::sync_directory(disk, &log.directory())?;
+        checkpoint::sync_directory(disk, &self.path)?;
         Ok(log)
     }
 
@@ -192,13 +192,13 @@ impl DataDirectory {
         Ok(Truncated { log: truncated, set_aside })
     }
 
-    /// Creates the folder for the records after a cut, with those of the segment that stays in the log.
+    /// Creates the directory for the records after a cut, with those of the segment that stays in the log.
     fn copy_aside(&self, log: &Log, cut: &Cut, suffix: &str) -> Result<PathBuf, Error> {
         let (disk, aside) = (self.disk(), self.unique_path(log.topic_partition(), suffix));
         disk.create_folder(&aside).map_err(Error::io("create", &aside))?;
-        let copied = partition_folder::write_topic_id(disk, &aside, log.topic_id())
+        let copied = partition_directory::write_topic_id(disk, &aside, log.topic_id())
             .and_then(|()| cut.copy_to(disk, log, &aside))
-            .and_then(|()| checkpoint::sync_folder(disk, &self.path));
+            .and_then(|()| checkpoint::sync_directory(disk, &self.path));
         if copied.is_err() {
             // The log still has all records, and the next attempt needs the space.
             let _ = disk.remove_folder(&aside);
@@ -212,7 +212,7 @@ impl DataDirectory {
     }
 }
 
-/// Logs that the records from `offset` on are in the folder `aside` now. Returns their number if they may be committed.
+/// Logs that the records from `offset` on are in the directory `aside` now. Returns their number if they may be committed.
 fn report_set_aside(log: &Log, offset: Offset, aside: &Path, suffix: &str) -> u64 {
     let TopicPartition { topic, partition } = log.topic_partition();
     let (high_watermark, log_end) = (log.high_watermark(), log.positions().log_end.offset);

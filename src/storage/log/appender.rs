@@ -204,7 +204,7 @@ impl<'a> Appender<'a> {
     /// The writer of the active segment, opened by the first append.
     fn writer(&mut self) -> Result<&mut Writer, AppendError> {
         if self.state.writer.is_none() {
-            let path = self.state.active.path(&self.log.folder(), segment::LOG);
+            let path = self.state.active.path(&self.log.directory(), segment::LOG);
             let file = match File::options().read(true).write(true).open(&path) {
                 Ok(file) => Arc::new(file),
                 Err(source) => return Err(self.take_offline(&self.io_error("open", source))),
@@ -308,17 +308,17 @@ impl<'a> Appender<'a> {
     /// The steps of a roll that can fail. They can be repeated.
     fn close_and_create(&mut self, base_offset: Offset) -> Result<File, Error> {
         self.close_active()?;
-        let (disk, folder) = (&self.log.shared.disk, self.log.folder());
-        snapshot::write(disk, &segment::file_path(&folder, base_offset, segment::SNAPSHOT), &self.state.producers)?;
-        let path = segment::file_path(&folder, base_offset, segment::LOG);
+        let (disk, directory) = (&self.log.shared.disk, self.log.directory());
+        snapshot::write(disk, &segment::file_path(&directory, base_offset, segment::SNAPSHOT), &self.state.producers)?;
+        let path = segment::file_path(&directory, base_offset, segment::LOG);
         disk.create(&path).map_err(Error::io("create", &path))
     }
 
     /// Trims the active segment and writes its index files. Appends can continue afterwards.
     pub(in crate::storage) fn close_active(&mut self) -> Result<(), Error> {
-        let (disk, folder) = (&self.log.shared.disk, self.log.folder());
+        let (disk, directory) = (&self.log.shared.disk, self.log.directory());
         let active = self.state.active.clone();
-        let path = active.path(&folder, segment::LOG);
+        let path = active.path(&directory, segment::LOG);
         let trimmed = match &mut self.state.writer {
             Some(writer) => writer.trim(),
             None => File::options().read(true).write(true).open(&path).and_then(|file| {
@@ -331,7 +331,11 @@ impl<'a> Appender<'a> {
         trimmed.map_err(Error::io("trim", &path))?;
         if let Some(index) = active.index().write().as_mut() {
             index.push_time(active.base_offset, self.state.progress.largest);
-            index.write(disk, &active.path(&folder, segment::INDEX), &active.path(&folder, segment::TIME_INDEX))?;
+            index.write(
+                disk,
+                &active.path(&directory, segment::INDEX),
+                &active.path(&directory, segment::TIME_INDEX),
+            )?;
         }
         Ok(())
     }
@@ -419,7 +423,7 @@ impl<'a> Appender<'a> {
     }
 
     fn io_error(&self, operation: &'static str, source: io::Error) -> Error {
-        Error::Io { operation, path: self.state.active.path(&self.log.folder(), segment::LOG), source }
+        Error::Io { operation, path: self.state.active.path(&self.log.directory(), segment::LOG), source }
     }
 
     /// Handles a failure before any byte was written: a full disk may have space again later, anything else takes the log offline.

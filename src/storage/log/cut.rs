@@ -1,4 +1,4 @@
-//! Removes the end of a log from its files, or moves it to another folder.
+//! Removes the end of a log from its files, or moves it to another directory.
 //!
 //! Invariants:
 //! * records that are set aside are on disk in their new place before they leave the log;
@@ -35,7 +35,7 @@ impl Cut {
     pub(in crate::storage) fn find(log: &Log, to: Offset) -> Result<Cut, Error> {
         let segments = log.segments.load_full();
         let segment: &Segment = &segments[index_of(&segments, to)];
-        let path = segment.path(&log.folder(), segment::LOG);
+        let path = segment.path(&log.directory(), segment::LOG);
         let file = File::open(&path).map_err(Error::io("open", &path))?;
         let mut headers = Headers::new(&file, None, 0, segment.end());
         let mut cut = Cut { end: segment.base_offset, segment: segment.base_offset, bytes: 0..segment.end() };
@@ -54,16 +54,16 @@ impl Cut {
         if self.bytes.is_empty() {
             return Ok(());
         }
-        let from = segment::file_path(&log.folder(), self.segment, segment::LOG);
+        let from = segment::file_path(&log.directory(), self.segment, segment::LOG);
         copy_part(disk, &from, self.bytes.clone(), &segment::file_path(aside, self.end, segment::LOG))
     }
 
     /// Removes everything after the new log end. Later segments are moved to `aside`, or deleted. The log must be offline.
     pub(in crate::storage) fn apply(&self, disk: &Disk, log: &Log, aside: Option<&Path>) -> Result<(), Error> {
-        let (folder, segments) = (log.folder(), log.segments.load_full());
+        let (directory, segments) = (log.directory(), log.segments.load_full());
         let later = &segments[index_of(&segments, self.segment) + 1..];
         for segment in later.iter().rev() {
-            let path = segment.path(&folder, segment::LOG);
+            let path = segment.path(&directory, segment::LOG);
             match aside.filter(|_| segment.end() > 0) {
                 Some(aside) => {
                     disk.rename(&path, &segment.path(aside, segment::LOG)).map_err(Error::io("rename", &path))?;
@@ -71,12 +71,12 @@ impl Cut {
                 None => checkpoint::remove(disk, &path)?,
             }
         }
-        aside.map_or(Ok(()), |aside| checkpoint::sync_folder(disk, aside))?;
+        aside.map_or(Ok(()), |aside| checkpoint::sync_directory(disk, aside))?;
         if !later.is_empty() {
             // A power failure must not bring them back behind new records.
-            checkpoint::sync_folder(disk, &folder)?;
+            checkpoint::sync_directory(disk, &directory)?;
         }
-        let path = segment::file_path(&folder, self.segment, segment::LOG);
+        let path = segment::file_path(&directory, self.segment, segment::LOG);
         let file = File::options().write(true).open(&path).map_err(Error::io("open", &path))?;
         write_zeros(disk, &file, &self.bytes).map_err(Error::io("write", &path))?;
         disk.sync_data(&file).map_err(Error::io("sync", &path))

@@ -27,10 +27,10 @@ pub(in crate::storage) struct Durability {
     /// When the last sync began, or when the log was opened.
     last_sync: AtomicI64,
     syncs: AtomicU64,
-    /// A power cut may remove names of files from the log's folder.
+    /// A power cut may remove names of files from the log's directory.
     has_unsynced_files: AtomicBool,
-    /// A power cut may remove the log's folder.
-    has_unsynced_folder: AtomicBool,
+    /// A power cut may remove the log's directory.
+    has_unsynced_directory: AtomicBool,
 }
 
 impl Durability {
@@ -50,7 +50,7 @@ impl Durability {
             last_sync: AtomicI64::new(opened.0),
             syncs: AtomicU64::new(0),
             has_unsynced_files: AtomicBool::new(false),
-            has_unsynced_folder: AtomicBool::new(false),
+            has_unsynced_directory: AtomicBool::new(false),
         }
     }
 
@@ -113,35 +113,35 @@ impl Durability {
         self.snapshots.lock().extract_if(.., |at| *at < offset).collect()
     }
 
-    /// A file was created in the log's folder. Its name is durable after the next sync.
+    /// A file was created in the log's directory. Its name is durable after the next sync.
     pub(in crate::storage) fn record_new_file(&self) {
         self.has_unsynced_files.store(true, Ordering::Release);
     }
 
-    /// The log's folder was created, or this is unknown.
-    pub(in crate::storage) fn record_new_folder(&self) {
+    /// The log's directory was created, or this is unknown.
+    pub(in crate::storage) fn record_new_directory(&self) {
         self.record_new_file();
-        self.has_unsynced_folder.store(true, Ordering::Release);
+        self.has_unsynced_directory.store(true, Ordering::Release);
     }
 
-    pub(super) fn has_unsynced_folder(&self) -> bool {
-        self.has_unsynced_folder.load(Ordering::Acquire)
+    pub(super) fn has_unsynced_directory(&self) -> bool {
+        self.has_unsynced_directory.load(Ordering::Acquire)
     }
 
-    /// Whether the folder must be synced for the names in it. To be called before that sync: files that are created from now
+    /// Whether the directory must be synced for the names in it. To be called before that sync: files that are created from now
     /// on belong to the next one.
     pub(super) fn take_unsynced_files(&self) -> bool {
         self.has_unsynced_files.swap(false, Ordering::AcqRel)
     }
 
-    /// Whether the parent of the folder must be synced for the folder's name.
-    pub(super) fn take_unsynced_folder(&self) -> bool {
-        self.has_unsynced_folder.swap(false, Ordering::AcqRel)
+    /// Whether the parent of the directory must be synced for the directory's name.
+    pub(super) fn take_unsynced_directory(&self) -> bool {
+        self.has_unsynced_directory.swap(false, Ordering::AcqRel)
     }
 
     /// Whether the names of all files would survive a power cut.
     #[cfg(test)]
     pub(in crate::storage) fn has_synced_names(&self) -> bool {
-        !self.has_unsynced_files.load(Ordering::Acquire) && !self.has_unsynced_folder()
+        !self.has_unsynced_files.load(Ordering::Acquire) && !self.has_unsynced_directory()
     }
 }

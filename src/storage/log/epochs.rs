@@ -197,13 +197,13 @@ impl LeaderEpochs {
         }
         if self.is_saved && !self.is_synced {
             checkpoint::sync_file(&self.disk, &self.path)?;
-            self.path.parent().map_or(Ok(()), |folder| checkpoint::sync_folder(&self.disk, folder))?;
+            self.path.parent().map_or(Ok(()), |directory| checkpoint::sync_directory(&self.disk, directory))?;
             self.is_synced = true;
         }
         Ok(())
     }
 
-    /// Changes the path after the folder was renamed.
+    /// Changes the path after the directory was renamed.
     pub(super) fn set_path(&mut self, path: PathBuf) {
         self.path = path;
     }

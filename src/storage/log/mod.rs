@@ -64,7 +64,7 @@ pub struct Log {
     pub(super) shared: Arc<Shared>,
     pub(super) clock: Clock,
     pub(super) config: ArcSwap<LogConfig>,
-    pub(super) folder: ArcSwap<PathBuf>,
+    pub(super) directory: ArcSwap<PathBuf>,
     pub(super) published: Published,
     pub(super) segments: SegmentList,
     pub(super) epochs: DiskRwLock<LeaderEpochs>,
@@ -108,12 +108,12 @@ pub struct ActiveProducer {
     pub transaction_start: Option<Offset>,
 }
 
-/// The partition that a log belongs to, and its folder.
+/// The partition that a log belongs to, and its directory.
 #[derive(Debug)]
 pub(super) struct LogIdentity {
     pub(super) topic_partition: TopicPartition,
     pub(super) topic_id: TopicId,
-    pub(super) folder: PathBuf,
+    pub(super) directory: PathBuf,
 }
 
 /// The state of a log after recovery.
@@ -142,7 +142,7 @@ impl Log {
         shared: Arc<Shared>,
         recovered: Recovered,
     ) -> Log {
-        let LogIdentity { topic_partition, topic_id, folder } = identity;
+        let LogIdentity { topic_partition, topic_id, directory } = identity;
         let Recovered { segments, positions, recovery_point, saved_index, snapshots, .. } = recovered;
         let durability = Durability::new(recovery_point, saved_index, snapshots, clock.steady());
         let state = AppendState {
@@ -165,7 +165,7 @@ impl Log {
             shared,
             clock,
             config: ArcSwap::new(config),
-            folder: ArcSwap::from_pointee(folder),
+            directory: ArcSwap::from_pointee(directory),
             published: Published::new(positions),
             segments: SegmentList::new(segments),
             epochs: DiskRwLock::new(recovered.epochs),
@@ -191,7 +191,7 @@ impl Log {
         &self.topic_partition
     }
 
-    /// The topic's id, as stored in the log's folder.
+    /// The topic's id, as stored in the log's directory.
     pub fn topic_id(&self) -> TopicId {
         self.topic_id
     }
@@ -366,15 +366,15 @@ impl Log {
         self.segments.load()[0].base_offset
     }
 
-    /// The current path of the log's folder.
-    pub(super) fn folder(&self) -> Arc<PathBuf> {
-        self.folder.load_full()
+    /// The current path of the log's directory.
+    pub(super) fn directory(&self) -> Arc<PathBuf> {
+        self.directory.load_full()
     }
 
-    /// Changes the path after the folder was renamed.
-    pub(super) fn set_folder(&self, folder: &Path) {
-        self.epochs.write().set_path(folder.join(epochs::FILE_NAME));
-        self.folder.store(Arc::new(folder.to_owned()));
+    /// Changes the path after the directory was renamed.
+    pub(super) fn set_directory(&self, directory: &Path) {
+        self.epochs.write().set_path(directory.join(epochs::FILE_NAME));
+        self.directory.store(Arc::new(directory.to_owned()));
     }
 
     /// When a file that leaves the log now is to be deleted (`file.delete.delay.ms`), by the steady clock.
@@ -387,7 +387,7 @@ impl Log {
     /// # Errors
     /// The transaction index cannot be written.
     pub(super) fn append_aborted(&self, aborted: AbortedTransaction, base_offset: Offset) -> Result<(), Error> {
-        let index = segment::file_path(&self.folder(), base_offset, segment::TRANSACTION_INDEX);
+        let index = segment::file_path(&self.directory(), base_offset, segment::TRANSACTION_INDEX);
         self.aborted.append(aborted, &index, &self.shared.disk, &self.durability)
     }
 

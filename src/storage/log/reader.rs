@@ -107,17 +107,17 @@ impl Log {
         let positions = self.positions();
         let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);
         self.retry_unless_deleted(positions.log_start, || {
-            let folder = self.folder();
+            let directory = self.directory();
             let segments = self.segments.load();
             for (i, segment) in segments.iter().enumerate() {
                 let is_active = i + 1 == segments.len();
-                if !is_active && segment.largest(&folder)?.0 < at {
+                if !is_active && segment.largest(&directory)?.0 < at {
                     continue;
                 }
                 let Some(reader) = self.segment_reader(segment, positions.bound(bound).bytes, &reader)? else {
                     continue;
                 };
-                let found = reader.first_record_since(at, positions.log_start, &folder)?;
+                let found = reader.first_record_since(at, positions.log_start, &directory)?;
                 if let Some(found) = found {
                     return Ok((found.offset < positions.bound(bound).offset).then_some(found));
                 }
@@ -134,10 +134,10 @@ impl Log {
         if self.is_offline() {
             return Err(LogReadError::Offline);
         }
-        let folder = self.folder();
+        let directory = self.directory();
         // Load the timestamps of all segments now, to read no file under the lock.
         for segment in self.segments.load().iter() {
-            segment.largest(&folder)?;
+            segment.largest(&directory)?;
         }
         let (largest, segments, positions) = {
             // The appender changes the largest timestamp and its offset separately.
@@ -145,7 +145,7 @@ impl Log {
             let segments = self.segments.load_full();
             let mut largest = (state.progress.largest, segments.len() - 1);
             for (i, segment) in segments.iter().enumerate().rev().skip(1) {
-                let candidate = segment.largest(&folder)?;
+                let candidate = segment.largest(&directory)?;
                 if candidate.0 >= largest.0.0 {
                     largest = (candidate, i);
                 }
@@ -211,7 +211,7 @@ impl Log {
             return Ok(None);
         }
         let interval_bytes = self.config.load().index_interval_bytes;
-        let source = segment.source(&self.shared, &self.folder.load(), interval_bytes, reader.read_mode())?;
+        let source = segment.source(&self.shared, &self.directory.load(), interval_bytes, reader.read_mode())?;
         Ok(Some(SegmentReader { log: self, segment, source, reader, end, present_end: 0 }))
     }
 

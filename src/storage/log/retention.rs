@@ -121,10 +121,10 @@ impl Log {
 
     fn is_expired(&self, segment: &Segment, now: TimestampMs) -> Result<bool, Error> {
         let Some(retention) = self.config().retention else { return Ok(false) };
-        let folder = self.folder();
-        let mut newest = segment.largest(&folder)?.0;
+        let directory = self.directory();
+        let mut newest = segment.largest(&directory)?.0;
         if newest < TimestampMs(0) {
-            let path = segment.path(&folder, segment::LOG);
+            let path = segment.path(&directory, segment::LOG);
             let modified = path.metadata().and_then(|m| m.modified()).map_err(Error::io("inspect", &path))?;
             newest = TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).unwrap_or_default()));
         }
@@ -158,9 +158,9 @@ impl Log {
     /// Renames the files of a segment, to be deleted later.
     pub(in crate::storage) fn delete_files_later(&self, segment: &Segment) -> Result<(), Error> {
         self.shared.files.remove(segment.key);
-        let (folder, due) = (self.folder(), self.deletion_time());
+        let (directory, due) = (self.directory(), self.deletion_time());
         for ending in segment::ENDINGS {
-            let path = segment.path(&folder, ending);
+            let path = segment.path(&directory, ending);
             if let Some(renamed) = rename_deleted(&self.shared.disk, &path)? {
                 self.deletions.push(due, renamed);
             }
@@ -175,7 +175,7 @@ fn rename_deleted(disk: &Disk, path: &Path) -> Result<Option<PathBuf>, Error> {
     let renamed = PathBuf::from(renamed);
     match disk.rename(path, &renamed) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        // The longer name may need another block for the folder. Deleting the file at once is safe: readers have it open.
+        // The longer name may need another block for the directory. Deleting the file at once is safe: readers have it open.
         Err(error) if is_disk_full(&error) => checkpoint::remove(disk, path).map(|()| None),
         other => other.map(|()| Some(renamed)).map_err(Error::io("rename", path)),
     }

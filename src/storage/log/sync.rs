@@ -10,7 +10,7 @@
 //! The state to write with the recovery point is copied under the append lock, and written without it. Everything here blocks.
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
-use crate::storage::directory::partition_folder;
+use crate::storage::directory::partition_directory;
 use crate::storage::log::Log;
 use crate::storage::log::segment_list::index_of;
 use crate::storage::producer::snapshot;
@@ -108,10 +108,10 @@ impl Log {
 
     /// Writes and syncs the files, but not the name of the new snapshot.
     fn write_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
-        let (disk, folder) = (&self.shared.disk, self.folder());
-        self.aborted.save(disk, &folder, &self.segments)?;
-        let path = |ending| state.active.path(&folder, ending);
-        let snapshot_path = segment::file_path(&folder, state.position.offset, segment::SNAPSHOT);
+        let (disk, directory) = (&self.shared.disk, self.directory());
+        self.aborted.save(disk, &directory, &self.segments)?;
+        let path = |ending| state.active.path(&directory, ending);
+        let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
         disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
         self.durability.record_new_file();
@@ -135,13 +135,13 @@ impl Log {
 
     /// Syncs all segments that may have unsynced bytes.
     fn sync_segments(&self) -> Result<(), Error> {
-        let folder = self.folder();
+        let directory = self.directory();
         let segments = self.segments.load_full();
         let first = index_of(&segments, self.synced());
         // The previous segment may have been closed after its last sync: its bytes are on disk, but not its length.
         let first = first - usize::from(first > 0 && segments[first - 1].own_file().is_some());
         for (i, segment) in segments.iter().enumerate().skip(first) {
-            let path = segment.path(&folder, segment::LOG);
+            let path = segment.path(&directory, segment::LOG);
             let file = match segment.own_file().map_or_else(|| File::open(&path).map(Arc::new), Ok) {
                 // Retention has deleted the segment.
                 Err(e) if e.kind() == io::ErrorKind::NotFound && segment.base_offset < self.first_base_offset() => {
@@ -160,18 +160,18 @@ impl Log {
     /// Syncs the length and the indexes of the segments that were closed above the recovery point, because recovery neither trims
     /// nor indexes segments below it. This is necessary even if all records are synced.
     fn sync_closed_segments(&self) -> Result<(), Error> {
-        let (folder, segments) = (self.folder(), self.segments.load_full());
+        let (directory, segments) = (self.directory(), self.segments.load_full());
         // Include the previous segment: it may have been closed exactly at the recovery point.
         let first = index_of(&segments, self.recovery_point()).saturating_sub(1);
         for segment in &segments[first..segments.len() - 1] {
             if let Some(file) = segment.own_file() {
                 let synced = self.shared.disk.sync_data(&file);
-                synced.map_err(Error::io("sync", &segment.path(&folder, segment::LOG)))?;
+                synced.map_err(Error::io("sync", &segment.path(&directory, segment::LOG)))?;
                 segment.release_file();
             }
             self.sync_transaction_index(segment.base_offset)?;
             for ending in [segment::INDEX, segment::TIME_INDEX] {
-                match checkpoint::sync_file(&self.shared.disk, &segment.path(&folder, ending)) {
+                match checkpoint::sync_file(&self.shared.disk, &segment.path(&directory, ending)) {
                     // Retention has deleted the segment.
                     Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
                     other => other?,
@@ -182,37 +182,37 @@ impl Log {
     }
 
     fn sync_active_index(&self) -> Result<(), Error> {
-        let (folder, segments) = (self.folder(), self.segments.load());
+        let (directory, segments) = (self.directory(), self.segments.load());
         let active = segments.last().expect("a log has an active segment");
         self.sync_transaction_index(active.base_offset)?;
-        checkpoint::sync_file(&self.shared.disk, &active.path(&folder, segment::INDEX))?;
-        checkpoint::sync_file(&self.shared.disk, &active.path(&folder, segment::TIME_INDEX))
+        checkpoint::sync_file(&self.shared.disk, &active.path(&directory, segment::INDEX))?;
+        checkpoint::sync_file(&self.shared.disk, &active.path(&directory, segment::TIME_INDEX))
     }
 
     /// Syncs the index of aborted transactions, which most segments do not have. It is needed below the log start, too: a power cut
     /// may bring those records back.
     fn sync_transaction_index(&self, segment: Offset) -> Result<(), Error> {
-        let path = segment::file_path(&self.folder(), segment, segment::TRANSACTION_INDEX);
+        let path = segment::file_path(&self.directory(), segment, segment::TRANSACTION_INDEX);
         match checkpoint::sync_file(&self.shared.disk, &path) {
             Err(error) if error.is_not_found() => Ok(()),
             other => other,
         }
     }
 
-    /// Makes the names of new files, and of a new folder, durable.
+    /// Makes the names of new files, and of a new directory, durable.
     fn sync_names(&self) -> Result<(), Error> {
-        let folder = self.folder();
-        if self.durability.has_unsynced_folder() {
-            // Without its topic id, the folder could be taken for that of a later topic with the same name.
-            checkpoint::sync_file(&self.shared.disk, &folder.join(partition_folder::METADATA))?;
+        let directory = self.directory();
+        if self.durability.has_unsynced_directory() {
+            // Without its topic id, the directory could be taken for that of a later topic with the same name.
+            checkpoint::sync_file(&self.shared.disk, &directory.join(partition_directory::METADATA))?;
         }
         if self.durability.take_unsynced_files() {
-            checkpoint::sync_folder(&self.shared.disk, &folder)?;
+            checkpoint::sync_directory(&self.shared.disk, &directory)?;
         }
-        if self.durability.take_unsynced_folder()
-            && let Some(directory) = folder.parent()
+        if self.durability.take_unsynced_directory()
+            && let Some(parent) = directory.parent()
         {
-            checkpoint::sync_folder(&self.shared.disk, directory)?;
+            checkpoint::sync_directory(&self.shared.disk, parent)?;
         }
         Ok(())
     }
@@ -224,11 +224,11 @@ impl Log {
         if passed.is_empty() {
             return;
         }
-        let (folder, segments) = (self.folder(), self.segments.load());
+        let (directory, segments) = (self.directory(), self.segments.load());
         for offset in passed {
             if segments.binary_search_by_key(&offset, |s| s.base_offset).is_err()
                 && let Err(error) =
-                    checkpoint::remove(&self.shared.disk, &segment::file_path(&folder, offset, segment::SNAPSHOT))
+                    checkpoint::remove(&self.shared.disk, &segment::file_path(&directory, offset, segment::SNAPSHOT))
             {
                 warn!(%error, "could not delete an obsolete snapshot");
             }
@@ -242,17 +242,17 @@ impl Log {
         let _removals = self.segments.lock_removals();
         let mut appender = self.lock();
         self.check_online()?;
-        let (disk, folder) = (&self.shared.disk, self.folder());
+        let (disk, directory) = (&self.shared.disk, self.directory());
         let log_end = appender.positions().log_end.offset;
-        let snapshot_path = segment::file_path(&folder, log_end, segment::SNAPSHOT);
-        let log_path = appender.state().active.path(&folder, segment::LOG);
+        let snapshot_path = segment::file_path(&directory, log_end, segment::SNAPSHOT);
+        let log_path = appender.state().active.path(&directory, segment::LOG);
         let length = log_path.metadata().map_err(Error::io("inspect", &log_path))?.len();
         let is_written = length == appender.state().active.end() && snapshot_path.exists();
         let changed = appender.state().writer.is_some() || self.recovery_point() < log_end || !is_written;
         if changed {
             let closed = appender.close_active();
             closed
-                .and_then(|()| self.aborted.save(disk, &folder, &self.segments))
+                .and_then(|()| self.aborted.save(disk, &directory, &self.segments))
                 .and_then(|()| snapshot::write(disk, &snapshot_path, &appender.state().producers))
                 .inspect_err(|error| self.take_offline(error))?;
         }

@@ -8,7 +8,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::directory::lock;
-use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA};
+use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::storage::{Error, checkpoint};
 use std::path::{Path, PathBuf};
 
@@ -31,11 +31,11 @@ impl MetadataDirectory {
         if path == data {
             return Ok(None);
         }
-        let subfolder = path.strip_prefix(&data).ok().and_then(|inside| inside.iter().next()?.to_str());
+        let subdirectory = path.strip_prefix(&data).ok().and_then(|inside| inside.iter().next()?.to_str());
         let is_partition = |name: &str| {
-            partition_folder::parse_folder_name(name).is_some() || name.ends_with(partition_folder::DELETE)
+            partition_directory::parse_directory_name(name).is_some() || name.ends_with(partition_directory::DELETE)
         };
-        if subfolder.is_some_and(is_partition) {
+        if subdirectory.is_some_and(is_partition) {
             return Err(Error::MetadataInPartition { path });
         }
         if has_log(&data) {
@@ -73,8 +73,8 @@ pub(in crate::storage) fn record(
         return Ok(());
     }
     let Some(MetadataDirectory { path, .. }) = configured else { return checkpoint::remove(disk, &file) };
-    let folder = path.join(CLUSTER_METADATA);
-    disk.create_folders(&folder).map_err(Error::io("create", &folder))?;
+    let log_directory = path.join(CLUSTER_METADATA);
+    disk.create_folders(&log_directory).map_err(Error::io("create", &log_directory))?;
     checkpoint::replace(disk, &file, format!("{}\n", path.display()).as_bytes())
 }
 
@@ -83,7 +83,7 @@ fn recorded(data: &Path) -> Result<Option<PathBuf>, Error> {
     Ok(text.map(|text| PathBuf::from(text.trim_end_matches('\n'))))
 }
 
-/// Whether the folder of the metadata log in `directory` has any file.
+/// Whether the metadata log in `directory` has any file.
 fn has_log(directory: &Path) -> bool {
     directory.join(CLUSTER_METADATA).read_dir().is_ok_and(|mut entries| entries.next().is_some())
 }
@@ -101,9 +101,9 @@ mod tests {
         directory.set_metadata_directory(metadata)?;
         directory.expect_metadata_log()?;
         directory.format(&ClusterId("c".into()))?;
-        let folder = metadata.unwrap_or(data).join(CLUSTER_METADATA);
-        fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join("quorum-state"), "").unwrap();
+        let log_directory = metadata.unwrap_or(data).join(CLUSTER_METADATA);
+        fs::create_dir_all(&log_directory).unwrap();
+        fs::write(log_directory.join("quorum-state"), "").unwrap();
         Ok(directory)
     }
 

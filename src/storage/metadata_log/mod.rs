@@ -18,7 +18,7 @@ pub(super) mod snapshots;
 
 use crate::record::BatchView;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
-use crate::storage::directory::partition_folder::{self, METADATA};
+use crate::storage::directory::partition_directory::{self, METADATA};
 use crate::storage::metadata_log::snapshots::MetadataSnapshots;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch, TopicId};
@@ -38,7 +38,7 @@ const RESERVE_BYTES: u64 = 256 << 10;
 /// A metadata log that was read.
 #[derive(Debug)]
 pub struct StoredMetadata {
-    folder: PathBuf,
+    directory: PathBuf,
     /// The newest snapshot, with the position at which it ends.
     pub snapshot: Option<(OffsetAndEpoch, Vec<u8>)>,
     /// The valid batches after the snapshot.
@@ -55,7 +55,7 @@ pub struct StoredMetadata {
 #[derive(Debug)]
 pub struct MetadataLog {
     disk: Disk,
-    folder: PathBuf,
+    directory: PathBuf,
     /// The base offsets of the segments. Batches are appended to the last one.
     segments: Vec<Offset>,
     active: File,
@@ -67,22 +67,22 @@ pub struct MetadataLog {
 }
 
 impl StoredMetadata {
-    /// Whether a folder contains files that belong to a log, although it has none. A first start that was interrupted leaves no such files.
+    /// Whether a directory contains files that belong to a log, although it has none. A first start that was interrupted leaves no such files.
     ///
     /// # Errors
-    /// The folder cannot be read.
-    pub fn has_remains(folder: &Path) -> Result<bool, Error> {
-        let names = partition_folder::names(folder)?.unwrap_or_default();
+    /// The directory cannot be read.
+    pub fn has_remains(directory: &Path) -> Result<bool, Error> {
+        let names = partition_directory::names(directory)?.unwrap_or_default();
         Ok(names.iter().any(|name| name != ".lock" && !name.ends_with(TEMPORARY)))
     }
 
-    /// Reads the log in a folder, which need not exist. Changes nothing.
+    /// Reads the log in a directory, which need not exist. Changes nothing.
     ///
     /// # Errors
     /// The log is damaged, or cannot be read.
-    pub fn read(folder: &Path) -> Result<StoredMetadata, Error> {
-        let names = partition_folder::names(folder)?.unwrap_or_default();
-        let snapshot = snapshots::newest(folder, &names)?;
+    pub fn read(directory: &Path) -> Result<StoredMetadata, Error> {
+        let names = partition_directory::names(directory)?.unwrap_or_default();
+        let snapshot = snapshots::newest(directory, &names)?;
         let begin = snapshot.as_ref().map_or(BEGINNING, |(end, _)| *end);
         let mut segments: Vec<_> =
             names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).collect();
@@ -90,11 +90,11 @@ impl StoredMetadata {
         let contained = segments.partition_point(|base| *base <= begin.offset);
         if let (0, Some(first)) = (contained, segments.first()) {
             let what = format!("the log begins at offset {first}, after the newest snapshot ends");
-            return Err(Error::MetadataDamaged { path: folder.to_owned(), position: 0, what });
+            return Err(Error::MetadataDamaged { path: directory.to_owned(), position: 0, what });
         }
         let segments = segments.split_off(contained.saturating_sub(1));
         let mut stored = StoredMetadata {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             snapshot,
             batches: Vec::new(),
             end: begin,
@@ -104,7 +104,7 @@ impl StoredMetadata {
         };
         let mut next = segments.first().copied().unwrap_or(begin.offset);
         for (place, base) in segments.iter().enumerate() {
-            let path = segment::file_path(folder, *base, segment::LOG);
+            let path = segment::file_path(directory, *base, segment::LOG);
             if *base != next {
                 let what = format!("the previous segment ends at offset {next}");
                 return Err(Error::MetadataDamaged { path, position: 0, what });
@@ -127,18 +127,18 @@ impl StoredMetadata {
             return Ok(());
         }
         let what = "it ends with an invalid record batch".into();
-        Err(Error::MetadataDamaged { path: self.folder.clone(), position: self.valid_bytes, what })
+        Err(Error::MetadataDamaged { path: self.directory.clone(), position: self.valid_bytes, what })
     }
 
-    /// Removes everything from the folder of a log, for a new one.
+    /// Removes everything from the directory of a log, for a new one.
     ///
     /// # Errors
-    /// The folder cannot be read or changed.
-    pub fn replace(disk: &Disk, folder: &Path) -> Result<StoredMetadata, Error> {
-        if folder.exists() {
-            disk.remove_folder(folder).map_err(Error::io("remove", folder))?;
+    /// The directory cannot be read or changed.
+    pub fn replace(disk: &Disk, directory: &Path) -> Result<StoredMetadata, Error> {
+        if directory.exists() {
+            disk.remove_folder(directory).map_err(Error::io("remove", directory))?;
         }
-        StoredMetadata::read(folder)
+        StoredMetadata::read(directory)
     }
 
     /// Reads a segment and returns the offset at which it ends. Only the last one may end with an invalid batch.
@@ -166,15 +166,15 @@ impl StoredMetadata {
     /// # Errors
     /// The files cannot be changed.
     pub fn open(self, disk: Disk) -> Result<(MetadataLog, MetadataSnapshots), Error> {
-        let StoredMetadata { folder, snapshot, end, mut segments, mut valid_bytes, file_bytes, .. } = self;
-        disk.create_folders(&folder).map_err(Error::io("create", &folder))?;
-        remove_temporary(&disk, &folder)?;
-        if !folder.join(METADATA).exists() {
-            partition_folder::write_topic_id(&disk, &folder, TOPIC_ID)?;
+        let StoredMetadata { directory, snapshot, end, mut segments, mut valid_bytes, file_bytes, .. } = self;
+        disk.create_folders(&directory).map_err(Error::io("create", &directory))?;
+        remove_temporary(&disk, &directory)?;
+        if !directory.join(METADATA).exists() {
+            partition_directory::write_topic_id(&disk, &directory, TOPIC_ID)?;
         }
         let active = match segments.last() {
             Some(base) => {
-                let path = segment::file_path(&folder, *base, segment::LOG);
+                let path = segment::file_path(&directory, *base, segment::LOG);
                 let active = File::options().read(true).write(true).open(&path).map_err(Error::io("open", &path))?;
                 if valid_bytes < file_bytes {
                     let bytes = file_bytes - valid_bytes;
@@ -187,12 +187,12 @@ impl StoredMetadata {
             None => {
                 segments.push(end.offset);
                 valid_bytes = 0;
-                create_segment(&disk, &folder, end.offset)?
+                create_segment(&disk, &directory, end.offset)?
             }
         };
-        let snapshots = MetadataSnapshots::open(disk.clone(), &folder, snapshot.map(|(end, _)| end))?;
+        let snapshots = MetadataSnapshots::open(disk.clone(), &directory, snapshot.map(|(end, _)| end))?;
         let (active_bytes, reserved_to, is_broken) = (valid_bytes, 0, false);
-        let log = MetadataLog { disk, folder, segments, active, active_bytes, reserved_to, end, is_broken };
+        let log = MetadataLog { disk, directory, segments, active, active_bytes, reserved_to, end, is_broken };
         log.remove_foreign_segments()?;
         Ok((log, snapshots))
     }
@@ -209,9 +209,9 @@ impl MetadataLog {
         self.is_broken
     }
 
-    /// The folder of the log.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// The directory of the log.
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// The disk through which the log is changed.
@@ -281,12 +281,12 @@ impl MetadataLog {
         self.change(|log| {
             while log.segments.len() > 1 && log.segments.last().is_some_and(|base| *base > to.offset) {
                 let base = log.segments.pop().expect("there are several");
-                log.disk.remove_file(&segment::file_path(&log.folder, base, segment::LOG))?;
+                log.disk.remove_file(&segment::file_path(&log.directory, base, segment::LOG))?;
                 // After a power failure, the segment must not follow one that was shortened.
-                log.disk.sync_folder(&log.folder)?;
+                log.disk.sync_folder(&log.directory)?;
             }
             let base = *log.segments.last().expect("a log has a segment");
-            let path = segment::file_path(&log.folder, base, segment::LOG);
+            let path = segment::file_path(&log.directory, base, segment::LOG);
             log.active = File::options().read(true).write(true).open(&path)?;
             let (bytes, mut at) = (fs::read(&path)?, 0);
             while let Ok(batch) = BatchView::parse(&bytes[at..])
@@ -308,7 +308,7 @@ impl MetadataLog {
     /// As [`append`](MetadataLog::append).
     pub fn delete_old_segments(&mut self, snapshot: Offset) -> io::Result<()> {
         if self.active_bytes > 0 {
-            match create_segment(&self.disk, &self.folder, self.end.offset) {
+            match create_segment(&self.disk, &self.directory, self.end.offset) {
                 Ok(file) => {
                     (self.active, self.active_bytes, self.reserved_to) = (file, 0, 0);
                     self.segments.push(self.end.offset);
@@ -323,7 +323,7 @@ impl MetadataLog {
         while let [oldest, next, ..] = self.segments[..]
             && next <= snapshot
         {
-            self.change(|log| log.disk.remove_file(&segment::file_path(&log.folder, oldest, segment::LOG)))?;
+            self.change(|log| log.disk.remove_file(&segment::file_path(&log.directory, oldest, segment::LOG)))?;
             self.segments.remove(0);
         }
         Ok(())
@@ -334,7 +334,7 @@ impl MetadataLog {
     /// # Errors
     /// A file cannot be created or removed.
     pub fn restart(&mut self, snapshot: OffsetAndEpoch) -> Result<(), Error> {
-        self.active = create_segment(&self.disk, &self.folder, snapshot.offset)?;
+        self.active = create_segment(&self.disk, &self.directory, snapshot.offset)?;
         self.segments = vec![snapshot.offset];
         (self.active_bytes, self.reserved_to, self.end, self.is_broken) = (0, 0, snapshot, false);
         self.remove_foreign_segments()
@@ -347,9 +347,9 @@ impl MetadataLog {
 
     /// Removes segments that do not belong to the log.
     fn remove_foreign_segments(&self) -> Result<(), Error> {
-        for name in partition_folder::names(&self.folder)?.unwrap_or_default() {
+        for name in partition_directory::names(&self.directory)?.unwrap_or_default() {
             if segment::parse_file_name(&name, segment::LOG).is_some_and(|base| !self.segments.contains(&base)) {
-                checkpoint::remove(&self.disk, &self.folder.join(name))?;
+                checkpoint::remove(&self.disk, &self.directory.join(name))?;
             }
         }
         Ok(())
@@ -365,17 +365,19 @@ impl MetadataLog {
     }
 }
 
-fn remove_temporary(disk: &Disk, folder: &Path) -> Result<(), Error> {
-    for name in partition_folder::names(folder)?.unwrap_or_default().iter().filter(|name| name.ends_with(TEMPORARY)) {
-        checkpoint::remove(disk, &folder.join(name))?;
+fn remove_temporary(disk: &Disk, directory: &Path) -> Result<(), Error> {
+    for name in
+        partition_directory::names(directory)?.unwrap_or_default().iter().filter(|name| name.ends_with(TEMPORARY))
+    {
+        checkpoint::remove(disk, &directory.join(name))?;
     }
     Ok(())
 }
 
-fn create_segment(disk: &Disk, folder: &Path, base: Offset) -> Result<File, Error> {
-    let path = segment::file_path(folder, base, segment::LOG);
+fn create_segment(disk: &Disk, directory: &Path, base: Offset) -> Result<File, Error> {
+    let path = segment::file_path(directory, base, segment::LOG);
     let file = disk.create(&path).map_err(Error::io("create", &path))?;
-    checkpoint::sync_folder(disk, folder)?;
+    checkpoint::sync_directory(disk, directory)?;
     Ok(file)
 }
 

@@ -137,12 +137,12 @@ impl QuorumStateFile {
         }
     }
 
-    /// Reads the file in the folder of a metadata log; `None` if it does not exist.
+    /// Reads the file in the directory of a metadata log; `None` if it does not exist.
     ///
     /// # Errors
     /// The file is damaged, has a newer format, or cannot be read.
-    pub fn read(folder: &Path) -> Result<Option<QuorumStateFile>, Error> {
-        let path = folder.join(FILE_NAME);
+    pub fn read(directory: &Path) -> Result<Option<QuorumStateFile>, Error> {
+        let path = directory.join(FILE_NAME);
         let Some(text) = checkpoint::read_text(&path)? else { return Ok(None) };
         let newest = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok()?["klamm"]["format"].as_i64();
         if let Some(found) = newest(&text).filter(|found| *found > i64::from(FORMAT)) {
@@ -156,9 +156,9 @@ impl QuorumStateFile {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write(&self, disk: &Disk, folder: &Path) -> Result<(), Error> {
+    pub fn write(&self, disk: &Disk, directory: &Path) -> Result<(), Error> {
         let text = serde_json::to_string(self).expect("the file has only numbers and texts");
-        checkpoint::replace(disk, &folder.join(FILE_NAME), text.as_bytes())
+        checkpoint::replace(disk, &directory.join(FILE_NAME), text.as_bytes())
     }
 }
 

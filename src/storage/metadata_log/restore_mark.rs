@@ -46,8 +46,8 @@ mod tests {
     #[test]
     fn a_copy_of_a_stopped_directory_stays_marked_until_the_mark_is_removed() {
         let (original, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let run = |folder: &tempfile::TempDir| {
-            let directory = DataDirectory::open(folder.path(), BrokerId(1)).unwrap();
+        let run = |root: &tempfile::TempDir| {
+            let directory = DataDirectory::open(root.path(), BrokerId(1)).unwrap();
             let mark = RestoreMark::open(&directory);
             directory.save_boot_record(Vec::new).unwrap();
             directory.close(&[]).unwrap();

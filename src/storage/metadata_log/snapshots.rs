@@ -3,7 +3,7 @@
 //! Invariants: a snapshot is complete and durable before it gets its name. Only the newest one is kept.
 
 use crate::runtime::Disk;
-use crate::storage::directory::partition_folder;
+use crate::storage::directory::partition_directory;
 use crate::storage::{Error, checkpoint};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use parking_lot::Mutex;
@@ -13,21 +13,21 @@ use std::path::{Path, PathBuf};
 
 const ENDING: &str = ".checkpoint";
 
-/// The snapshots in the folder of a metadata log.
+/// The snapshots in the directory of a metadata log.
 #[derive(Debug)]
 pub struct MetadataSnapshots {
     disk: Disk,
-    folder: PathBuf,
+    directory: PathBuf,
     newest: Mutex<Option<OffsetAndEpoch>>,
 }
 
 impl MetadataSnapshots {
     pub(in crate::storage) fn open(
         disk: Disk,
-        folder: &Path,
+        directory: &Path,
         newest: Option<OffsetAndEpoch>,
     ) -> Result<MetadataSnapshots, Error> {
-        let snapshots = MetadataSnapshots { disk, folder: folder.to_owned(), newest: Mutex::new(newest) };
+        let snapshots = MetadataSnapshots { disk, directory: directory.to_owned(), newest: Mutex::new(newest) };
         newest.map_or(Ok(()), |newest| snapshots.remove_except(newest))?;
         Ok(snapshots)
     }
@@ -41,7 +41,7 @@ impl MetadataSnapshots {
         if newest.is_some_and(|newest| newest.offset >= end.offset) {
             return Ok(());
         }
-        checkpoint::replace(&self.disk, &self.folder.join(name(end)), snapshot)?;
+        checkpoint::replace(&self.disk, &self.directory.join(name(end)), snapshot)?;
         *newest = Some(end);
         self.remove_except(end)
     }
@@ -57,7 +57,7 @@ impl MetadataSnapshots {
     /// The snapshot cannot be read.
     pub fn newest(&self) -> Result<Option<(OffsetAndEpoch, Vec<u8>)>, Error> {
         let newest = self.newest.lock();
-        newest.map(|end| read(&self.folder, end)).transpose()
+        newest.map(|end| read(&self.directory, end)).transpose()
     }
 
     /// Reads a part of the newest snapshot, and the size of the whole. `None` if the newest snapshot does not end there.
@@ -70,7 +70,7 @@ impl MetadataSnapshots {
         position: u64,
         bytes_max: usize,
     ) -> Result<Option<(Vec<u8>, u64)>, Error> {
-        let path = self.folder.join(name(end));
+        let path = self.directory.join(name(end));
         let file = {
             let newest = self.newest.lock();
             if *newest != Some(end) {
@@ -87,9 +87,9 @@ impl MetadataSnapshots {
     }
 
     fn remove_except(&self, newest: OffsetAndEpoch) -> Result<(), Error> {
-        for name in partition_folder::names(&self.folder)?.unwrap_or_default() {
+        for name in partition_directory::names(&self.directory)?.unwrap_or_default() {
             if parse_name(&name).is_some_and(|end| end != newest) {
-                checkpoint::remove(&self.disk, &self.folder.join(name))?;
+                checkpoint::remove(&self.disk, &self.directory.join(name))?;
             }
         }
         Ok(())
@@ -97,13 +97,16 @@ impl MetadataSnapshots {
 }
 
 /// The newest snapshot among the files with these names. One that ends at offset 0 only repeats what the log begins with.
-pub(in crate::storage) fn newest(folder: &Path, names: &[String]) -> Result<Option<(OffsetAndEpoch, Vec<u8>)>, Error> {
+pub(in crate::storage) fn newest(
+    directory: &Path,
+    names: &[String],
+) -> Result<Option<(OffsetAndEpoch, Vec<u8>)>, Error> {
     let ends = names.iter().filter_map(|name| parse_name(name)).filter(|end| end.offset > Offset::ZERO);
-    ends.max_by_key(|end| (end.offset, end.epoch)).map(|end| read(folder, end)).transpose()
+    ends.max_by_key(|end| (end.offset, end.epoch)).map(|end| read(directory, end)).transpose()
 }
 
-fn read(folder: &Path, end: OffsetAndEpoch) -> Result<(OffsetAndEpoch, Vec<u8>), Error> {
-    let path = folder.join(name(end));
+fn read(directory: &Path, end: OffsetAndEpoch) -> Result<(OffsetAndEpoch, Vec<u8>), Error> {
+    let path = directory.join(name(end));
     Ok((end, fs::read(&path).map_err(Error::io("read", &path))?))
 }
 

@@ -10,7 +10,7 @@
 
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::runtime::Disk;
-use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA, FoundPartition};
+use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::directory::{clean_shutdown, lock};
 use crate::storage::{Error, QuorumStateFile, StoredMetadata, checkpoint, segment};
@@ -20,7 +20,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// Kafka's metadata log after the directory was taken over.
-pub(super) const KEPT_METADATA_FOLDER: &str = "__cluster_metadata-0.kafka";
+pub(super) const KEPT_METADATA_DIRECTORY: &str = "__cluster_metadata-0.kafka";
 
 /// A data directory of Kafka. [`open_to_change`](KafkaDirectory::open_to_change) locks it for this process.
 #[derive(Debug)]
@@ -44,12 +44,12 @@ impl KafkaDirectory {
             return Err(cannot_adopt("it already belongs to Klamm"));
         }
         // A node that is only a controller writes no marker, and has nothing to recover.
-        let belongs_to_controller =
-            !path.join("recovery-point-offset-checkpoint").exists() && partition_folder::partitions(path)?.is_empty();
+        let belongs_to_controller = !path.join("recovery-point-offset-checkpoint").exists()
+            && partition_directory::partitions(path)?.is_empty();
         if !clean_shutdown::exists(path) && !belongs_to_controller {
             // A broker that uses the directory has removed the marker. It is reported as in use.
             lock::shared(path)?;
-            return Err(cannot_adopt(match path.join(KEPT_METADATA_FOLDER).exists() {
+            return Err(cannot_adopt(match path.join(KEPT_METADATA_DIRECTORY).exists() {
                 true => {
                     "an earlier attempt was interrupted, and something else was started there since. Remove __cluster_metadata-0, \
                      rename __cluster_metadata-0.kafka to that name, then start and stop Apache Kafka there once more"
@@ -58,7 +58,7 @@ impl KafkaDirectory {
             }));
         }
         let directory = KafkaDirectory { disk: Disk::system(), path: path.to_owned(), meta, _lock: None };
-        if !directory.metadata_folder().is_dir() {
+        if !directory.metadata_log_directory().is_dir() {
             return Err(cannot_adopt(
                 "it has no metadata log. Move __cluster_metadata-0 from metadata.log.dir into it",
             ));
@@ -96,19 +96,19 @@ impl KafkaDirectory {
     /// # Errors
     /// The remains of an earlier attempt cannot be removed.
     pub fn room_for_metadata(&self) -> Result<PathBuf, Error> {
-        let folder = self.path.join(format!("{CLUSTER_METADATA}.tmp"));
-        if folder.exists() {
-            self.disk.remove_folder(&folder).map_err(Error::io("remove", &folder))?;
+        let directory = self.path.join(format!("{CLUSTER_METADATA}.tmp"));
+        if directory.exists() {
+            self.disk.remove_folder(&directory).map_err(Error::io("remove", &directory))?;
         }
-        Ok(folder)
+        Ok(directory)
     }
 
-    /// The partitions that have a folder.
+    /// The partitions that have a directory.
     ///
     /// # Errors
-    /// A folder cannot be read.
+    /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
-        partition_folder::partitions(&self.path)
+        partition_directory::partitions(&self.path)
     }
 
     /// Checks the first batch of each segment of a partition. Returns why it cannot be read: it is damaged, or has a format before v2,
@@ -139,7 +139,7 @@ impl KafkaDirectory {
     /// # Errors
     /// The log is damaged or cannot be read.
     pub fn metadata(&self) -> Result<StoredMetadata, Error> {
-        let stored = StoredMetadata::read(&self.metadata_folder())?;
+        let stored = StoredMetadata::read(&self.metadata_log_directory())?;
         // Kafka was stopped cleanly, so that no crash explains this.
         stored.expect_complete().map(|()| stored)
     }
@@ -149,7 +149,7 @@ impl KafkaDirectory {
     /// # Errors
     /// The quorum state cannot be read.
     pub fn last_controllers(&self) -> Result<Vec<BrokerId>, Error> {
-        let Some(state) = QuorumStateFile::read(&self.metadata_folder())? else { return Ok(Vec::new()) };
+        let Some(state) = QuorumStateFile::read(&self.metadata_log_directory())? else { return Ok(Vec::new()) };
         let leader = Some(state.leader_id).filter(|leader| *leader >= 0);
         let voters = state.current_voters.iter().map(|voter| voter.voter_id);
         Ok(voters.chain(leader).map(BrokerId).collect())
@@ -160,7 +160,7 @@ impl KafkaDirectory {
     /// # Errors
     /// `quorum-state` cannot be read.
     pub fn last_epoch(&self) -> Result<LeaderEpoch, Error> {
-        Ok(LeaderEpoch(QuorumStateFile::read(&self.metadata_folder())?.map_or(0, |state| state.leader_epoch)))
+        Ok(LeaderEpoch(QuorumStateFile::read(&self.metadata_log_directory())?.map_or(0, |state| state.leader_epoch)))
     }
 
     /// Assigns the directory to Klamm, with the metadata log at [`room_for_metadata`](KafkaDirectory::room_for_metadata).
@@ -168,19 +168,19 @@ impl KafkaDirectory {
     /// # Errors
     /// A file cannot be renamed or written.
     pub fn take_over(self) -> Result<(), Error> {
-        let (metadata, kept) = (self.path.join(CLUSTER_METADATA), self.path.join(KEPT_METADATA_FOLDER));
+        let (metadata, kept) = (self.path.join(CLUSTER_METADATA), self.path.join(KEPT_METADATA_DIRECTORY));
         if kept.exists() {
-            // An earlier attempt was interrupted: the folder with the original name is Klamm's.
+            // An earlier attempt was interrupted: the directory with the original name is Klamm's.
             if metadata.exists() {
                 self.disk.remove_folder(&metadata).map_err(Error::io("remove", &metadata))?;
             }
         } else {
             self.disk.rename(&metadata, &kept).map_err(Error::io("rename", &metadata))?;
-            checkpoint::sync_folder(&self.disk, &self.path)?;
+            checkpoint::sync_directory(&self.disk, &self.path)?;
         }
         let made = self.path.join(format!("{CLUSTER_METADATA}.tmp"));
         self.disk.rename(&made, &metadata).map_err(Error::io("rename", &made))?;
-        checkpoint::sync_folder(&self.disk, &self.path)?;
+        checkpoint::sync_directory(&self.disk, &self.path)?;
         self.take_over_as_it_is()
     }
 
@@ -193,16 +193,16 @@ impl KafkaDirectory {
         meta.write(&self.disk, &self.path.join(FILE_NAME))
     }
 
-    fn metadata_folder(&self) -> PathBuf {
-        let kept = self.path.join(KEPT_METADATA_FOLDER);
+    fn metadata_log_directory(&self) -> PathBuf {
+        let kept = self.path.join(KEPT_METADATA_DIRECTORY);
         if kept.exists() { kept } else { self.path.join(CLUSTER_METADATA) }
     }
 }
 
-fn file_names(folder: &Path) -> Result<Vec<String>, Error> {
+fn file_names(directory: &Path) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder).map_err(Error::io("list", folder))? {
-        names.extend(entry.map_err(Error::io("list", folder))?.file_name().into_string());
+    for entry in fs::read_dir(directory).map_err(Error::io("list", directory))? {
+        names.extend(entry.map_err(Error::io("list", directory))?.file_name().into_string());
     }
     Ok(names)
 }

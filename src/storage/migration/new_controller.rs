@@ -7,7 +7,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::directory::lock;
-use crate::storage::directory::partition_folder::CLUSTER_METADATA;
+use crate::storage::directory::partition_directory::CLUSTER_METADATA;
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerId, ClusterId};

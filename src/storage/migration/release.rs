@@ -4,17 +4,17 @@
 //! * reading changes nothing;
 //! * until `meta.properties` is replaced, the directory belongs to Klamm and everything can be repeated. After that it belongs to Kafka,
 //!   which ignores what is still to be removed;
-//! * no folder keeps a name that Kafka cannot parse, because its broker would not start. Such folders are renamed as deleted partitions:
+//! * no directory keeps a name that Kafka cannot parse, because its broker would not start. Such directories are renamed as deleted partitions:
 //!   Kafka ignores them, and Klamm removes them if it serves the directory again.
 //!
 //! Source: Kafka's `LogManager`, `UnifiedLog.parseTopicPartitionName`, `BootstrapDirectory`.
 
 use crate::runtime::Disk;
-use crate::storage::directory::partition_folder::{self, CLUSTER_METADATA, FoundPartition};
+use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
 use crate::storage::metadata_log::{directory, position};
-use crate::storage::migration::foreign::KEPT_METADATA_FOLDER;
+use crate::storage::migration::foreign::KEPT_METADATA_DIRECTORY;
 use crate::storage::migration::new_controller::BOOTSTRAP;
 use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId};
@@ -78,17 +78,17 @@ impl StoppedDirectory {
         clean_shutdown::broker_epoch(&self.path).is_some()
     }
 
-    /// The folder of the metadata log.
-    pub fn metadata_folder(&self) -> PathBuf {
+    /// The directory of the metadata log.
+    pub fn metadata_log_directory(&self) -> PathBuf {
         self.path.join(CLUSTER_METADATA)
     }
 
-    /// The partitions that have a folder.
+    /// The partitions that have a directory.
     ///
     /// # Errors
-    /// A folder cannot be read.
+    /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
-        partition_folder::partitions(&self.path)
+        partition_directory::partitions(&self.path)
     }
 
     /// Hands the directory over to Kafka. Its controller will start with the records in `bootstrap`.
@@ -106,7 +106,7 @@ impl StoppedDirectory {
     /// # Errors
     /// A file cannot be removed or written.
     pub fn release_as_it_is(&self) -> Result<(), Error> {
-        self.put_away(KEPT_METADATA_FOLDER)?;
+        self.put_away(KEPT_METADATA_DIRECTORY)?;
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
         for ours in [
             boot::FILE_NAME,
@@ -127,7 +127,7 @@ impl StoppedDirectory {
     /// # Errors
     /// A file cannot be renamed or written.
     pub fn leave_metadata(&self, epoch: BrokerEpoch) -> Result<(), Error> {
-        self.put_away(KEPT_METADATA_FOLDER)?;
+        self.put_away(KEPT_METADATA_DIRECTORY)?;
         // Controllers identify the directory by its id, which an old directory may lack.
         let meta = MetaProperties { directory_id: Some(self.directory_id), ..self.meta.clone() };
         meta.write(&self.disk, &self.path.join(FILE_NAME))?;
@@ -140,8 +140,9 @@ impl StoppedDirectory {
         if !from.exists() {
             return Ok(());
         }
-        let to = self.path.join(format!("{CLUSTER_METADATA}.{}{}", Uuid::new_v4().simple(), partition_folder::DELETE));
+        let to =
+            self.path.join(format!("{CLUSTER_METADATA}.{}{}", Uuid::new_v4().simple(), partition_directory::DELETE));
         self.disk.rename(&from, &to).map_err(Error::io("rename", &from))?;
-        checkpoint::sync_folder(&self.disk, &self.path)
+        checkpoint::sync_directory(&self.disk, &self.path)
     }
 }

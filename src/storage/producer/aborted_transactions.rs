@@ -56,8 +56,8 @@ impl AbortedTransaction {
 }
 
 /// Reads the index file of a segment. Invalid entries are skipped: a power cut leaves zeros and partial entries.
-pub(in crate::storage) fn read_index(folder: &Path, segment: Offset) -> Result<Vec<AbortedTransaction>, Error> {
-    let path = segment::file_path(folder, segment, segment::TRANSACTION_INDEX);
+pub(in crate::storage) fn read_index(directory: &Path, segment: Offset) -> Result<Vec<AbortedTransaction>, Error> {
+    let path = segment::file_path(directory, segment, segment::TRANSACTION_INDEX);
     let bytes = fs::read(&path).map_err(Error::io("read", &path))?;
     let is_valid = |entry: &AbortedTransaction| entry.first < entry.last && segment <= entry.last;
     Ok(bytes.chunks(ENTRY_BYTES).filter_map(AbortedTransaction::decode).filter(is_valid).collect())
@@ -66,13 +66,13 @@ pub(in crate::storage) fn read_index(folder: &Path, segment: Offset) -> Result<V
 /// Writes the index file of the segment that begins at `segment` and ends before `end`. Without entries there is no file.
 pub(in crate::storage) fn write_index(
     disk: &Disk,
-    folder: &Path,
+    directory: &Path,
     (segment, end): (Offset, Option<Offset>),
     aborted: &[AbortedTransaction],
 ) -> Result<(), Error> {
     let here = aborted.iter().filter(|entry| segment <= entry.last && end.is_none_or(|end| entry.last < end));
     let contents: Vec<u8> = here.flat_map(AbortedTransaction::encode).collect();
-    let path = segment::file_path(folder, segment, segment::TRANSACTION_INDEX);
+    let path = segment::file_path(directory, segment, segment::TRANSACTION_INDEX);
     if contents.is_empty() {
         checkpoint::remove(disk, &path)
     } else if fs::read(&path).is_ok_and(|there| there == contents) {
@@ -155,7 +155,7 @@ impl AbortedTransactions {
     ///
     /// # Errors
     /// The disk is still full, or it failed.
-    pub(in crate::storage) fn save(&self, disk: &Disk, folder: &Path, segments: &SegmentList) -> Result<(), Error> {
+    pub(in crate::storage) fn save(&self, disk: &Disk, directory: &Path, segments: &SegmentList) -> Result<(), Error> {
         if !self.has_unsaved.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -163,7 +163,7 @@ impl AbortedTransactions {
         let segments = segments.load();
         for (i, segment) in segments.iter().enumerate() {
             let end = segments.get(i + 1).map(|next| next.base_offset);
-            write_index(disk, folder, (segment.base_offset, end), &entries)?;
+            write_index(disk, directory, (segment.base_offset, end), &entries)?;
         }
         self.has_unsaved.store(false, Ordering::Relaxed);
         Ok(())
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn an_entry_has_kafkas_bytes_and_a_partial_entry_is_skipped() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let entry = AbortedTransaction {
             producer_id: ProducerId(7),
             first: Offset(10),
@@ -194,7 +194,7 @@ mod tests {
         let mut bytes = [entry.encode(), entry.encode()].concat();
         assert_eq!(bytes[..ENTRY_BYTES], [&[0, 0][..], &[7_i64, 10, 20, 12].map(i64::to_be_bytes).concat()].concat());
         bytes.extend([0; ENTRY_BYTES + 3]);
-        fs::write(folder.path().join("00000000000000000005.txnindex"), bytes).unwrap();
-        assert_eq!(read_index(folder.path(), Offset(5)).unwrap(), [entry, entry]);
+        fs::write(directory.path().join("00000000000000000005.txnindex"), bytes).unwrap();
+        assert_eq!(read_index(directory.path(), Offset(5)).unwrap(), [entry, entry]);
     }
 }

@@ -1,7 +1,7 @@
 //! Restores the aborted transactions of a log: from the index files below the recovery point, from the markers in the log above it. The
 //! index files are then completed.
 
-use super::folder::{Files, Folder};
+use super::directory::{Directory, Files};
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::storage::Error;
 use crate::storage::producer::aborted_transactions::{AbortedTransaction, read_index, write_index};
@@ -14,10 +14,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Reads the transactions whose markers lie below `end` from the index files.
-pub(super) fn read_below(folder: &Folder<'_>, files: &Files, end: Offset) -> Result<Vec<AbortedTransaction>, Error> {
+pub(super) fn read_below(
+    directory: &Directory<'_>,
+    files: &Files,
+    end: Offset,
+) -> Result<Vec<AbortedTransaction>, Error> {
     let mut aborted = Vec::new();
     for base in &files.transaction_indexes {
-        aborted.extend(read_index(folder.path, *base)?);
+        aborted.extend(read_index(directory.path, *base)?);
     }
     aborted.retain(|entry| entry.last < end);
     // After an interrupted compaction, a transaction may be in two files.
@@ -60,7 +64,7 @@ pub(super) fn add_if_aborted(
 
 /// Writes the index files of the last segments of a log. Returns whether the disk had space for all of them.
 pub(super) fn write(
-    folder: &Folder<'_>,
+    directory: &Directory<'_>,
     files: &Files,
     segments: &[Arc<Segment>],
     aborted: &[AbortedTransaction],
@@ -71,7 +75,7 @@ pub(super) fn write(
     }
     for (i, segment) in segments.iter().enumerate() {
         let end = segments.get(i + 1).map(|next| next.base_offset);
-        match write_index(folder.disk, folder.path, (segment.base_offset, end), aborted) {
+        match write_index(directory.disk, directory.path, (segment.base_offset, end), aborted) {
             // Some of the markers may lie below the recovery point, where the next recovery would not look for them.
             Err(error) if error.is_disk_full() => is_saved = false,
             other => other?,

@@ -3,7 +3,7 @@
 //! Invariant: positions in bytes, including that of the recovery point, are computed only here, because the length of each segment is known
 //! only now.
 
-use super::folder::Files;
+use super::directory::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
@@ -40,7 +40,7 @@ impl Recovery<'_> {
             }
         };
         let has_unsaved =
-            self.last_stop != LastStop::Clean && !aborted::write(&self.folder, files, &segments[place..], &aborted)?;
+            self.last_stop != LastStop::Clean && !aborted::write(&self.directory, files, &segments[place..], &aborted)?;
         let snapshots = self.remove_stray_snapshots(&files.snapshots, &segments, log_end, recovery_point)?;
 
         // The lengths of all segments are final now.
@@ -52,17 +52,18 @@ impl Recovery<'_> {
         }
         let index_files = match index_files {
             Some(read) => read,
-            None => self.folder.read_index_files(last.base_offset, u64::MAX)?,
+            None => self.directory.read_index_files(last.base_offset, u64::MAX)?,
         };
-        let path = |ending| last.path(self.folder.path, ending);
+        let path = |ending| last.path(self.directory.path, ending);
         let paths = (&*path(segment::INDEX), &*path(segment::TIME_INDEX));
-        let saved_index = SavedIndex::agreeing(self.folder.disk, last.base_offset, &active.index, &index_files, paths)?;
+        let saved_index =
+            SavedIndex::agreeing(self.directory.disk, last.base_offset, &active.index, &index_files, paths)?;
         if self.last_stop != LastStop::Clean
             && let Some(closed) = segments.get(place)
         {
             // This segment may have been closed at the recovery point. Then its length is not on disk, and only a segment with its own file
             // is synced again.
-            closed.set_file(Arc::new(self.folder.open_log_file(closed.base_offset)?));
+            closed.set_file(Arc::new(self.directory.open_log_file(closed.base_offset)?));
         }
         segments.push(Arc::new(Segment::active(
             last.base_offset,
@@ -102,15 +103,18 @@ impl Recovery<'_> {
             %topic, %partition, offset = %log_start,
             "log ends below its start offset; starting an empty log there. The old records are kept in files that end in .lost"
         );
-        set_aside::set_segments_aside(&self.folder, contents.segments.iter())?;
+        set_aside::set_segments_aside(&self.directory, contents.segments.iter())?;
         for snapshot in &files.snapshots {
-            checkpoint::remove(self.folder.disk, &segment::file_path(self.folder.path, *snapshot, segment::SNAPSHOT))?;
+            checkpoint::remove(
+                self.directory.disk,
+                &segment::file_path(self.directory.path, *snapshot, segment::SNAPSHOT),
+            )?;
         }
         let mut epochs = contents.epochs;
         epochs.truncate_from_end(Offset::ZERO);
-        self.folder.create_segment(log_start)?;
+        self.directory.create_segment(log_start)?;
         // The next checkpoint may contain this recovery point before any records are synced.
-        checkpoint::sync_folder(self.folder.disk, self.folder.path)?;
+        checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
         let progress = IndexProgress::new(log_start);
         Ok(Recovered {
             requested_start: log_start,
@@ -146,8 +150,8 @@ impl Recovery<'_> {
                 kept.push(*snapshot);
             } else {
                 checkpoint::remove(
-                    self.folder.disk,
-                    &segment::file_path(self.folder.path, *snapshot, segment::SNAPSHOT),
+                    self.directory.disk,
+                    &segment::file_path(self.directory.path, *snapshot, segment::SNAPSHOT),
                 )?;
             }
         }

@@ -6,7 +6,7 @@
 //! Invariant: after an interruption, the next start can repeat the work, because it finds the same damage. Therefore the last segments are
 //! set aside first, and the damaged one is cut last. If the whole log is set aside, the first segments go first.
 
-use super::folder::Folder;
+use super::directory::Directory;
 use crate::runtime::Disk;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
@@ -29,7 +29,7 @@ pub(super) struct Lost {
 /// Sets aside the bytes between two positions of `segment`, and all segments after it. `offset` is the new log end. The caller then cuts
 /// the segment.
 pub(super) fn set_end_aside(
-    folder: &Folder<'_>,
+    directory: &Directory<'_>,
     segment: &Segment,
     (start, end): (u64, u64),
     offset: Offset,
@@ -37,29 +37,29 @@ pub(super) fn set_end_aside(
 ) -> Result<Lost, Error> {
     let mut lost = Lost { bytes: end - start, segments: after.len() };
     lost.bytes += after.iter().map(|segment| segment.end()).sum::<u64>();
-    set_segments_aside(folder, after.iter().rev())?;
+    set_segments_aside(directory, after.iter().rev())?;
     if end > start {
-        let to = free_name(&segment::file_path(folder.path, offset, segment::LOG));
-        copy_part(folder.disk, &segment.path(folder.path, segment::LOG), start..end, &to)?;
+        let to = free_name(&segment::file_path(directory.path, offset, segment::LOG));
+        copy_part(directory.disk, &segment.path(directory.path, segment::LOG), start..end, &to)?;
     }
     Ok(lost)
 }
 
 /// Sets whole segments aside, one after the other.
 pub(super) fn set_segments_aside<'a>(
-    folder: &Folder<'_>,
+    directory: &Directory<'_>,
     segments: impl Iterator<Item = &'a Arc<Segment>>,
 ) -> Result<(), Error> {
     for segment in segments {
-        let path = segment.path(folder.path, segment::LOG);
+        let path = segment.path(directory.path, segment::LOG);
         if segment.end() > 0 {
             let aside = free_name(&path);
-            folder.disk.rename(&path, &aside).map_err(Error::io("rename", &path))?;
+            directory.disk.rename(&path, &aside).map_err(Error::io("rename", &path))?;
         }
         // The other files can be rebuilt from the log file.
         segment::ENDINGS
             .iter()
-            .try_for_each(|ending| checkpoint::remove(folder.disk, &segment.path(folder.path, ending)))?;
+            .try_for_each(|ending| checkpoint::remove(directory.disk, &segment.path(directory.path, ending)))?;
     }
     Ok(())
 }

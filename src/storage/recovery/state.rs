@@ -3,7 +3,7 @@
 //! Batch headers are read only where a file is missing or damaged, and for the last bytes before the position: a snapshot has only the last
 //! batch of each producer.
 
-use super::folder::Folder;
+use super::directory::Directory;
 use crate::record::BatchInfo;
 use crate::storage::log::epochs::{self, LeaderEpochs};
 use crate::storage::log::segment_list::index_of;
@@ -24,7 +24,7 @@ const DUPLICATES_BYTES: u64 = 16 << 20;
 
 /// The part of a log below a position.
 pub(super) struct LogPart<'a> {
-    pub(super) folder: &'a Folder<'a>,
+    pub(super) directory: &'a Directory<'a>,
     pub(super) segments: &'a [Arc<Segment>],
     /// The index of the last segment, up to the position.
     pub(super) index: &'a Index,
@@ -41,7 +41,7 @@ impl LogPart<'_> {
         let mut from = self.segments[0].base_offset;
         let mut producers = Producers::default();
         for snapshot in snapshots.range(from..=self.end).rev() {
-            let path = segment::file_path(self.folder.path, *snapshot, segment::SNAPSHOT);
+            let path = segment::file_path(self.directory.path, *snapshot, segment::SNAPSHOT);
             match snapshot::read(&path) {
                 Ok(found) => {
                     (from, producers) = (*snapshot, found);
@@ -60,7 +60,7 @@ impl LogPart<'_> {
     /// Restores the leader epochs. If the file is damaged, or missing although there are batches, it is rebuilt from the batches. Those
     /// after this part are checked anyway.
     pub(super) fn epochs(&self) -> Result<LeaderEpochs, Error> {
-        let (disk, path) = (self.folder.disk, self.folder.path.join(epochs::FILE_NAME));
+        let (disk, path) = (self.directory.disk, self.directory.path.join(epochs::FILE_NAME));
         let is_empty = self.segments.iter().all(|s| s.end() == 0);
         let mut epochs = match LeaderEpochs::open(disk, path.clone()) {
             Ok(epochs) if epochs.latest().is_some() || is_empty => return Ok(epochs),
@@ -95,8 +95,8 @@ impl LogPart<'_> {
             return Ok(());
         }
         for (segment, end) in self.pieces().skip(index_of(self.segments, from)) {
-            let file = self.folder.open_log_file(segment.base_offset)?;
-            let path = segment.path(self.folder.path, segment::LOG);
+            let file = self.directory.open_log_file(segment.base_offset)?;
+            let path = segment.path(self.directory.path, segment::LOG);
             let mut headers = Headers::new(&file, None, 0, end);
             while let Some((_, batch)) = headers.next().map_err(|fault| fault.at(&path))? {
                 if batch.base_offset >= from {
@@ -128,15 +128,17 @@ impl LogPart<'_> {
 
     /// Applies the batches of a segment that end after `start` and before `end`.
     fn replay(&self, segment: &Segment, start: u64, end: u64, producers: &mut Producers) -> Result<(), Error> {
-        let file = self.folder.open_log_file(segment.base_offset)?;
+        let file = self.directory.open_log_file(segment.base_offset)?;
         let is_last = segment.base_offset == self.segments[self.segments.len() - 1].base_offset;
         let start = match start {
             0 => 0,
             _ if is_last => self.index.position_before(start),
-            _ => segment.load_index(&file, self.folder.path, self.folder.interval_bytes)?.0.position_before(start),
+            _ => {
+                segment.load_index(&file, self.directory.path, self.directory.interval_bytes)?.0.position_before(start)
+            }
         };
         let mut headers = Headers::new(&file, None, start, end);
-        while let Some((_, batch)) = headers.next().map_err(|fault| fault.at(self.folder.path))? {
+        while let Some((_, batch)) = headers.next().map_err(|fault| fault.at(self.directory.path))? {
             producers.replay(&batch);
         }
         Ok(())

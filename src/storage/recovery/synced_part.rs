@@ -46,17 +46,17 @@ impl SyncedPart {
         segment: &Segment,
         end: Option<Offset>,
         file: &File,
-        folder: &Path,
+        directory: &Path,
         recovery_point: Offset,
         interval_bytes: u32,
     ) -> Result<SyncedPart, Error> {
         if recovery_point <= segment.base_offset {
             return Ok(SyncedPart::empty(segment.base_offset));
         }
-        let path = segment.path(folder, segment::LOG);
+        let path = segment.path(directory, segment::LOG);
         let search = Search { segment, end, file, path: &path, recovery_point, interval_bytes };
         let first_timestamp = search.first_timestamp()?;
-        let mut index = segment.read_index_files(folder)?;
+        let mut index = segment.read_index_files(directory)?;
         index.keep_below(index::relative(segment.base_offset, recovery_point).unwrap_or(u32::MAX));
         let mut found = Err(NotFound { position: 0, offset: segment.base_offset, what: String::new() });
         let has_entries = !index.offsets.is_empty();
@@ -67,7 +67,7 @@ impl SyncedPart {
             found = search.from(Index::default())?;
             // The first batches of a segment have no entries.
             if has_entries || found.as_ref().is_ok_and(|part| !part.index.offsets.is_empty()) {
-                let path = segment.path(folder, segment::INDEX);
+                let path = segment.path(directory, segment::INDEX);
                 warn!(path = %path.display(), "index does not lead to the recovery point; searched from the start of the segment");
             }
         }

@@ -50,8 +50,8 @@ pub(super) const DELETED: &str = ".deleted";
 pub(super) const LOST: &str = ".lost";
 
 /// The path of a file of the segment at `base_offset` (`LogFileUtils.filenamePrefixFromOffset`).
-pub(super) fn file_path(folder: &Path, base_offset: Offset, ending: &str) -> PathBuf {
-    folder.join(format!("{:020}.{ending}", base_offset.0))
+pub(super) fn file_path(directory: &Path, base_offset: Offset, ending: &str) -> PathBuf {
+    directory.join(format!("{:020}.{ending}", base_offset.0))
 }
 
 /// The offset in a file name with this extension.
@@ -176,25 +176,25 @@ impl Segment {
     }
 
     /// The largest timestamp, and the last offset of its batch. [`TimestampMs::NONE`] if no record has a timestamp.
-    pub(super) fn largest(&self, folder: &Path) -> Result<(TimestampMs, Offset), Error> {
+    pub(super) fn largest(&self, directory: &Path) -> Result<(TimestampMs, Offset), Error> {
         let is_unknown = || self.largest_timestamp.load(Ordering::Relaxed) == UNKNOWN;
         if is_unknown()
             && let _names = self.index.read()
             && is_unknown()
         {
-            let path = self.path(folder, LOG);
+            let path = self.path(directory, LOG);
             let file = File::open(&path).map_err(Error::io("open", &path))?;
-            self.set_largest(self.load_index(&file, folder, u32::MAX)?.1.largest);
+            self.set_largest(self.load_index(&file, directory, u32::MAX)?.1.largest);
         }
         let timestamp = TimestampMs(self.largest_timestamp.load(Ordering::Relaxed));
         Ok((timestamp, Offset(self.largest_timestamp_offset.load(Ordering::Relaxed))))
     }
 
     /// Keeps a closed segment readable when its files are renamed or replaced.
-    pub(super) fn keep_readable(&self, folder: &Path, interval_bytes: u32) -> Result<(), Error> {
-        let path = self.path(folder, LOG);
+    pub(super) fn keep_readable(&self, directory: &Path, interval_bytes: u32) -> Result<(), Error> {
+        let path = self.path(directory, LOG);
         let file = File::open(&path).map_err(Error::io("open", &path))?;
-        let (mut index, progress) = self.load_index(&file, folder, interval_bytes)?;
+        let (mut index, progress) = self.load_index(&file, directory, interval_bytes)?;
         index.push_time(self.base_offset, progress.largest);
         self.set_largest(progress.largest);
         self.set_file(Arc::new(file));
@@ -202,20 +202,25 @@ impl Segment {
         Ok(())
     }
 
-    pub(super) fn path(&self, folder: &Path, ending: &str) -> PathBuf {
-        file_path(folder, self.base_offset, ending)
+    pub(super) fn path(&self, directory: &Path, ending: &str) -> PathBuf {
+        file_path(directory, self.base_offset, ending)
     }
 
     /// The file and the index of a closed segment, from the file cache or newly opened. Index files that are missing, incomplete or wrong
     /// are rebuilt from the log.
-    pub(super) fn open(&self, shared: &Shared, folder: &Path, interval_bytes: u32) -> Result<Arc<OpenSegment>, Error> {
+    pub(super) fn open(
+        &self,
+        shared: &Shared,
+        directory: &Path,
+        interval_bytes: u32,
+    ) -> Result<Arc<OpenSegment>, Error> {
         shared.files.get_or_open(self.key, || {
-            let path = self.path(folder, LOG);
+            let path = self.path(directory, LOG);
             let file = match self.own_file() {
                 Some(file) => file,
                 None => Arc::new(File::open(&path).map_err(Error::io("open", &path))?),
             };
-            let index = self.repair_index_files(&shared.disk, &file, folder, interval_bytes)?;
+            let index = self.repair_index_files(&shared.disk, &file, directory, interval_bytes)?;
             Ok(OpenSegment { file, index })
         })
     }
@@ -288,16 +293,16 @@ impl Segment {
     pub(super) fn source(
         &self,
         shared: &Shared,
-        folder: &Path,
+        directory: &Path,
         interval_bytes: u32,
         read_mode: ReadMode,
     ) -> Result<SegmentSource, Error> {
-        let not_open = || Error::io("open", &self.path(folder, LOG))(not_in_memory());
+        let not_open = || Error::io("open", &self.path(directory, LOG))(not_in_memory());
         let index = self.index.read();
         if index.is_none() {
             let open = match read_mode {
                 ReadMode::Memory => shared.files.get(self.key).ok_or_else(not_open)?,
-                ReadMode::Disk => self.open(shared, folder, interval_bytes)?,
+                ReadMode::Disk => self.open(shared, directory, interval_bytes)?,
             };
             return Ok(SegmentSource::Closed(open));
         }
@@ -307,7 +312,7 @@ impl Segment {
             None if read_mode == ReadMode::Memory => return Err(not_open()),
             None => {
                 // The appender may open the file at the same time. Both descriptors refer to the same file.
-                let path = self.path(folder, LOG);
+                let path = self.path(directory, LOG);
                 let file = Arc::new(File::open(&path).map_err(Error::io("open", &path))?);
                 self.file.compare_and_swap(&None::<Arc<File>>, Some(file.clone()));
                 file

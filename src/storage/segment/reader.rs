@@ -39,7 +39,7 @@ const SEARCHED_BYTES: u64 = 16 << 10;
 impl SegmentReader<'_> {
     /// The segment's path, for error messages.
     fn path(&self) -> PathBuf {
-        self.segment.path(&self.log.folder(), segment::LOG)
+        self.segment.path(&self.log.directory(), segment::LOG)
     }
 
     fn read_error(&self, source: io::Error) -> LogReadError {
@@ -165,11 +165,11 @@ impl SegmentReader<'_> {
         &self,
         at: TimestampMs,
         log_start: Offset,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<Option<FoundRecord>, LogReadError> {
         let indexed = match self.segment.index().read().as_ref() {
             Some(index) => index.relative_before(at),
-            None => self.segment.read_index_files(folder)?.relative_before(at),
+            None => self.segment.read_index_files(directory)?.relative_before(at),
         };
         let from = self.segment.base_offset.plus(indexed.into()).max(log_start);
         let mut headers = self.headers(self.position_for(from)?);

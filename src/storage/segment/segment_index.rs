@@ -12,8 +12,8 @@ use tracing::warn;
 
 impl Segment {
     /// Reads the index files of the segment.
-    pub(in crate::storage) fn read_index_files(&self, folder: &Path) -> Result<Index, Error> {
-        Index::read(&self.path(folder, INDEX), &self.path(folder, TIME_INDEX), self.end())
+    pub(in crate::storage) fn read_index_files(&self, directory: &Path) -> Result<Index, Error> {
+        Index::read(&self.path(directory, INDEX), &self.path(directory, TIME_INDEX), self.end())
     }
 
     /// Adds the missing entries after the last one, from the batch headers in the log.
@@ -21,7 +21,7 @@ impl Segment {
         &self,
         index: &mut Index,
         file: &File,
-        folder: &Path,
+        directory: &Path,
         interval_bytes: u32,
     ) -> Result<IndexProgress, Error> {
         let mut progress = IndexProgress::new(self.base_offset);
@@ -30,7 +30,7 @@ impl Segment {
         }
         let start = index.offsets.last().map_or(0, |e| e.position.into());
         let mut headers = Headers::new(file, None, start, self.end());
-        while let Some((position, batch)) = headers.next().map_err(|e| e.at(&self.path(folder, LOG)))? {
+        while let Some((position, batch)) = headers.next().map_err(|e| e.at(&self.path(directory, LOG)))? {
             if progress.observe(&batch, interval_bytes) {
                 index.push(self.base_offset, batch.last_offset(), position, progress.largest);
             }
@@ -43,11 +43,11 @@ impl Segment {
         &self,
         disk: &Disk,
         file: &File,
-        folder: &Path,
+        directory: &Path,
         interval_bytes: u32,
     ) -> Result<ClosedIndex, Error> {
-        let (offsets, times) = (self.path(folder, INDEX), self.path(folder, TIME_INDEX));
-        let (mut index, progress) = self.load_index(file, folder, interval_bytes)?;
+        let (offsets, times) = (self.path(directory, INDEX), self.path(directory, TIME_INDEX));
+        let (mut index, progress) = self.load_index(file, directory, interval_bytes)?;
         index.push_time(self.base_offset, progress.largest);
         self.set_largest(progress.largest);
         let lengths_agree = [
@@ -56,7 +56,7 @@ impl Segment {
         ]
         .iter()
         .all(|(path, bytes)| path.metadata().is_ok_and(|m| m.len() == *bytes));
-        if !lengths_agree || index != self.read_index_files(folder)? {
+        if !lengths_agree || index != self.read_index_files(directory)? {
             warn!(path = %offsets.display(), "rebuilding missing or damaged index files");
             match index.write_synced(disk, &offsets, &times) {
                 Err(error) if error.is_disk_full() => return Ok(ClosedIndex::InMemory(index)),
@@ -70,10 +70,10 @@ impl Segment {
     pub(in crate::storage) fn load_index(
         &self,
         file: &File,
-        folder: &Path,
+        directory: &Path,
         interval_bytes: u32,
     ) -> Result<(Index, IndexProgress), Error> {
-        self.complete_index(self.read_index_files(folder)?, file, folder, interval_bytes)
+        self.complete_index(self.read_index_files(directory)?, file, directory, interval_bytes)
     }
 
     /// Completes an index that was read from the files, or rebuilds it if it does not match the log.
@@ -81,17 +81,17 @@ impl Segment {
         &self,
         mut index: Index,
         file: &File,
-        folder: &Path,
+        directory: &Path,
         interval_bytes: u32,
     ) -> Result<(Index, IndexProgress), Error> {
         if self.points_at_batches(&index, file) {
-            let progress = self.complete(&mut index, file, folder, interval_bytes)?;
+            let progress = self.complete(&mut index, file, directory, interval_bytes)?;
             if index.times.is_empty() || progress.largest.1 < progress.next_offset {
                 return Ok((index, progress));
             }
         }
         let mut index = Index::default();
-        let progress = self.complete(&mut index, file, folder, interval_bytes)?;
+        let progress = self.complete(&mut index, file, directory, interval_bytes)?;
         Ok((index, progress))
     }
 

@@ -1,4 +1,4 @@
-//! The data directory: lock, owner, folders.
+//! The data directory: lock, owner, subdirectories.
 
 use super::*;
 use crate::types::ClusterId;
@@ -34,7 +34,7 @@ fn a_directory_belongs_to_one_node_of_one_cluster() {
 }
 
 #[test]
-fn partitions_are_found_by_their_folders() {
+fn partitions_are_found_by_their_directories() {
     let disk = Disk::new(1 << 20);
     let (directory, log) = disk.open();
     fs::create_dir(disk.root.path().join("half-made-3")).unwrap();
@@ -47,7 +47,7 @@ fn partitions_are_found_by_their_folders() {
 }
 
 #[test]
-fn the_folder_of_an_earlier_topic_with_the_same_name_is_refused() {
+fn the_directory_of_an_earlier_topic_with_the_same_name_is_refused() {
     let disk = Disk::new(1 << 20);
     let (directory, log) = disk.open();
     drop(log);
@@ -65,7 +65,7 @@ fn a_removed_log_is_offline_and_its_slices_stay_readable() {
     directory.remove_log(&log).unwrap();
     assert!(log.is_offline());
     assert!(matches!(try_append(&log, &[batch(1, 10)]), Err(AppendError::Offline)));
-    assert!(!disk.folder().exists());
+    assert!(!disk.directory().exists());
     let recreated = directory.open_log(&partition(), TopicId::random(), disk.config.clone(), &disk.clock).unwrap();
     assert_eq!(recreated.positions().log_end.offset, Offset(0));
     disk.clock.advance(Duration::from_secs(59));
@@ -76,15 +76,16 @@ fn a_removed_log_is_offline_and_its_slices_stay_readable() {
 }
 
 #[test]
-fn the_folder_of_a_removed_log_is_deleted_when_the_directory_is_opened() {
+fn the_directory_of_a_removed_log_is_deleted_when_the_directory_is_opened() {
     let disk = Disk::new(1 << 20);
     let (directory, log) = disk.open();
     directory.remove_log(&log).unwrap();
     drop((directory, log));
-    let folders = || fs::read_dir(disk.root.path()).unwrap().filter(|e| e.as_ref().unwrap().path().is_dir()).count();
-    assert_eq!(folders(), 1);
+    let directories =
+        || fs::read_dir(disk.root.path()).unwrap().filter(|e| e.as_ref().unwrap().path().is_dir()).count();
+    assert_eq!(directories(), 1);
     disk.open_directory();
-    assert_eq!(folders(), 0);
+    assert_eq!(directories(), 0);
 }
 
 #[test]

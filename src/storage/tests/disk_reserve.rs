@@ -253,7 +253,7 @@ fn a_log_opens_on_a_disk_that_becomes_full_at_any_change() {
     for index in disk.files("index") {
         std::fs::remove_file(index).unwrap();
     }
-    std::fs::remove_file(disk.folder().join("leader-epoch-checkpoint")).unwrap();
+    std::fs::remove_file(disk.directory().join("leader-epoch-checkpoint")).unwrap();
     for full_after in (0..30).rev() {
         let filling = Filling::new();
         filling.fill_after(full_after);

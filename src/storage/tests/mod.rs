@@ -91,12 +91,12 @@ impl Disk {
         directory.truncate_logs(&[(log, truncation)], &self.clock).remove(0).unwrap()
     }
 
-    pub(super) fn folder(&self) -> PathBuf {
+    pub(super) fn directory(&self) -> PathBuf {
         self.root.path().join("orders-0")
     }
 
     pub(super) fn files(&self, ending: &str) -> Vec<PathBuf> {
-        let mut found: Vec<PathBuf> = std::fs::read_dir(self.folder())
+        let mut found: Vec<PathBuf> = std::fs::read_dir(self.directory())
             .unwrap()
             .map(|entry| entry.unwrap().path())
             .filter(|path| path.to_str().unwrap().ends_with(ending))

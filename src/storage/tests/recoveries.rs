@@ -191,7 +191,7 @@ fn leftovers_of_deleted_segments_and_snapshots_without_a_segment_are_removed() {
     let opened = disk.open();
     append(&opened.1, &[batch(5, 10)]);
     stop(opened);
-    let folder = disk.folder();
+    let directory = disk.directory();
     for name in [
         "00000000000000000000.log.deleted",
         "00000000000000000007.index",
@@ -199,7 +199,7 @@ fn leftovers_of_deleted_segments_and_snapshots_without_a_segment_are_removed() {
         "00000000000000000099.snapshot",
         "leader-epoch-checkpoint.tmp",
     ] {
-        fs::write(folder.join(name), b"").unwrap();
+        fs::write(directory.join(name), b"").unwrap();
     }
     let opened = disk.open();
     let names: Vec<String> =
@@ -239,7 +239,7 @@ fn missing_and_damaged_leader_epochs_are_rebuilt_from_the_batches() {
         // The last epoch begins in the active segment.
         opened.1.lock().assign_epoch(epoch(90)).unwrap();
         append(&opened.1, &[batch(1, 10)]);
-        let path = disk.folder().join("leader-epoch-checkpoint");
+        let path = disk.directory().join("leader-epoch-checkpoint");
         let right = fs::read(&path).unwrap();
         end(opened);
         for damaged in [None, Some(&b""[..]), Some(b"\xff")] {

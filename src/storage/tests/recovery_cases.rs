@@ -347,7 +347,7 @@ cases! {
         for damaged in [None, Some(&b""[..]), Some(b"\xff")] {
             for segment_bytes in [ONE_SEGMENT, SEGMENTS] {
                 let disk = log_after(Ended::Lost, segment_bytes);
-                let path = disk.folder().join("leader-epoch-checkpoint");
+                let path = disk.directory().join("leader-epoch-checkpoint");
                 let right = fs::read(&path).unwrap();
                 match damaged {
                     None => fs::remove_file(&path).unwrap(),
@@ -362,7 +362,7 @@ cases! {
     "overlap" a_segment_that_begins_below_the_end_of_the_previous_one_is_refused {
         for (ended, base) in [(Ended::Lost, POINT - 5), (Ended::Killed, POINT + 5)] {
             let disk = log_after(ended, ONE_SEGMENT);
-            fs::copy(&disk.files(".log")[0], disk.folder().join(format!("{base:020}.log"))).unwrap();
+            fs::copy(&disk.files(".log")[0], disk.directory().join(format!("{base:020}.log"))).unwrap();
             refused(&disk);
         }
     }
@@ -393,7 +393,7 @@ cases! {
         let logs = disk.files(".log");
         let before = fs::read(&logs[0]).unwrap();
         swap_of(&disk, &logs[..2], ".log.cleaned");
-        fs::write(disk.folder().join("00000000000000000000.timeindex.swap"), b"x").unwrap();
+        fs::write(disk.directory().join("00000000000000000000.timeindex.swap"), b"x").unwrap();
         drop(served_to(&disk, END));
         assert!(fs::read(&logs[0]).unwrap() == before && logs[1].exists());
         assert!(disk.files(".swap").is_empty() && disk.files(".cleaned").is_empty());
@@ -404,34 +404,34 @@ cases! {
         let logs = disk.files(".log");
         let merged = swap_of(&disk, &logs[..2], ".log");
         fs::remove_file(&logs[1]).unwrap();
-        fs::write(disk.folder().join("00000000000000000000.index.swap"), b"12345678").unwrap();
+        fs::write(disk.directory().join("00000000000000000000.index.swap"), b"12345678").unwrap();
         drop(served_to(&disk, END));
         assert!(fs::read(&logs[0]).unwrap() == merged && disk.files(".swap").is_empty());
     }
 
-    "half-created" an_incomplete_folder_becomes_an_empty_log {
+    "half-created" an_incomplete_directory_becomes_an_empty_log {
         let disk = Disk::new(ONE_SEGMENT);
-        fs::create_dir_all(disk.folder()).unwrap();
+        fs::create_dir_all(disk.directory()).unwrap();
         let (_directory, log) = disk.open();
         assert_eq!(append(&log, &[batch(1, 10)]), [appended(0)]);
-        let id = fs::read_to_string(disk.folder().join("partition.metadata")).unwrap();
+        let id = fs::read_to_string(disk.directory().join("partition.metadata")).unwrap();
         assert_eq!(id, format!("version: 0\ntopic_id: {}\n", log.topic_id()));
     }
 
-    "deleted-folder" the_folder_of_a_deleted_partition_is_removed {
+    "deleted-folder" the_directory_of_a_deleted_partition_is_removed {
         let disk = log_after(Ended::Lost, ONE_SEGMENT);
-        let folder = disk.root.path().join("gone-0.0123456789abcdef0123456789abcdef-delete");
-        fs::create_dir(&folder).unwrap();
-        fs::write(folder.join("00000000000000000000.log"), b"x").unwrap();
+        let directory = disk.root.path().join("gone-0.0123456789abcdef0123456789abcdef-delete");
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("00000000000000000000.log"), b"x").unwrap();
         drop(served_to(&disk, END));
-        assert!(!folder.exists());
+        assert!(!directory.exists());
     }
 
-    "unknown-partition" the_folder_of_an_unknown_topic_is_kept_as_a_stray {
+    "unknown-partition" the_directory_of_an_unknown_topic_is_kept_as_a_stray {
         let disk = log_after(Ended::Lost, ONE_SEGMENT);
-        let folder = disk.root.path().join("unheard-of-3");
-        fs::create_dir(&folder).unwrap();
-        fs::write(folder.join("00000000000000000000.log"), b"x").unwrap();
+        let directory = disk.root.path().join("unheard-of-3");
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("00000000000000000000.log"), b"x").unwrap();
         let directory = disk.open_directory();
         let found = directory.partitions().unwrap();
         assert_eq!(found.len(), 2);
@@ -445,11 +445,11 @@ cases! {
         assert_eq!(fs::read(stray[0].join("00000000000000000000.log")).unwrap(), b"x");
     }
 
-    "foreign-files" other_files_and_folders_are_left_alone {
+    "foreign-files" other_files_and_directories_are_left_alone {
         let disk = log_after(Ended::Lost, ONE_SEGMENT);
         let root = disk.root.path();
         fs::create_dir(root.join("lost+found")).unwrap();
-        let foreign = [root.join("notes.txt"), root.join("lost+found/x-1"), disk.folder().join("notes.log"), disk.folder().join("7.log")];
+        let foreign = [root.join("notes.txt"), root.join("lost+found/x-1"), disk.directory().join("notes.log"), disk.directory().join("7.log")];
         foreign.iter().for_each(|path| fs::write(path, b"mine").unwrap());
         drop(served_to(&disk, END));
         assert!(foreign.iter().all(|path| fs::read(path).unwrap() == b"mine"));

@@ -89,10 +89,10 @@ fn the_index_and_snapshot_files_are_complete_up_to_the_recovery_point() {
         let active = log.state.lock().active.clone();
         let index = active.index().read().clone().unwrap();
         assert!(index.offsets.len() as i64 > 15 * (round + 1));
-        assert_eq!(active.read_index_files(&disk.folder()).unwrap(), index);
+        assert_eq!(active.read_index_files(&disk.directory()).unwrap(), index);
         assert_eq!(index_files(&disk)[0].len(), index.offsets.len() * 8);
         assert_eq!(index_files(&disk)[1].len(), index.times.len() * 12);
-        let path = segment::file_path(&disk.folder(), offset, segment::SNAPSHOT);
+        let path = segment::file_path(&disk.directory(), offset, segment::SNAPSHOT);
         let entry = snapshot::read(&path).unwrap().entries.remove(&ProducerId(9)).unwrap();
         assert_eq!(entry.batches.last().unwrap().last_offset, Offset(offset.0 - 1));
     }
@@ -163,7 +163,7 @@ fn a_snapshot_matches_its_offset_while_batches_are_appended() {
         let appender = scope.spawn(|| (0..4000).for_each(|i| drop(append(&log, &[produced(9, 0, i, 1)]))));
         while !appender.is_finished() {
             let place = log.flush_and_move_recovery_point().unwrap();
-            let path = segment::file_path(&disk.folder(), place.offset, segment::SNAPSHOT);
+            let path = segment::file_path(&disk.directory(), place.offset, segment::SNAPSHOT);
             let found = snapshot::read(&path).unwrap();
             let last =
                 found.entries.get(&ProducerId(9)).map_or(-1, |entry| entry.batches.last().unwrap().last_offset.0);

@@ -83,7 +83,7 @@ fn a_new_partition_has_its_topic_id_and_all_names_on_disk_before_its_first_recor
 }
 
 #[test]
-fn the_folder_of_a_new_log_is_synced_with_its_first_records() {
+fn the_directory_of_a_new_log_is_synced_with_its_first_records() {
     let disk = Disk::new(1 << 20);
     let (directory, log) = disk.open();
     assert!(!log.has_synced_names());

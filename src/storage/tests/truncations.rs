@@ -17,12 +17,13 @@ fn fill(log: &Log, committed: i64) {
     appender.set_high_watermark(Offset(committed)).unwrap();
 }
 
-/// The offsets in all folders that were set aside. Their segments must consist of whole batches.
+/// The offsets in all directories that were set aside. Their segments must consist of whole batches.
 fn set_aside(disk: &Disk) -> Vec<i64> {
-    let entries = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
-    let mut folders = entries(disk.root.path());
-    folders.retain(|folder| folder.to_str().unwrap().ends_with("-truncated-stray"));
-    let mut segments: Vec<_> = folders.iter().flat_map(|folder| entries(folder)).collect();
+    let entries =
+        |directory: &Path| fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    let mut directories = entries(disk.root.path());
+    directories.retain(|directory| directory.to_str().unwrap().ends_with("-truncated-stray"));
+    let mut segments: Vec<_> = directories.iter().flat_map(|directory| entries(directory)).collect();
     segments.retain(|path| path.extension().is_some_and(|ending| ending == "log"));
     segments.sort();
     let batches = segments.iter().flat_map(|path| whole_batches(&fs::read(path).unwrap()));
@@ -89,7 +90,7 @@ fn a_log_that_could_not_be_opened_is_kept_as_a_stray_if_it_has_records() {
             fill(&log, 10);
         }
         let kept = directory.keep_failed_as_stray(log.topic_partition(), log.topic_id()).unwrap();
-        assert_eq!((kept.is_some_and(|path| path.exists()), disk.folder().exists()), (has_records, false));
+        assert_eq!((kept.is_some_and(|path| path.exists()), disk.directory().exists()), (has_records, false));
     }
 }
 
@@ -116,7 +117,7 @@ fn a_log_starts_at_the_leaders_start_if_it_is_cut_below_its_own_or_was_compacted
             log.advance_log_start(Offset(5)).unwrap();
         }
         directory.checkpoint(std::slice::from_ref(&log)).unwrap();
-        fs::write(disk.folder().join("00000000000000000002.log.lost"), "x").unwrap();
+        fs::write(disk.directory().join("00000000000000000002.log.lost"), "x").unwrap();
         disk.truncate(&directory, &log, Truncation::To { end: Offset(4), leader_start: Offset(1) });
         drop((directory, log));
         let positions = disk.open().1.positions();
@@ -126,7 +127,7 @@ fn a_log_starts_at_the_leaders_start_if_it_is_cut_below_its_own_or_was_compacted
 }
 
 #[test]
-fn a_log_that_keeps_its_start_but_no_record_stays_in_its_folder() {
+fn a_log_that_keeps_its_start_but_no_record_stays_in_its_directory() {
     // At the start of a segment, and inside one.
     for start in [Offset(3), Offset(5)] {
         let disk = Disk::new(400);
@@ -135,7 +136,7 @@ fn a_log_that_keeps_its_start_but_no_record_stays_in_its_folder() {
         log.advance_log_start(start).unwrap();
         log.delete_old_segments(NOW).unwrap();
         let truncated = disk.truncate(&directory, &log, Truncation::To { end: start, leader_start: start });
-        assert!(log.folder().ends_with(partition().to_string()), "a failure after a rename would lose the end");
+        assert!(log.directory().ends_with(partition().to_string()), "a failure after a rename would lose the end");
         let positions = truncated.log.positions();
         assert_eq!((positions.log_start, positions.log_end.offset), (start, start));
         drop((truncated, directory));

@@ -8,7 +8,7 @@ use std::path::Path;
 #[derive(Debug)]
 pub(super) struct PartitionContext<'a> {
     pub(super) topic_partition: &'a TopicPartition,
-    pub(super) folder: &'a Path,
+    pub(super) directory: &'a Path,
     pub(super) last_stop: LastStop,
     pub(super) recovery_point: Option<Offset>,
     pub(super) log_start: Option<Offset>,

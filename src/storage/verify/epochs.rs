@@ -25,14 +25,14 @@ pub(super) struct Epochs {
 }
 
 impl Epochs {
-    /// Reads the file in a folder. The caller reports the findings.
+    /// Reads the file in a directory. The caller reports the findings.
     pub(super) fn read(
-        folder: &Path,
+        directory: &Path,
         last_stop: LastStop,
         recovery_point: Offset,
         log_start: Offset,
     ) -> (Epochs, Vec<Finding>) {
-        let path = folder.join(epochs::FILE_NAME);
+        let path = directory.join(epochs::FILE_NAME);
         let mut findings = Vec::new();
         let entries = match epochs::read_entries(&path) {
             Ok(entries) => Some(entries).filter(|entries| !entries.is_empty()),

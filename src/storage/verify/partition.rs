@@ -1,4 +1,4 @@
-//! Verifies the folder of one partition: its segments in order, and its other files.
+//! Verifies the directory of one partition: its segments in order, and its other files.
 
 use super::context::PartitionContext;
 use super::epochs::Epochs;
@@ -7,19 +7,19 @@ use super::segment::{self as one_segment, LogState, OffsetSequence};
 use crate::storage::Error;
 use crate::storage::cleaner::swap;
 use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::{checkpoint_files, partition_folder};
+use crate::storage::directory::{checkpoint_files, partition_directory};
 use crate::storage::producer::snapshot;
 use crate::storage::segment::{self, DELETED, LOST};
 use crate::types::Offset;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Verifies all files in the folder.
+/// Verifies all files in the directory.
 pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>) -> VerifierSummary {
-    let names = match names_in(context.folder) {
+    let names = match names_in(context.directory) {
         Ok(names) => names,
         Err(error) => {
-            reporter.report(Finding::problem(context.folder, reason(&error)));
+            reporter.report(Finding::problem(context.directory, reason(&error)));
             return VerifierSummary { partitions: 1, ..VerifierSummary::default() };
         }
     };
@@ -28,12 +28,16 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     check_topic_id(context, reporter);
     check_stray_files(context, &names, &bases, reporter);
     let Some(first) = bases.first() else {
-        reporter.report(Finding::new(context.severity_of_leftovers(), context.folder, "the partition has no segments"));
+        reporter.report(Finding::new(
+            context.severity_of_leftovers(),
+            context.directory,
+            "the partition has no segments",
+        ));
         return VerifierSummary { partitions: 1, ..VerifierSummary::default() };
     };
     let log_start = context.log_start.unwrap_or(*first).max(*first);
     let recovery_point = context.recovery_point.unwrap_or(Offset::ZERO);
-    let (epochs, findings) = Epochs::read(context.folder, context.last_stop, recovery_point, log_start);
+    let (epochs, findings) = Epochs::read(context.directory, context.last_stop, recovery_point, log_start);
     findings.into_iter().for_each(|finding| reporter.report(finding));
     let tally = VerifierSummary { partitions: 1, ..VerifierSummary::default() };
     let mut state = LogState { sequence: OffsetSequence::new(*first), epochs, tally };
@@ -49,10 +53,10 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     state.tally
 }
 
-fn names_in(folder: &Path) -> Result<Vec<String>, Error> {
+fn names_in(directory: &Path) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder).map_err(Error::io("list", folder))? {
-        names.extend(entry.map_err(Error::io("list", folder))?.file_name().into_string());
+    for entry in fs::read_dir(directory).map_err(Error::io("list", directory))? {
+        names.extend(entry.map_err(Error::io("list", directory))?.file_name().into_string());
     }
     names.sort_unstable();
     Ok(names)
@@ -63,8 +67,8 @@ fn offsets_of(names: &[String], ending: &str) -> Vec<Offset> {
 }
 
 fn check_topic_id(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>) {
-    let path = context.folder.join(partition_folder::METADATA);
-    match partition_folder::read_topic_id(context.folder) {
+    let path = context.directory.join(partition_directory::METADATA);
+    match partition_directory::read_topic_id(context.directory) {
         Ok(Some(_)) => {}
         Ok(None) => reporter.report(Finding::new(context.severity_of_leftovers(), &path, "the topic id is missing")),
         Err(error) => reporter.report(Finding::problem(&path, reason(&error))),
@@ -75,16 +79,16 @@ fn check_topic_id(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>) {
 fn check_stray_files(context: &PartitionContext<'_>, names: &[String], bases: &[Offset], reporter: &mut Reporter<'_>) {
     for name in names.iter().filter(|name| name.ends_with(swap::SWAP)) {
         let what = "interrupted compaction, which the next start completes";
-        reporter.report(Finding::new(Severity::Note, &context.folder.join(name), what));
+        reporter.report(Finding::new(Severity::Note, &context.directory.join(name), what));
     }
     let is_leftover = |name: &&String| [DELETED, swap::CLEANED, LOST, ".tmp"].iter().any(|end| name.ends_with(end));
     let leftovers = names.iter().filter(is_leftover).count();
     if let Some(first) = names.iter().find(is_leftover) {
         let what = format!("{leftovers} leftover files that do not belong to the log, such as {first}");
-        reporter.report(Finding::new(Severity::Note, context.folder, what));
+        reporter.report(Finding::new(Severity::Note, context.directory, what));
     }
     for name in names {
-        let path = context.folder.join(name);
+        let path = context.directory.join(name);
         let base = [segment::INDEX, segment::TIME_INDEX, segment::TRANSACTION_INDEX]
             .iter()
             .find_map(|ending| segment::parse_file_name(name, ending));
@@ -103,7 +107,7 @@ fn check_snapshots(
     reporter: &mut Reporter<'_>,
 ) {
     for offset in snapshots {
-        let path = segment::file_path(context.folder, offset, segment::SNAPSHOT);
+        let path = segment::file_path(context.directory, offset, segment::SNAPSHOT);
         let severity = context.severity_at(offset);
         let mut report = |what: String| reporter.report(Finding::new(severity, &path, what).offset(offset));
         if offset > log_end {

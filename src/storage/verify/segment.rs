@@ -127,7 +127,7 @@ pub(super) fn verify(
     next_base: Option<Offset>,
     reporter: &mut Reporter<'_>,
 ) {
-    let path = segment::file_path(context.folder, base, segment::LOG);
+    let path = segment::file_path(context.directory, base, segment::LOG);
     state.tally.segments += 1;
     let opened = File::open(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
     let (length, file) = match opened {
@@ -355,7 +355,7 @@ impl Check<'_, '_, '_> {
     }
 
     fn open_index(&mut self, ending: &str, kind: IndexKind) -> Option<Entries> {
-        let path = segment::file_path(self.context.folder, self.base, ending);
+        let path = segment::file_path(self.context.directory, self.base, ending);
         let tail = match self.index_severity() {
             Severity::Note => IndexTail::MayBeAllocated,
             Severity::Problem => IndexTail::Exact,
@@ -378,7 +378,7 @@ impl Check<'_, '_, '_> {
     fn report_indexes(&mut self) {
         let severity = self.index_severity();
         for (ending, entries) in [(segment::INDEX, &self.offsets), (segment::TIME_INDEX, &self.times)] {
-            let path = segment::file_path(self.context.folder, self.base, ending);
+            let path = segment::file_path(self.context.directory, self.base, ending);
             let Some(entries) = entries else { continue };
             entries.findings(self.base, |position, offset, what| {
                 let finding = Finding::new(severity, &path, what).at(position);
@@ -391,14 +391,14 @@ impl Check<'_, '_, '_> {
             && self.largest >= TimestampMs(0)
             && last.is_some_and(|last| last < self.largest.0)
         {
-            let path = segment::file_path(self.context.folder, self.base, segment::TIME_INDEX);
+            let path = segment::file_path(self.context.directory, self.base, segment::TIME_INDEX);
             let what = format!("the last entry does not have the largest timestamp of the segment, {}", self.largest);
             self.reporter.report(Finding::problem(&path, what));
         }
     }
 
     fn check_transaction_index(&mut self) {
-        let path = segment::file_path(self.context.folder, self.base, segment::TRANSACTION_INDEX);
+        let path = segment::file_path(self.context.directory, self.base, segment::TRANSACTION_INDEX);
         if !exists(&path) {
             return;
         }

@@ -82,17 +82,17 @@ pub(super) fn log_after(end: End) -> Disk {
     disk
 }
 
-/// All files below a folder: paths, contents, modification times.
+/// All files below a directory: paths, contents, modification times.
 fn picture(root: &Path) -> BTreeMap<PathBuf, (Vec<u8>, std::time::SystemTime)> {
     let mut all = BTreeMap::new();
-    let mut folders = vec![root.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
+    let mut directories = vec![root.to_owned()];
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
             let changed = path.metadata().unwrap().modified().unwrap();
             let contents = if path.is_dir() { Vec::new() } else { fs::read(&path).unwrap() };
             if path.is_dir() {
-                folders.push(path.clone());
+                directories.push(path.clone());
             }
             all.insert(path, (contents, changed));
         }
@@ -139,13 +139,13 @@ fn a_directory_in_use_is_refused_and_several_can_verify_it_at_once() {
 }
 
 #[test]
-fn a_folder_that_is_no_data_directory_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    assert!(matches!(Verifier::open(folder.path()), Err(Error::Corrupt { .. })));
-    assert!(matches!(Verifier::open(&folder.path().join("none")), Err(Error::Io { operation: "open", .. })));
-    fs::write(folder.path().join("meta.properties"), "version=2\ncluster.id=a\nnode.id=1\n").unwrap();
-    assert!(matches!(Verifier::open(folder.path()), Err(Error::NewerFormat { .. })));
-    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "no lock file was created");
+fn a_directory_that_is_no_data_directory_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    assert!(matches!(Verifier::open(directory.path()), Err(Error::Corrupt { .. })));
+    assert!(matches!(Verifier::open(&directory.path().join("none")), Err(Error::Io { operation: "open", .. })));
+    fs::write(directory.path().join("meta.properties"), "version=2\ncluster.id=a\nnode.id=1\n").unwrap();
+    assert!(matches!(Verifier::open(directory.path()), Err(Error::NewerFormat { .. })));
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1, "no lock file was created");
 }
 
 #[test]

@@ -10,10 +10,10 @@ use crate::types::{LeaderEpoch, TimestampMs};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Creates a log in an empty folder. It continues after the position of `image`, with a newer epoch than `epoch`. `index` is that of the
+/// Creates a log in an empty directory. It continues after the position of `image`, with a newer epoch than `epoch`. `index` is that of the
 /// last entry in the snapshot.
 pub(in crate::kraft::quorum) fn create(
-    folder: &Path,
+    directory: &Path,
     config: &QuorumConfig,
     image: &ClusterImage,
     index: u64,
@@ -31,9 +31,9 @@ pub(in crate::kraft::quorum) fn create(
     let snapshot = SnapshotWriter::write(image, image.position.epoch, time, &snapshot_header(&meta, time, None));
     let mut state = QuorumStateFile::new(MetadataOwner::new(config.cluster_id.clone(), config.node_id, true));
     state.vote(epoch.0, Some(config.node_id));
-    let stored = StoredMetadata::read(folder)?;
+    let stored = StoredMetadata::read(directory)?;
     let (mut log, snapshots) = stored.open(config.disk.clone())?;
-    state.write(&config.disk, folder)?;
+    state.write(&config.disk, directory)?;
     snapshots.save(image.position, &snapshot)?;
     Ok(log.restart(image.position)?)
 }

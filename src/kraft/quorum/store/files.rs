@@ -69,7 +69,7 @@ pub(in crate::kraft::quorum) fn read_files_unchecked(path: &Path, config: &Quoru
     Ok(OpenedFiles { leaders, stored, state, is_state_lost, vote, voters, snapshot, entries })
 }
 
-/// The state in the folder; `None` also if it is damaged, because the log has the epoch of the last election.
+/// The state in the directory; `None` also if it is damaged, because the log has the epoch of the last election.
 pub(in crate::kraft::quorum) fn read_state(path: &Path) -> Result<Option<QuorumStateFile>, Error> {
     match QuorumStateFile::read(path) {
         Err(error @ storage::Error::Corrupt { .. }) => {

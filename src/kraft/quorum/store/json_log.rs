@@ -120,9 +120,9 @@ struct Contents {
     term: u64,
 }
 
-/// The cluster and the node that the JSON log in this folder belongs to; `None` if there is none.
-pub(in crate::kraft::quorum) fn owner(folder: &Path) -> Result<Option<(ClusterId, BrokerId)>, Error> {
-    let path = folder.join(LOG);
+/// The cluster and the node that the JSON log in this directory belongs to; `None` if there is none.
+pub(in crate::kraft::quorum) fn owner(directory: &Path) -> Result<Option<(ClusterId, BrokerId)>, Error> {
+    let path = directory.join(LOG);
     match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(io_error("read", &path, source)),
@@ -133,55 +133,55 @@ pub(in crate::kraft::quorum) fn owner(folder: &Path) -> Result<Option<(ClusterId
     }
 }
 
-/// The image in the JSON log of this folder; `None` if there is none. Changes nothing.
-pub(in crate::kraft::quorum) fn read(folder: &Path, config: &QuorumConfig) -> Result<Option<ClusterImage>, Error> {
-    if owner(folder)?.is_none() { Ok(None) } else { Ok(Some(contents(folder, config)?.image)) }
+/// The image in the JSON log of this directory; `None` if there is none. Changes nothing.
+pub(in crate::kraft::quorum) fn read(directory: &Path, config: &QuorumConfig) -> Result<Option<ClusterImage>, Error> {
+    if owner(directory)?.is_none() { Ok(None) } else { Ok(Some(contents(directory, config)?.image)) }
 }
 
-/// Replaces the JSON log in this folder, if there is one, by a log in Kafka's format.
-pub(in crate::kraft::quorum) fn convert(folder: &Path, config: &QuorumConfig) -> Result<(), Error> {
-    if owner(folder)?.is_none() {
+/// Replaces the JSON log in this directory, if there is one, by a log in Kafka's format.
+pub(in crate::kraft::quorum) fn convert(directory: &Path, config: &QuorumConfig) -> Result<(), Error> {
+    if owner(directory)?.is_none() {
         return Ok(());
     }
-    let Contents { mut image, last, term, .. } = contents(folder, config)?;
-    remove(folder, config, |name| !is_old(name) && name != LOCK)?;
+    let Contents { mut image, last, term, .. } = contents(directory, config)?;
+    remove(directory, config, |name| !is_old(name) && name != LOCK)?;
     let epoch = |term: u64| LeaderEpoch(i32::try_from(term).unwrap_or(i32::MAX));
     let offset = Offset(i64::try_from(last.index).unwrap_or(i64::MAX).saturating_add(1));
     image.position = OffsetAndEpoch { offset, epoch: epoch(last.leader_id.term) };
-    create(folder, config, &image, last.index, epoch(term))?;
-    let (old, converted) = (folder.join(LOG), folder.join(CONVERTED_LOG));
+    create(directory, config, &image, last.index, epoch(term))?;
+    let (old, converted) = (directory.join(LOG), directory.join(CONVERTED_LOG));
     config.disk.rename(&old, &converted).map_err(|source| io_error("rename", &old, source))?;
-    config.disk.sync_folder(folder).map_err(|source| io_error("sync", folder, source))?;
-    info!(path = %folder.display(), topics = image.topics().len(), "converted the metadata log to Kafka's format");
+    config.disk.sync_folder(directory).map_err(|source| io_error("sync", directory, source))?;
+    info!(path = %directory.display(), topics = image.topics().len(), "converted the metadata log to Kafka's format");
     Ok(())
 }
 
 /// Removes the files of a converted log.
-pub(in crate::kraft::quorum) fn remove_converted(folder: &Path, config: &QuorumConfig) -> Result<(), Error> {
-    if folder.join(CONVERTED_LOG).exists() { remove(folder, config, is_old) } else { Ok(()) }
+pub(in crate::kraft::quorum) fn remove_converted(directory: &Path, config: &QuorumConfig) -> Result<(), Error> {
+    if directory.join(CONVERTED_LOG).exists() { remove(directory, config, is_old) } else { Ok(()) }
 }
 
 fn is_old(name: &str) -> bool {
     [LOG, CONVERTED_LOG, VOTE].contains(&name) || name.starts_with(SNAPSHOT)
 }
 
-fn remove(folder: &Path, config: &QuorumConfig, is_removed: impl Fn(&str) -> bool) -> Result<(), Error> {
-    for name in names(folder)?.iter().filter(|name| is_removed(name)) {
-        let path = folder.join(name);
+fn remove(directory: &Path, config: &QuorumConfig, is_removed: impl Fn(&str) -> bool) -> Result<(), Error> {
+    for name in names(directory)?.iter().filter(|name| is_removed(name)) {
+        let path = directory.join(name);
         config.disk.remove_file(&path).map_err(|source| io_error("remove", &path, source))?;
     }
     Ok(())
 }
 
-fn names(folder: &Path) -> Result<Vec<String>, Error> {
-    let entries = fs::read_dir(folder).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
-    let entries = entries.map_err(|source| io_error("list", folder, source))?;
+fn names(directory: &Path) -> Result<Vec<String>, Error> {
+    let entries = fs::read_dir(directory).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
+    let entries = entries.map_err(|source| io_error("list", directory, source))?;
     Ok(entries.into_iter().filter_map(|entry| entry.file_name().into_string().ok()).collect())
 }
 
-fn contents(folder: &Path, config: &QuorumConfig) -> Result<Contents, Error> {
-    let (snapshot, mut contents) = newest_snapshot(folder, config)?;
-    let path = folder.join(LOG);
+fn contents(directory: &Path, config: &QuorumConfig) -> Result<Contents, Error> {
+    let (snapshot, mut contents) = newest_snapshot(directory, config)?;
+    let path = directory.join(LOG);
     let bytes = fs::read(&path).map_err(|source| io_error("read", &path, source))?;
     let (header, at) = parse_header::<LogContent>(&path, &bytes)?;
     config.check_owner(&path, (&header.cluster_id, header.node_id))?;
@@ -203,7 +203,7 @@ fn contents(folder: &Path, config: &QuorumConfig) -> Result<Contents, Error> {
         }
     }
     (contents.last, contents.term) = (last, last.leader_id.term);
-    if let Some(vote) = read_vote(folder, config)? {
+    if let Some(vote) = read_vote(directory, config)? {
         if vote.log_end.is_some_and(|end| last.index < end) {
             let what = format!("it ends with entry {}, but had {}", last.index, vote.log_end.unwrap_or_default());
             return Err(damaged(&path, 0, &what));
@@ -223,12 +223,12 @@ fn apply(
 }
 
 /// The last entry in the newest snapshot, and its state. Without a snapshot, it is that of a new cluster.
-fn newest_snapshot(folder: &Path, config: &QuorumConfig) -> Result<(Option<LogId>, Contents), Error> {
+fn newest_snapshot(directory: &Path, config: &QuorumConfig) -> Result<(Option<LogId>, Contents), Error> {
     let last = LogId { leader_id: LeaderId { term: 0 }, index: 0 };
     let mut contents = Contents { image: ClusterImage::new(config.cluster_id.clone()), index: 0, last, term: 0 };
     let mut newest: Option<(Option<LogId>, PathBuf, Vec<u8>, usize)> = None;
-    for name in names(folder)?.into_iter().filter(|name| name.starts_with(SNAPSHOT) && !name.ends_with(".tmp")) {
-        let path = folder.join(name);
+    for name in names(directory)?.into_iter().filter(|name| name.starts_with(SNAPSHOT) && !name.ends_with(".tmp")) {
+        let path = directory.join(name);
         let bytes = fs::read(&path).map_err(|source| io_error("read", &path, source))?;
         let (header, at) = parse_header::<SnapshotContent>(&path, &bytes)?;
         config.check_owner(&path, (&header.cluster_id, header.node_id))?;
@@ -246,8 +246,8 @@ fn newest_snapshot(folder: &Path, config: &QuorumConfig) -> Result<(Option<LogId
 }
 
 /// The last vote; `None` also if it is damaged, because the log has the term of the last election.
-fn read_vote(folder: &Path, config: &QuorumConfig) -> Result<Option<VoteContent>, Error> {
-    let path = folder.join(VOTE);
+fn read_vote(directory: &Path, config: &QuorumConfig) -> Result<Option<VoteContent>, Error> {
+    let path = directory.join(VOTE);
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(|source| io_error("read", &path, source))?,

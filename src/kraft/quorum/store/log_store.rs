@@ -147,7 +147,7 @@ impl LogHandle {
                 owner.origin = origin.clone();
                 owner.recovered_at = recovered_at;
             }
-            state.write(log.stored.disk(), log.stored.folder()).map_err(to_io)?;
+            state.write(log.stored.disk(), log.stored.directory()).map_err(to_io)?;
             log.state = state;
             Ok(())
         };
@@ -282,7 +282,7 @@ impl Log {
 
     fn save_state(&mut self, log_end: Offset) -> io::Result<()> {
         self.state.set_log_end(log_end);
-        self.state.write(self.stored.disk(), self.stored.folder()).map_err(to_io)
+        self.state.write(self.stored.disk(), self.stored.directory()).map_err(to_io)
     }
 }
 

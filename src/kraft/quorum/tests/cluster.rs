@@ -39,10 +39,10 @@ fn follow(quorum: &Quorum, replay: &mut Replay) {
 
 #[tokio::test]
 async fn nodes_follow_the_log_over_restarts_and_snapshots() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut slow = Replay::new(config().cluster_id);
     for start in 0..3 {
-        let quorum = open_at(folder.path(), 9093).await;
+        let quorum = open_at(directory.path(), 9093).await;
         let mut new = Replay::new(config().cluster_id);
         for number in 0..30 {
             create(&quorum, [start * 100 + number]).await;
@@ -61,16 +61,16 @@ async fn nodes_follow_the_log_over_restarts_and_snapshots() {
 
 #[tokio::test]
 async fn the_voters_record_names_the_endpoint_of_the_last_start() {
-    let folder = tempfile::tempdir().unwrap();
-    open(folder.path()).await.shutdown().await;
+    let directory = tempfile::tempdir().unwrap();
+    open(directory.path()).await.shutdown().await;
     let mut ends = Vec::new();
     for port in [1, 1, 2] {
-        let quorum = open_at(folder.path(), port).await;
+        let quorum = open_at(directory.path(), port).await;
         ends.push(quorum.image().position.offset.0);
         quorum.shutdown().await;
     }
     assert_eq!([ends[1] - ends[0], ends[2] - ends[1]], [1, 3], "LeaderChange, and then both records of the voters");
-    let log = fs::read(folder.path().join(LOG)).unwrap();
+    let log = fs::read(directory.path().join(LOG)).unwrap();
     let (mut rest, mut last) = (&log[..], None);
     while let Ok(batch) = BatchView::parse(rest) {
         last = Some(String::from_utf8_lossy(batch.bytes()).into_owned());

@@ -1,6 +1,6 @@
 //! Metadata logs of earlier releases are converted to Kafka's format.
 
-use super::folder::{contents, expect_damaged};
+use super::directory::{contents, expect_damaged};
 use super::*;
 
 /// Releases with their number of users and their `metadata.version`.
@@ -9,13 +9,13 @@ const RELEASES: [(&str, usize, i16); 2] = [("aced647", 0, 27), ("cc37901", 1, 29
 /// A copy of the metadata log of a release.
 fn released(release: &str) -> (TempDir, QuorumConfig) {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released").join(release);
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let old = data.join("__cluster_metadata-0");
     for name in files(&old) {
-        fs::copy(old.join(&name), folder.path().join(name)).unwrap();
+        fs::copy(old.join(&name), directory.path().join(name)).unwrap();
     }
-    let Found::Log(Some((cluster_id, node_id))) = Quorum::find(folder.path()).unwrap() else { panic!("{release}") };
-    (folder, QuorumConfig { cluster_id, node_id, ..config() })
+    let Found::Log(Some((cluster_id, node_id))) = Quorum::find(directory.path()).unwrap() else { panic!("{release}") };
+    (directory, QuorumConfig { cluster_id, node_id, ..config() })
 }
 
 fn check(image: &ClusterImage, (release, users, metadata_version): (&str, usize, i16)) {
@@ -31,19 +31,19 @@ fn check(image: &ClusterImage, (release, users, metadata_version): (&str, usize,
 #[tokio::test]
 async fn the_old_files_stay_until_the_next_clean_stop() {
     for release in RELEASES {
-        let (folder, config) = released(release.0);
-        let before = Quorum::read(folder.path(), &config).unwrap();
+        let (directory, config) = released(release.0);
+        let before = Quorum::read(directory.path(), &config).unwrap();
         check(&before, release);
-        let quorum = Quorum::open(folder.path(), config.clone()).await.unwrap();
+        let quorum = Quorum::open(directory.path(), config.clone()).await.unwrap();
         check(&quorum.image(), release);
         assert!(quorum.image().brokers.values().all(|broker| broker.epoch.0 < quorum.image().position.offset.0));
-        let has = |name: &str| files(folder.path()).contains(&name.to_owned());
+        let has = |name: &str| files(directory.path()).contains(&name.to_owned());
         assert!(has("log.converted") && !has("log"), "an earlier version does not start with the old log");
         create(&quorum, [1]).await;
         quorum.shutdown().await;
-        let left = files(folder.path());
+        let left = files(directory.path());
         assert!(!has("vote") && !has("log.converted") && left.len() == 4, "{left:?}");
-        let quorum = Quorum::open(folder.path(), config).await.unwrap();
+        let quorum = Quorum::open(directory.path(), config).await.unwrap();
         check(&quorum.image(), release);
         assert!(quorum.image().topic("topic-1").is_some());
     }
@@ -63,12 +63,12 @@ impl DiskWatcher for FailsAfter {
 async fn a_conversion_that_was_interrupted_at_any_change_is_completed_by_the_next_start() {
     for release in RELEASES {
         for changes in 0.. {
-            let (folder, config) = released(release.0);
+            let (directory, config) = released(release.0);
             let disk = Disk::watched(Arc::new(FailsAfter(AtomicI64::new(changes))));
-            let first = Quorum::open(folder.path(), QuorumConfig { disk, ..config.clone() }).await;
+            let first = Quorum::open(directory.path(), QuorumConfig { disk, ..config.clone() }).await;
             let is_complete = first.is_ok();
             drop(first);
-            let quorum = Quorum::open(folder.path(), config).await.unwrap();
+            let quorum = Quorum::open(directory.path(), config).await.unwrap();
             check(&quorum.image(), release);
             quorum.shutdown().await;
             if is_complete {
@@ -81,18 +81,18 @@ async fn a_conversion_that_was_interrupted_at_any_change_is_completed_by_the_nex
 
 #[tokio::test]
 async fn a_damaged_log_of_an_earlier_release_is_refused_and_not_changed() {
-    let (folder, config) = released("cc37901");
-    let path = folder.path().join("log");
+    let (directory, config) = released("cc37901");
+    let path = directory.path().join("log");
     let good = fs::read(&path).unwrap();
     for at in [4, good.len() / 2] {
         let mut bad = good.clone();
         bad[at] ^= 1;
         fs::write(&path, bad).unwrap();
-        expect_damaged(folder.path(), config.clone()).await;
+        expect_damaged(directory.path(), config.clone()).await;
     }
     fs::write(&path, &good[..good.len() / 2]).unwrap();
-    let refused = expect_damaged(folder.path(), config.clone()).await;
+    let refused = expect_damaged(directory.path(), config.clone()).await;
     assert!(refused.contains("it ends with entry"), "{refused}");
     let newer = String::from_utf8_lossy(&good[12..]).contains(r#""format":"#);
-    assert!(newer && contents(folder.path()).len() > 1);
+    assert!(newer && contents(directory.path()).len() > 1);
 }

@@ -186,8 +186,8 @@ async fn a_survivor_becomes_the_only_voter_and_the_former_voters_stop() {
         network.stop(name).await;
         network.copy(name, &name.replace('a', "x"));
     }
-    fs::remove_file(network.folder("a2").join("quorum-state")).unwrap();
-    let recovery = Recovery::read(&network.folder("a2"), network.identity("a2")).unwrap();
+    fs::remove_file(network.directory("a2").join("quorum-state")).unwrap();
+    let recovery = Recovery::read(&network.directory("a2"), network.identity("a2")).unwrap();
     assert_eq!(recovery.other_voters(), [BrokerId(1), BrokerId(3)]);
     recovery.apply(TimestampMs(1)).unwrap();
     let survivor = network.start("a2", network.settings("a2", &A)).await;
@@ -266,7 +266,7 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
             network.stop(name).await;
         }
         for (name, time) in [(earlier, 1), (later, 2)] {
-            Recovery::read(&network.folder(name), network.identity(name)).unwrap().apply(TimestampMs(time)).unwrap();
+            Recovery::read(&network.directory(name), network.identity(name)).unwrap().apply(TimestampMs(time)).unwrap();
         }
         let first = network.start(earlier, network.settings(earlier, &A)).await;
         sleep(TIMEOUT * 5).await;
@@ -290,9 +290,9 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
 
 /// Removes the origin from the log of a stopped controller, as if an earlier version had written it.
 fn remove_origin(network: &Network, name: &str) {
-    let mut state = QuorumStateFile::read(&network.folder(name)).unwrap().unwrap();
+    let mut state = QuorumStateFile::read(&network.directory(name)).unwrap().unwrap();
     state.klamm.as_mut().unwrap().origin = Default::default();
-    state.write(&Disk::system(), &network.folder(name)).unwrap();
+    state.write(&Disk::system(), &network.directory(name)).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -369,7 +369,7 @@ async fn a_broker_with_metadata_that_a_recovery_gave_up_gets_no_snapshot() {
         network.stop(name).await;
     }
     for (name, time) in [("a1", 1), ("a2", 2)] {
-        Recovery::read(&network.folder(name), network.identity(name)).unwrap().apply(TimestampMs(time)).unwrap();
+        Recovery::read(&network.directory(name), network.identity(name)).unwrap().apply(TimestampMs(time)).unwrap();
     }
     let of_other_recovery = network.start("a1", network.settings("a1", &A)).await.image().position;
     network.stop("a1").await;

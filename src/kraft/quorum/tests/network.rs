@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The running controllers, and the folders of all. The controller `2` at the site `a` has the address `a2:1`.
+/// The running controllers, and the directories of all. The controller `2` at the site `a` has the address `a2:1`.
 pub(super) struct Network {
     pub(super) root: TempDir,
     running: Mutex<BTreeMap<String, Quorum>>,
@@ -87,15 +87,15 @@ impl Network {
         PeerSettings { bootstrap: servers.iter().map(|name| address(name)).collect(), ..self.settings(name, &[]) }
     }
 
-    pub(super) fn folder(&self, name: &str) -> std::path::PathBuf {
+    pub(super) fn directory(&self, name: &str) -> std::path::PathBuf {
         self.root.path().join(name)
     }
 
-    /// The identity of a controller. A new folder gets a new directory id.
+    /// The identity of a controller. A new directory gets a new directory id.
     pub(super) fn identity(&self, name: &str) -> QuorumConfig {
-        let file = self.folder(name).join("id");
+        let file = self.directory(name).join("id");
         if !file.exists() {
-            fs::create_dir_all(self.folder(name)).unwrap();
+            fs::create_dir_all(self.directory(name)).unwrap();
             fs::write(&file, Uuid::new_v4().as_bytes()).unwrap();
         }
         let directory_id = Uuid::from_slice(&fs::read(file).unwrap()).unwrap();
@@ -103,7 +103,7 @@ impl Network {
     }
 
     pub(super) async fn start(&self, name: &str, settings: PeerSettings) -> Quorum {
-        let quorum = Quorum::open_simulated(&self.folder(name), self.identity(name), settings, 20).await.unwrap();
+        let quorum = Quorum::open_simulated(&self.directory(name), self.identity(name), settings, 20).await.unwrap();
         self.running.lock().insert(address(name), quorum.clone());
         quorum
     }
@@ -125,14 +125,14 @@ impl Network {
 
     pub(super) fn copy(&self, from: &str, to: &str) {
         self.wipe(to);
-        fs::create_dir(self.folder(to)).unwrap();
-        for file in files(&self.folder(from)) {
-            fs::copy(self.folder(from).join(&file), self.folder(to).join(&file)).unwrap();
+        fs::create_dir(self.directory(to)).unwrap();
+        for file in files(&self.directory(from)) {
+            fs::copy(self.directory(from).join(&file), self.directory(to).join(&file)).unwrap();
         }
     }
 
     pub(super) fn wipe(&self, name: &str) {
-        let _ = fs::remove_dir_all(self.folder(name));
+        let _ = fs::remove_dir_all(self.directory(name));
     }
 
     /// Waits until one of these controllers is active, and all have its log with their addresses. Creates a topic, and returns its node.

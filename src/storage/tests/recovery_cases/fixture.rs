@@ -143,7 +143,7 @@ pub(super) fn scribble_below(disk: &Disk) {
 /// Writes the contents of `logs` to a file of the first segment with this ending. Returns them.
 pub(super) fn swap_of(disk: &Disk, logs: &[PathBuf], ending: &str) -> Vec<u8> {
     let merged = logs.iter().flat_map(|path| fs::read(path).unwrap()).collect::<Vec<_>>();
-    fs::write(disk.folder().join(format!("{:020}{ending}", 0)), &merged).unwrap();
+    fs::write(disk.directory().join(format!("{:020}{ending}", 0)), &merged).unwrap();
     merged
 }
 
@@ -161,7 +161,7 @@ pub(super) fn place_of_above(disk: &Disk, offset: i64) -> (PathBuf, u64, u64) {
 }
 
 pub(super) fn snapshot_at(disk: &Disk, offset: i64) -> PathBuf {
-    disk.folder().join(format!("{offset:020}.snapshot"))
+    disk.directory().join(format!("{offset:020}.snapshot"))
 }
 
 /// Damages the index files of the segment with the recovery point, and expects that they are repaired.
@@ -191,7 +191,7 @@ pub(super) fn with_index_files(damage: impl Fn(&Path)) {
 
 pub(super) fn assert_leftovers_go(names: &[&str]) {
     let disk = log_after(Ended::Lost, ONE_SEGMENT);
-    names.iter().for_each(|name| fs::write(disk.folder().join(name), b"x").unwrap());
+    names.iter().for_each(|name| fs::write(disk.directory().join(name), b"x").unwrap());
     drop(served_to(&disk, END));
-    assert!(names.iter().all(|name| !disk.folder().join(name).exists()));
+    assert!(names.iter().all(|name| !disk.directory().join(name).exists()));
 }

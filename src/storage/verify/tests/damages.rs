@@ -139,9 +139,10 @@ fn a_missing_segment_is_reported_with_its_indexes() {
 
 #[test]
 fn the_other_files_of_a_partition_are_checked() {
-    let remove = |name: &'static str| move |disk: &Disk| fs::remove_file(disk.folder().join(name)).unwrap();
-    let put =
-        |name: &'static str, text: &'static str| move |disk: &Disk| fs::write(disk.folder().join(name), text).unwrap();
+    let remove = |name: &'static str| move |disk: &Disk| fs::remove_file(disk.directory().join(name)).unwrap();
+    let put = |name: &'static str, text: &'static str| {
+        move |disk: &Disk| fs::write(disk.directory().join(name), text).unwrap()
+    };
     expect(End::Clean, remove("partition.metadata"), &["orders-0/partition.metadata: the topic id is missing"]);
     expect(
         End::Clean,
@@ -220,7 +221,7 @@ fn checkpoints_outside_of_the_log_are_reported() {
 
 #[test]
 fn missing_short_and_wrong_indexes_are_reported() {
-    let remove = |disk: &Disk| fs::remove_file(disk.folder().join("00000000000000000000.index")).unwrap();
+    let remove = |disk: &Disk| fs::remove_file(disk.directory().join("00000000000000000000.index")).unwrap();
     expect(End::Clean, remove, &[&format!("{FIRST}.index: the file is missing")]);
     expect(End::Killed, remove, &[&format!("note: {FIRST}.index: the file is missing")]);
     expect(

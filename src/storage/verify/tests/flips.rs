@@ -126,7 +126,7 @@ fn flips_that_nothing_contradicts_are_not_detected() {
     assert!(findings(disk.root.path()).0.len() > without_indexes, "the next segment begins at a lower offset");
     fs::write(&first, &whole).unwrap();
     // A leader epoch, if the checkpoint is missing as well and no other batch contradicts it.
-    let epochs = disk.folder().join("leader-epoch-checkpoint");
+    let epochs = disk.directory().join("leader-epoch-checkpoint");
     fs::remove_file(&epochs).unwrap();
     let lost = findings(disk.root.path()).0.len();
     let mut bytes = whole.clone();
@@ -189,7 +189,7 @@ fn recovery_cuts_or_refuses_damaged_batches_and_never_serves_a_wrong_checksum() 
                 }
             }
             drop(directory);
-            for entry in fs::read_dir(disk.folder()).unwrap() {
+            for entry in fs::read_dir(disk.directory()).unwrap() {
                 fs::remove_file(entry.unwrap().path()).unwrap();
             }
             kept.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());

@@ -1,13 +1,13 @@
-//! The folder of a quorum: with snapshots, after damage, and that of another node or version.
+//! The directory of a quorum: with snapshots, after damage, and that of another node or version.
 
 use super::*;
 
 #[tokio::test]
 async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut created = 0;
     for _ in 0..3 {
-        let quorum = Quorum::open_retaining(folder.path(), config(), SMALL, PeerSettings::default()).await.unwrap();
+        let quorum = Quorum::open_retaining(directory.path(), config(), SMALL, PeerSettings::default()).await.unwrap();
         assert_eq!(names(&quorum), created);
         let metrics = quorum.0.node.raft.metrics();
         let entries = || {
@@ -22,7 +22,7 @@ async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
             create(&quorum, [created as u128]).await;
         }
         quorum.shutdown().await;
-        let files = files(folder.path());
+        let files = files(directory.path());
         assert_eq!(files.iter().filter(|name| name.ends_with(".checkpoint")).count(), 1, "{files:?}");
         assert!(files.iter().filter(|name| name.ends_with(".log")).count() <= 2, "{files:?}");
     }
@@ -30,9 +30,9 @@ async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
 
 #[tokio::test]
 async fn a_few_large_entries_trigger_a_snapshot_too() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let retention = Retention { snapshot_every: 1_000_000, snapshot_bytes: 10_000, entries_kept: 0, ..SMALL };
-    let quorum = Quorum::open_retaining(folder.path(), config(), retention, PeerSettings::default()).await.unwrap();
+    let quorum = Quorum::open_retaining(directory.path(), config(), retention, PeerSettings::default()).await.unwrap();
     let large = |round: u32| {
         let (resource_name, name, value) =
             (String::new(), "large".into(), Some(format!("{round}{}", "x".repeat(6_000))));
@@ -48,63 +48,63 @@ async fn a_few_large_entries_trigger_a_snapshot_too() {
     }
     let before = quorum.image();
     quorum.shutdown().await;
-    assert_eq!(open(folder.path()).await.image().default_broker_configs, before.default_broker_configs);
-    let logs = files(folder.path()).into_iter().filter(|name| name.ends_with(".log"));
-    let bytes: u64 = logs.map(|name| fs::metadata(folder.path().join(name)).unwrap().len()).sum();
+    assert_eq!(open(directory.path()).await.image().default_broker_configs, before.default_broker_configs);
+    let logs = files(directory.path()).into_iter().filter(|name| name.ends_with(".log"));
+    let bytes: u64 = logs.map(|name| fs::metadata(directory.path().join(name)).unwrap().len()).sum();
     assert!(bytes < 20_000, "{bytes} bytes of log");
 }
 
 #[tokio::test]
 async fn a_log_of_another_cluster_another_node_or_a_newer_format_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = open(directory.path()).await;
     create(&quorum, [1]).await;
     quorum.shutdown().await;
     let other_cluster = QuorumConfig { cluster_id: ClusterId("other".into()), ..config() };
-    assert!(matches!(refusal(folder.path(), other_cluster).await, Error::OtherCluster { .. }));
+    assert!(matches!(refusal(directory.path(), other_cluster).await, Error::OtherCluster { .. }));
     let other_node = QuorumConfig { node_id: BrokerId(2), ..config() };
-    assert!(matches!(refusal(folder.path(), other_node).await, Error::OtherNode { .. }));
-    let state = folder.path().join("quorum-state");
+    assert!(matches!(refusal(directory.path(), other_node).await, Error::OtherNode { .. }));
+    let state = directory.path().join("quorum-state");
     let good = fs::read_to_string(&state).unwrap();
     fs::write(&state, good.replace(r#""format":4"#, r#""format":5"#)).unwrap();
-    let refused = refusal(folder.path(), config()).await;
+    let refused = refusal(directory.path(), config()).await;
     assert!(matches!(refused, Error::Storage(storage::Error::NewerFormat { found: 5, .. })), "{refused}");
     fs::write(&state, good).unwrap();
     let negative = QuorumConfig { node_id: BrokerId(-1), ..config() };
-    assert!(matches!(refusal(folder.path(), negative).await, Error::NodeId(_)));
-    open(folder.path()).await;
+    assert!(matches!(refusal(directory.path(), negative).await, Error::NodeId(_)));
+    open(directory.path()).await;
 }
 
 /// All files with their contents.
-pub(super) fn contents(folder: &Path) -> Vec<(String, Vec<u8>)> {
-    files(folder).into_iter().map(|name| (name.clone(), fs::read(folder.join(name)).unwrap())).collect()
+pub(super) fn contents(directory: &Path) -> Vec<(String, Vec<u8>)> {
+    files(directory).into_iter().map(|name| (name.clone(), fs::read(directory.join(name)).unwrap())).collect()
 }
 
-/// Expects that a folder is refused as damaged, and not changed.
-pub(super) async fn expect_damaged(folder: &Path, config: QuorumConfig) -> String {
-    let before = contents(folder);
-    let refused = refusal(folder, config).await;
+/// Expects that a directory is refused as damaged, and not changed.
+pub(super) async fn expect_damaged(directory: &Path, config: QuorumConfig) -> String {
+    let before = contents(directory);
+    let refused = refusal(directory, config).await;
     assert!(matches!(refused, Error::Storage(storage::Error::MetadataDamaged { .. })), "{refused}");
-    assert!(contents(folder) == before, "{refused}");
+    assert!(contents(directory) == before, "{refused}");
     refused.to_string()
 }
 
 #[tokio::test]
 async fn if_the_vote_is_lost_or_damaged_the_log_has_the_last_epoch() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("quorum-state");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("quorum-state");
     let mut number = 0;
     let damages: [&dyn Fn(); 3] =
         [&|| fs::remove_file(&path).unwrap(), &|| fs::write(&path, b"").unwrap(), &|| fs::write(&path, b"{").unwrap()];
     for damage in damages {
-        let quorum = open(folder.path()).await;
+        let quorum = open(directory.path()).await;
         let epoch = quorum.state().epoch;
         number += 1;
         create(&quorum, [number]).await;
         quorum.shutdown().await;
         damage();
-        assert_eq!(Quorum::find(folder.path()).unwrap(), Found::Log(None));
-        let quorum = open(folder.path()).await;
+        assert_eq!(Quorum::find(directory.path()).unwrap(), Found::Log(None));
+        let quorum = open(directory.path()).await;
         assert_eq!(names(&quorum) as u128, number);
         assert!(quorum.state().epoch > epoch, "no offset is used twice in one epoch");
         quorum.shutdown().await;
@@ -113,25 +113,25 @@ async fn if_the_vote_is_lost_or_damaged_the_log_has_the_last_epoch() {
 
 #[tokio::test]
 async fn a_log_that_is_shorter_than_at_the_last_stop_or_start_is_refused_and_not_changed() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(LOG);
-    let quorum = open(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join(LOG);
+    let quorum = open(directory.path()).await;
     create(&quorum, 1..=3).await;
     quorum.shutdown().await;
     let log = fs::read(&path).unwrap();
     for cut in [0, 100, log.len() - 1] {
         fs::write(&path, &log[..cut]).unwrap();
-        let refused = expect_damaged(folder.path(), config()).await;
+        let refused = expect_damaged(directory.path(), config()).await;
         assert!(refused.contains("but it had reached offset"), "{refused}");
     }
     fs::remove_file(&path).unwrap();
-    expect_damaged(folder.path(), config()).await;
+    expect_damaged(directory.path(), config()).await;
     fs::write(&path, &log).unwrap();
-    let quorum = open(folder.path()).await;
+    let quorum = open(directory.path()).await;
     create(&quorum, [4]).await;
     // Also after a kill: the file has the position at the start.
     let killed = tempfile::tempdir().unwrap();
-    fs::copy(folder.path().join("quorum-state"), killed.path().join("quorum-state")).unwrap();
+    fs::copy(directory.path().join("quorum-state"), killed.path().join("quorum-state")).unwrap();
     fs::write(killed.path().join(LOG), &log).unwrap();
     expect_damaged(killed.path(), config()).await;
 }

@@ -1,6 +1,6 @@
-//! The folders of partitions in a data directory: their names, and the topic id in them.
+//! The directories of partitions in a data directory: their names, and the topic id in them.
 //!
-//! Invariants: only folders with the exact name of a partition count. The topic id is written atomically, and is durable after the log's
+//! Invariants: only directories with the exact name of a partition count. The topic id is written atomically, and is durable after the log's
 //! first sync.
 //! Source: Kafka's `UnifiedLog.parseTopicPartitionName`, `PartitionMetadataFile`.
 
@@ -14,36 +14,36 @@ use tracing::warn;
 
 /// The file with the topic id.
 pub(in crate::storage) const METADATA: &str = "partition.metadata";
-/// The folder of the cluster's metadata log.
+/// The directory of the cluster's metadata log.
 pub(in crate::storage) const CLUSTER_METADATA: &str = METADATA_FOLDER;
-/// Ends the names of folders that will be deleted.
+/// Ends the names of directories that will be deleted.
 pub(in crate::storage) const DELETE: &str = "-delete";
-/// Ends the names of folders whose partition the metadata does not assign to this broker.
+/// Ends the names of directories whose partition the metadata does not assign to this broker.
 pub(super) const STRAY: &str = "-stray";
-/// Ends the names of folders with records that a follower has set aside. Kafka starts only if it knows the ending of each folder.
+/// Ends the names of directories with records that a follower has set aside. Kafka starts only if it knows the ending of each directory.
 pub(super) const TRUNCATED: &str = "-truncated-stray";
-/// Ends the names of such folders after a clean election, which shows that the records were never committed.
+/// Ends the names of such directories after a clean election, which shows that the records were never committed.
 pub(super) const UNCOMMITTED: &str = "-uncommitted-stray";
 
-/// A folder of a partition.
+/// A directory of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundPartition {
-    /// The partition according to the folder's name.
+    /// The partition according to the directory's name.
     pub topic_partition: TopicPartition,
     /// The topic id; `None` if a crash came before it was written.
     pub topic_id: Option<TopicId>,
-    /// The path of the folder.
+    /// The path of the directory.
     pub path: PathBuf,
 }
 
-/// The partitions that have a folder in a directory.
+/// The partitions in a data directory.
 pub(in crate::storage) fn partitions(directory: &Path) -> Result<Vec<FoundPartition>, Error> {
     let mut found = Vec::new();
-    for name in folders(directory)? {
+    for name in directories(directory)? {
         if name == CLUSTER_METADATA {
             continue;
         }
-        if let Some(topic_partition) = parse_folder_name(&name) {
+        if let Some(topic_partition) = parse_directory_name(&name) {
             let path = directory.join(&name);
             let topic_id = known_topic_id(&path)?;
             found.push(FoundPartition { topic_partition, topic_id, path });
@@ -52,8 +52,8 @@ pub(in crate::storage) fn partitions(directory: &Path) -> Result<Vec<FoundPartit
     Ok(found)
 }
 
-/// The names of the folders in a directory, sorted.
-pub(in crate::storage) fn folders(directory: &Path) -> Result<Vec<String>, Error> {
+/// The names of the subdirectories, sorted.
+pub(in crate::storage) fn directories(directory: &Path) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory).map_err(Error::io("list", directory))? {
         let entry = entry.map_err(Error::io("list", directory))?;
@@ -65,21 +65,21 @@ pub(in crate::storage) fn folders(directory: &Path) -> Result<Vec<String>, Error
     Ok(names)
 }
 
-/// The names of all files in a folder; `None` if there is no folder.
-pub(in crate::storage) fn names(folder: &Path) -> Result<Option<Vec<String>>, Error> {
-    let entries = match fs::read_dir(folder) {
+/// The names of all files in a directory; `None` if there is no directory.
+pub(in crate::storage) fn names(directory: &Path) -> Result<Option<Vec<String>>, Error> {
+    let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        other => other.map_err(Error::io("list", folder))?,
+        other => other.map_err(Error::io("list", directory))?,
     };
     let mut names = Vec::new();
     for entry in entries {
-        names.extend(entry.map_err(Error::io("list", folder))?.file_name().into_string());
+        names.extend(entry.map_err(Error::io("list", directory))?.file_name().into_string());
     }
     Ok(Some(names))
 }
 
-/// The partition whose folder has this name.
-pub(in crate::storage) fn parse_folder_name(name: &str) -> Option<TopicPartition> {
+/// The partition whose directory has this name.
+pub(in crate::storage) fn parse_directory_name(name: &str) -> Option<TopicPartition> {
     let (topic, partition) = name.rsplit_once('-')?;
     let partition = partition.parse().ok().filter(|p: &i32| *p >= 0)?;
     let parsed = TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex(partition) };
@@ -87,9 +87,9 @@ pub(in crate::storage) fn parse_folder_name(name: &str) -> Option<TopicPartition
     (parsed.to_string() == name).then_some(parsed)
 }
 
-/// The topic id in a partition's folder. A damaged file counts as missing: the metadata identifies the folder by its name.
-pub(super) fn known_topic_id(folder: &Path) -> Result<Option<TopicId>, Error> {
-    match read_topic_id(folder) {
+/// The topic id in a partition's directory. A damaged file counts as missing: the metadata identifies the directory by its name.
+pub(super) fn known_topic_id(directory: &Path) -> Result<Option<TopicId>, Error> {
+    match read_topic_id(directory) {
         Err(error @ Error::Corrupt { .. }) => {
             warn!(%error, "ignoring a damaged topic id");
             Ok(None)
@@ -98,9 +98,9 @@ pub(super) fn known_topic_id(folder: &Path) -> Result<Option<TopicId>, Error> {
     }
 }
 
-/// The topic id in a partition's folder. An empty file counts as missing, because a power cut may leave one.
-pub(in crate::storage) fn read_topic_id(folder: &Path) -> Result<Option<TopicId>, Error> {
-    let path = folder.join(METADATA);
+/// The topic id in a partition's directory. An empty file counts as missing, because a power cut may leave one.
+pub(in crate::storage) fn read_topic_id(directory: &Path) -> Result<Option<TopicId>, Error> {
+    let path = directory.join(METADATA);
     let Some(text) = checkpoint::read_text(&path)? else { return Ok(None) };
     let value = |key: &str| text.lines().find_map(|line| line.split_once(':').filter(|(k, _)| *k == key)).map(|l| l.1);
     match value("version").map(|v| v.trim().parse::<i64>()) {
@@ -114,7 +114,7 @@ pub(in crate::storage) fn read_topic_id(folder: &Path) -> Result<Option<TopicId>
 }
 
 /// Writes the topic id, without a sync.
-pub(in crate::storage) fn write_topic_id(disk: &Disk, folder: &Path, topic_id: TopicId) -> Result<(), Error> {
+pub(in crate::storage) fn write_topic_id(disk: &Disk, directory: &Path, topic_id: TopicId) -> Result<(), Error> {
     let text = format!("version: 0\ntopic_id: {topic_id}\n");
-    checkpoint::replace_unsynced(disk, &folder.join(METADATA), text.as_bytes())
+    checkpoint::replace_unsynced(disk, &directory.join(METADATA), text.as_bytes())
 }

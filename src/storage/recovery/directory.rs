@@ -1,4 +1,4 @@
-//! The folder of a partition during recovery, and the files in it.
+//! The directory of a partition during recovery, and the files in it.
 
 use crate::runtime::Disk;
 use crate::storage::cleaner::swap;
@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-pub(super) struct Folder<'a> {
+pub(super) struct Directory<'a> {
     pub(super) disk: &'a Disk,
     pub(super) path: &'a Path,
     pub(super) interval_bytes: u32,
 }
 
-impl Folder<'_> {
+impl Directory<'_> {
     pub(super) fn create_segment(&self, base: Offset) -> Result<(), Error> {
         let path = segment::file_path(self.path, base, segment::LOG);
         self.disk.create(&path).map_err(Error::io("create", &path)).map(drop)
@@ -43,8 +43,8 @@ pub(super) struct Files {
 
 impl Files {
     /// Selects the files by name, after completing an interrupted compaction and removing leftovers of earlier processes.
-    pub(super) fn select(names: &[String], disk: &Disk, folder: &Path) -> Result<Files, Error> {
-        let finished = swap::finish(disk, folder, names)?;
+    pub(super) fn select(names: &[String], disk: &Disk, directory: &Path) -> Result<Files, Error> {
+        let finished = swap::finish(disk, directory, names)?;
         let names = finished.as_deref().unwrap_or(names);
         let offsets = |ending| names.iter().filter_map(move |name| segment::parse_file_name(name, ending));
         let mut bases: Vec<Offset> = offsets(segment::LOG).collect();
@@ -58,7 +58,7 @@ impl Files {
                 .iter()
                 .find_map(|ending| segment::parse_file_name(name, ending));
             if is_leftover || indexed.is_some_and(|base| bases.binary_search(&base).is_err()) {
-                checkpoint::remove(disk, &folder.join(name))?;
+                checkpoint::remove(disk, &directory.join(name))?;
             }
         }
         Ok(Files { bases, snapshots, transaction_indexes })
