@@ -29,7 +29,7 @@ pub use dynamic::describe::{
     group_entries, topic_entries,
 };
 pub use dynamic::stored::{DynamicLevel, DynamicSettings};
-pub use dynamic::{DynamicConfigError, broker_list_default};
+pub use dynamic::{DynamicConfigError, broker_list_default, is_fixed_at_start};
 pub use error::{Error, Given, Place, Warning};
 pub use model::admin::{ADMIN, AdminConfig, PartitionMetrics};
 pub use model::authorizer::AuthorizerConfig;
@@ -66,12 +66,12 @@ pub use sources::references::Providers;
 pub use sources::text::read as read_text;
 pub use tables::broker_table::all as broker_settings;
 pub use tables::check::Check;
-pub use tables::document::configuration_document;
 pub use tables::first_offset::FirstOffset;
 pub use tables::group_table::{
     SETTINGS as GROUP_SETTINGS, check as check_group_configs, check_anywhere as check_group_config_anywhere,
 };
 pub use tables::names::{is_known_name, unknown_name};
+pub use tables::native_table::{KEYS as NATIVE_KEYS, LISTENER_KEYS};
 pub use tables::setting::{Disposition, InvalidConfig, Setting, Update, Visibility};
 pub use tables::topic_table::SETTINGS as TOPIC_SETTINGS;
 pub use tables::units::{Unit, can_be_unlimited, to_number, unit_hint, without_unit};

@@ -9,7 +9,7 @@
 //!
 //! `tests/offline/source/` checks the table of modules.
 
-use klamm::config::{BrokerConfig, Flags, GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings, configuration_document};
+use klamm::config::{BrokerConfig, Flags, GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings};
 use klamm::wire::api_table;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,6 +17,8 @@ use std::process::Command;
 
 #[path = "documents/command_line.rs"]
 mod command_line;
+#[path = "documents/configuration.rs"]
+mod configuration;
 #[path = "documents/getting_started.rs"]
 mod getting_started;
 
@@ -311,7 +313,10 @@ fn the_rust_example_of_the_guide_is_the_tested_one() {
 /// With `KLAMM_DOCUMENTS=write`, this test writes the pages instead.
 #[test]
 fn rendered_documents_match_the_tables() {
-    let rendered = [("cli.md", command_line::command_line_document()), ("configuration.md", configuration_document())];
+    let rendered = [
+        ("cli.md", command_line::command_line_document()),
+        ("configuration.md", configuration::configuration_document()),
+    ];
     for (name, text) in rendered {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference").join(name);
         if std::env::var("KLAMM_DOCUMENTS").is_ok_and(|wish| wish == "write") {

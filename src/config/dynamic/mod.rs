@@ -65,7 +65,7 @@ const RESTART_ONLY: &[&str] = &[
 ];
 
 /// Whether a new value takes effect at the next start, although Kafka applies it at run time.
-pub(super) fn is_fixed_at_start(name: &str) -> bool {
+pub fn is_fixed_at_start(name: &str) -> bool {
     RESTART_ONLY.contains(&name) || name.starts_with("ssl.") || name.starts_with("sasl.")
 }
 

@@ -2,7 +2,6 @@
 
 pub(super) mod broker_table;
 pub(super) mod check;
-pub(super) mod document;
 pub(super) mod first_offset;
 pub(super) mod group_table;
 pub(super) mod names;

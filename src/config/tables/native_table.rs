@@ -56,7 +56,7 @@ impl Native {
         }
     }
 
-    /// Sets a key from a text that [`NativeKey::text`] returned.
+    /// Sets a key from a text that [`NativeKey::string`] returned.
     ///
     /// # Errors
     /// What to write instead.
@@ -133,19 +133,19 @@ pub(in crate::config) enum Form {
 
 /// One key.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::config) struct NativeKey {
-    pub(in crate::config) section: &'static str,
-    pub(in crate::config) key: &'static str,
+pub struct NativeKey {
+    pub section: &'static str,
+    pub key: &'static str,
     pub(in crate::config) form: Form,
     name: Option<&'static str>,
     /// The default, as `config/klamm.toml` shows it.
-    pub(in crate::config) default: &'static str,
-    pub(in crate::config) sentence: &'static str,
+    pub default: &'static str,
+    pub sentence: &'static str,
 }
 
 impl NativeKey {
     /// The equivalent setting of Kafka's, if there is one.
-    pub(in crate::config) fn setting(&self) -> Option<&'static Setting> {
+    pub fn setting(&self) -> Option<&'static Setting> {
         self.name.map(setting)
     }
 
@@ -203,15 +203,15 @@ pub(in crate::config) fn whole_number(integer: &DeInteger<'_>) -> Result<i64, St
 
 /// One key of `[[listener]]`. All values are texts.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::config) struct ListenerKey {
-    pub(in crate::config) key: &'static str,
-    pub(in crate::config) default: &'static str,
-    pub(in crate::config) name: &'static str,
-    pub(in crate::config) sentence: &'static str,
+pub struct ListenerKey {
+    pub key: &'static str,
+    pub default: &'static str,
+    pub name: &'static str,
+    pub sentence: &'static str,
 }
 
 /// The keys outside `[[listener]]` and `[kafka]`.
-pub(in crate::config) static KEYS: &[NativeKey] = &[
+pub static KEYS: &[NativeKey] = &[
     NativeKey {
         section: "node",
         key: "id",
@@ -395,7 +395,7 @@ pub(in crate::config) static KEYS: &[NativeKey] = &[
 ];
 
 /// The keys of `[[listener]]`.
-pub(in crate::config) static LISTENER_KEYS: &[ListenerKey] = &[
+pub static LISTENER_KEYS: &[ListenerKey] = &[
     ListenerKey { key: "name", default: "PLAINTEXT", name: "listeners", sentence: "The name of the listener." },
     ListenerKey {
         key: "protocol",

@@ -55,7 +55,7 @@ impl Kind {
     }
 
     /// The type's name in our tables and documents.
-    pub(in crate::config) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Kind::Boolean => "boolean",
             Kind::String => "string",

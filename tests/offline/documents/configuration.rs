@@ -1,10 +1,9 @@
 //! The text of `docs/reference/configuration.md`, rendered from the tables of settings. A test compares it with the committed file.
 
-use super::check::Check;
-use super::native_table::{KEYS, LISTENER_KEYS};
-use super::setting::{Disposition, Setting, Update, Visibility};
-use super::{broker_table, group_table, topic_table};
-use crate::config::dynamic::is_fixed_at_start;
+use klamm::config::{
+    Check, Disposition, GROUP_SETTINGS, LISTENER_KEYS, NATIVE_KEYS, Setting, TOPIC_SETTINGS, Update, Visibility,
+    broker_settings, is_fixed_at_start,
+};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -193,10 +192,9 @@ These settings affect safety or security, so Klamm accepts only their defaults:
 ";
 
 /// The text of `docs/reference/configuration.md`.
-#[must_use]
 pub fn configuration_document() -> String {
     let mut document = String::from(START);
-    for key in KEYS {
+    for key in NATIVE_KEYS {
         let kafkas = key.setting().map_or_else(|| "–".into(), |setting| code(setting.name));
         row(&mut document, &[&format!("`[{}]` `{}`", key.section, key.key), &code(key.default), &kafkas, key.sentence]);
     }
@@ -208,16 +206,16 @@ pub fn configuration_document() -> String {
     for (names, difference, reason) in EXCEPTIONS {
         row(&mut document, &[names, difference, reason]);
     }
-    broker_settings(&mut document, BROKER_START, Disposition::Served);
-    broker_settings(&mut document, CLUSTER_START, Disposition::InCluster);
-    inherited_settings(&mut document, TOPIC_START, &topic_table::SETTINGS);
-    inherited_settings(&mut document, GROUP_START, &group_table::SETTINGS);
+    broker_table(&mut document, BROKER_START, Disposition::Served);
+    broker_table(&mut document, CLUSTER_START, Disposition::InCluster);
+    inherited_settings(&mut document, TOPIC_START, &TOPIC_SETTINGS);
+    inherited_settings(&mut document, GROUP_START, &GROUP_SETTINGS);
     settings_by_reason(&mut document, IGNORED_START, Disposition::Ignored);
     settings_by_reason(&mut document, REFUSED_START, Disposition::Refused);
     document
 }
 
-fn broker_settings(document: &mut String, start: &str, disposition: Disposition) {
+fn broker_table(document: &mut String, start: &str, disposition: Disposition) {
     document.push_str(start);
     for setting in documented().filter(|setting| setting.disposition == disposition) {
         let default = setting.default.map_or_else(|| "–".into(), code);
@@ -243,7 +241,7 @@ fn inherited_settings(document: &mut String, start: &str, settings: &[Setting]) 
 
 fn settings_by_reason(document: &mut String, start: &str, disposition: Disposition) {
     document.push_str(start);
-    let all = || documented().chain(topic_table::SETTINGS.iter()).chain(group_table::SETTINGS.iter());
+    let all = || documented().chain(TOPIC_SETTINGS.iter()).chain(GROUP_SETTINGS.iter());
     let mut names_by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for setting in all().filter(|setting| setting.disposition == disposition) {
         names_by_reason.entry(setting.documentation).or_default().push(setting.name);
@@ -273,7 +271,7 @@ fn with_wildcard(name: &str, names: &[&str], others: &[&str]) -> String {
 
 /// The broker's settings that DescribeConfigs shows.
 fn documented() -> impl Iterator<Item = &'static Setting> {
-    broker_table::all().iter().copied().filter(|setting| setting.visibility != Visibility::Internal)
+    broker_settings().iter().copied().filter(|setting| setting.visibility != Visibility::Internal)
 }
 
 fn row(document: &mut String, cells: &[&str]) {
@@ -308,19 +306,14 @@ fn values(check: Check) -> String {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_example_file_shows_the_defaults() {
-        let shown: toml::Table = include_str!("../../../config/klamm.toml").parse().unwrap();
-        let text = |value: &toml::Value| value.to_string().trim_matches('"').to_owned();
-        for key in KEYS {
-            assert_eq!(text(&shown[key.section][key.key]), key.default, "{}.{}", key.section, key.key);
-        }
-        for key in LISTENER_KEYS {
-            assert_eq!(text(&shown["listener"][0][key.key]), key.default, "listener.{}", key.key);
-        }
+#[test]
+fn the_example_file_shows_the_defaults() {
+    let shown: toml::Table = include_str!("../../../config/klamm.toml").parse().unwrap();
+    let text = |value: &toml::Value| value.to_string().trim_matches('"').to_owned();
+    for key in NATIVE_KEYS {
+        assert_eq!(text(&shown[key.section][key.key]), key.default, "{}.{}", key.section, key.key);
+    }
+    for key in LISTENER_KEYS {
+        assert_eq!(text(&shown["listener"][0][key.key]), key.default, "listener.{}", key.key);
     }
 }
