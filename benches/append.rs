@@ -3,11 +3,11 @@
 //! `cargo bench --bench append`. `Tuning::map_below_bytes` should be the size at which both cost the same.
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use klamm::config::LogConfig;
-use klamm::record::{BatchBuilder, BatchInfo};
-use klamm::runtime::Clock;
-use klamm::storage::{Bound, DataDirectory, LeaderBatch, Log, Minimum, Tuning};
-use klamm::types::{BrokerId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
+use klamm::internal::config::LogConfig;
+use klamm::internal::record::{BatchBuilder, BatchInfo};
+use klamm::internal::runtime::Clock;
+use klamm::internal::storage::{Bound, DataDirectory, LeaderBatch, Log, Minimum, Tuning};
+use klamm::internal::types::{BrokerId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
 use std::hint::black_box;
 use std::time::Duration;
 

@@ -2,11 +2,11 @@
 
 use arc_swap::ArcSwap;
 use criterion::{Criterion, criterion_group, criterion_main};
-use klamm::config::AuthorizerConfig;
-use klamm::metadata::records::AccessControlEntryRecord;
-use klamm::metadata::{Acl, ClusterImage, Operation, PatternType, Permission, ResourceType};
-use klamm::security::{Authorizer, Principal, Resource};
-use klamm::types::{ClusterId, TimestampMs, TopicId};
+use klamm::internal::config::AuthorizerConfig;
+use klamm::internal::metadata::AccessControlEntryRecord;
+use klamm::internal::metadata::{Acl, ClusterImage, Operation, PatternType, Permission, ResourceType};
+use klamm::internal::security::{Authorizer, Principal, Resource};
+use klamm::internal::types::{ClusterId, TimestampMs, TopicId};
 use std::hint::black_box;
 use std::sync::Arc;
 

@@ -11,10 +11,10 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::protocol::Encodable;
 use klamm::broker::Broker;
-use klamm::config::{BrokerConfig, Flags};
-use klamm::types::TopicId;
-use klamm::wire::TopicRef;
-use klamm::wire::fetch::{Head, PartitionResponse, Request, ResponseWriter};
+use klamm::internal::config::{BrokerConfig, Flags};
+use klamm::internal::types::TopicId;
+use klamm::internal::wire::TopicRef;
+use klamm::internal::wire::fetch::{Head, PartitionResponse, Request, ResponseWriter};
 use std::hint::black_box;
 use std::time::Duration;
 use support::batch::Batch;

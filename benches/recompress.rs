@@ -4,9 +4,9 @@
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use klamm::record::{BatchBuilder, Compression, Rules, Strictness, recompress};
-use klamm::types::{Offset, TimestampMs};
-use klamm::types::{TargetCompression, TimestampType};
+use klamm::internal::record::{BatchBuilder, Compression, Rules, Strictness, recompress};
+use klamm::internal::types::{Offset, TimestampMs};
+use klamm::internal::types::{TargetCompression, TimestampType};
 use std::hint::black_box;
 use std::time::Duration;
 

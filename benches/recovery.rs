@@ -4,11 +4,11 @@
 //! `cargo bench --bench recovery`. The files are in the page cache, as after the restart of a process.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use klamm::config::LogConfig;
-use klamm::record::{BatchBuilder, BatchInfo};
-use klamm::runtime::Clock;
-use klamm::storage::{DataDirectory, LeaderBatch, Log, Tuning};
-use klamm::types::{BrokerId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
+use klamm::internal::config::LogConfig;
+use klamm::internal::record::{BatchBuilder, BatchInfo};
+use klamm::internal::runtime::Clock;
+use klamm::internal::storage::{DataDirectory, LeaderBatch, Log, Tuning};
+use klamm::internal::types::{BrokerId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
 use std::hint::black_box;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Klamm, a message broker that speaks Apache Kafka's protocol.
 //!
-//! The public library is [`broker`]: it runs brokers inside another program, such as a test suite. All other modules are internal and may
-//! change at any time; the hidden ones are public only for the program, the tests and the benchmarks.
+//! The public library is [`broker`]: it runs brokers inside another program, such as a test suite. The two hidden modules may change
+//! at any time: `cli` is public only for the program, and `internal` only for the tests and the benchmarks.
 
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
@@ -12,33 +12,24 @@ pub mod broker;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
-#[doc(hidden)]
-pub mod client;
-#[doc(hidden)]
-pub mod config;
+mod client;
+mod config;
 mod coordinator;
 mod http;
-mod kraft;
 #[doc(hidden)]
-pub mod metadata;
+pub mod internal;
+mod kraft;
+mod metadata;
 mod net;
 mod partition;
-#[doc(hidden)]
-pub mod quota;
-#[doc(hidden)]
-pub mod record;
+mod quota;
+mod record;
 mod replication;
-#[doc(hidden)]
-pub mod runtime;
-#[doc(hidden)]
-pub mod security;
+mod runtime;
+mod security;
 mod server;
 mod share_partition;
-#[doc(hidden)]
-pub mod storage;
-#[doc(hidden)]
-pub mod tools;
-#[doc(hidden)]
-pub mod types;
-#[doc(hidden)]
-pub mod wire;
+mod storage;
+mod tools;
+mod types;
+mod wire;

@@ -3,8 +3,8 @@
 
 use crate::Result;
 use bytes::BufMut;
-use klamm::record::{BatchBuilder, Compression};
-use klamm::types::{Offset, TimestampMs};
+use klamm::internal::record::{BatchBuilder, Compression};
+use klamm::internal::types::{Offset, TimestampMs};
 use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 

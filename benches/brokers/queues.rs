@@ -17,9 +17,9 @@ use crate::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, se
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use klamm::record::BatchBuilder;
-use klamm::types::{Offset, TimestampMs};
-use klamm::wire::messages::ShareFetchResponse;
+use klamm::internal::record::BatchBuilder;
+use klamm::internal::types::{Offset, TimestampMs};
+use klamm::internal::wire::messages::ShareFetchResponse;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
 

@@ -12,8 +12,8 @@ use kafka_protocol::messages::{
     ProducerId, TopicName, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::record::BatchBuilder;
-use klamm::types::{self, Offset, ProducerEpoch, Sequence, TimestampMs};
+use klamm::internal::record::BatchBuilder;
+use klamm::internal::types::{self, Offset, ProducerEpoch, Sequence, TimestampMs};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const PRODUCE_VERSION: i16 = 12;

@@ -13,7 +13,7 @@ use crate::report::Compared::{Best, Median};
 use crate::report::Figure;
 use crate::rows::{Bench, CPU_PER_GB, CPU_PER_REQUEST, Row, cost, figure, latency, row, with_named_topic};
 use crate::transactions;
-use klamm::record::Compression;
+use klamm::internal::record::Compression;
 use std::time::Duration;
 
 const BATCH_1M: Content = Content::plain(1000, 1000);

@@ -126,22 +126,6 @@ impl Cluster {
         Box::pin(self.await_topic(name, if_missing, |topic| topic.error_code))
     }
 
-    /// Fetches a topic's metadata, once all of its partitions have a leader.
-    ///
-    /// # Errors
-    /// The topic does not exist, or its partitions have no leaders before the timeout.
-    pub fn topic<'a>(
-        &'a self,
-        name: &'a str,
-        if_missing: IfMissing,
-    ) -> BoxFuture<'a, Result<MetadataResponseTopic, Error>> {
-        let first_error = |topic: &MetadataResponseTopic| {
-            let codes = topic.partitions.iter().map(|partition| partition.error_code);
-            Some(topic.error_code).into_iter().chain(codes).find(|code| is_unusable(*code)).unwrap_or(0)
-        };
-        Box::pin(self.await_topic(name, if_missing, first_error))
-    }
-
     /// Fetches a topic's metadata until `error_code` no longer returns an error that passes.
     async fn await_topic(
         &self,
@@ -162,9 +146,4 @@ impl Cluster {
         };
         self.router().retry(attempt, is_pending).await
     }
-}
-
-/// Whether a topic or partition with this error code cannot be used. One that only lacks a replica can.
-fn is_unusable(code: i16) -> bool {
-    code != 0 && code != ErrorCode::ReplicaNotAvailable.code()
 }

@@ -22,45 +22,40 @@ mod tables;
 mod tests;
 mod warnings;
 
-pub use crate::types::{TargetCompression, TimestampType};
 pub use dynamic::client_metrics::check as check_client_metrics;
 pub use dynamic::describe::{
-    ConfigEntry, ConfigSource, ConfigSynonym, broker_entries, client_metrics_entries, default_broker_entries,
-    group_entries, topic_entries,
+    ConfigEntry, ConfigSource, broker_entries, client_metrics_entries, default_broker_entries, group_entries,
+    topic_entries,
 };
 pub use dynamic::stored::{DynamicLevel, DynamicSettings};
 pub use dynamic::{DynamicConfigError, broker_list_default, is_fixed_at_start};
-pub use error::{Error, Given, Place, Warning};
+pub use error::{Error, Warning};
 pub use model::admin::{ADMIN, AdminConfig, PartitionMetrics};
 pub use model::authorizer::AuthorizerConfig;
-pub use model::broker::{
-    BrokerConfig, CleanerLimits, NetworkConfig, QuotasConfig, ResponsesConfig, StorageConfig, TopicsConfig,
-    TransactionsConfig,
-};
-pub use model::cluster::{ClusterConfig, ReplicasConfig};
+pub use model::broker::{BrokerConfig, CleanerLimits, QuotasConfig, TransactionsConfig};
+pub use model::cluster::ClusterConfig;
 pub use model::compression::CompressedBatches;
-pub use model::groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig};
+pub use model::groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, ShareGroupsConfig};
 pub use model::listeners::listener::{HostPort, Listener, Protocol};
-pub use model::listeners::outgoing::{LoginConfig, OutgoingConfig};
+pub use model::listeners::outgoing::OutgoingConfig;
 pub use model::listeners::password::Password;
 pub use model::listeners::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
 pub use model::listeners::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
 pub use model::log::{Compaction, LogConfig};
-pub use model::mask::{Mask, MaskedField};
+pub use model::mask::MaskedField;
 pub use model::roles::ControllerConfig;
 pub use model::schema_registry::RegistryConfig;
 pub use model::share_settings::{
-    Backoff, DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
+    DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
 };
 pub(crate) use model::single_bootstrap::SingleBootstrap;
-pub use model::throttles::Throttled;
 pub use model::topic::{check_topic_configs, topic_list_default};
 pub use model::voters::parse_voters;
 pub use sources::environment::Environment;
 pub use sources::flags::Flags;
-pub use sources::import::{Imported, import_file, import_properties};
+pub use sources::import::import_file;
 pub use sources::initial_controllers::parse as parse_initial_controllers;
-pub use sources::jaas::{LoginModule, parse as parse_login_module};
+pub use sources::jaas::parse as parse_login_module;
 pub use sources::properties::{Property, read as read_properties};
 pub use sources::references::Providers;
 pub use sources::text::read as read_text;
@@ -72,7 +67,7 @@ pub use tables::group_table::{
 };
 pub use tables::names::{is_known_name, unknown_name};
 pub use tables::native_table::{KEYS as NATIVE_KEYS, LISTENER_KEYS};
-pub use tables::setting::{Disposition, InvalidConfig, Setting, Update, Visibility};
+pub use tables::setting::{Disposition, Setting, Update, Visibility};
 pub use tables::topic_table::SETTINGS as TOPIC_SETTINGS;
 pub use tables::units::{Unit, can_be_unlimited, to_number, unit_hint, without_unit};
 pub use tables::value::Kind;

@@ -12,6 +12,7 @@ mod texts;
 use super::tables::native_table::{KEYS, LISTENER_KEYS, ListenerKey};
 use super::tables::setting::Family;
 use super::*;
+use crate::types::{TargetCompression, TimestampType};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

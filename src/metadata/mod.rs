@@ -31,8 +31,7 @@ mod snapshot;
 mod tests;
 
 pub use acl::{Acl, Operation, PatternType, Permission, ResourceType};
-pub use acl_index::{AclDecision, AclIndex, to_java_string};
-pub use acls::Acls;
+pub use acl_index::{AclDecision, to_java_string};
 pub use control::ControlRecord;
 pub use directories::directory_id;
 pub use feature::{

@@ -14,7 +14,7 @@ mod replication;
 mod rules;
 
 pub use mutations::{Exceeded, MutationQuota, QuotaStrictness};
-pub use replication::{ReplicationTraffic, Traffic};
+pub use replication::ReplicationTraffic;
 
 use crate::metadata::ClusterImage;
 use crate::types::TimestampMs;

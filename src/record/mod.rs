@@ -46,7 +46,7 @@ pub use partitioner::partition_of;
 pub use recompress::{batch_codec, must_recompress, recompress};
 pub use records::{Headers, RecordHead, RecordView, Records};
 pub use unpacked::UnpackedBatch;
-pub use validate::{InvalidBatch, RecordError, Rules, Strictness, validate_produced};
+pub use validate::{InvalidBatch, Rules, Strictness, validate_produced};
 
 #[cfg(test)]
 mod tests;

@@ -29,7 +29,7 @@ pub use file_reader::{FileReader, evict_from_page_cache, not_in_memory};
 pub use file_slice::{FileSlice, Presence};
 pub use locks::{DiskMutex, DiskRwLock};
 pub use loggers::{Loggers, ROOT_LOGGER};
-pub use outgoing::{Mark, Next, Outgoing, Splices};
+pub use outgoing::{Next, Outgoing};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use system_calls::{FileLock, lock_file, unlock_file};

@@ -24,7 +24,7 @@ mod unmatched;
 pub use crate::metadata::Operation;
 pub use authorizer::Authorizer;
 pub use http::http_client;
-pub use key_store::{StoreError, read_identity};
+pub use key_store::read_identity;
 pub use sasl::Sasl;
 pub use tls::{Tls, TlsError};
 pub use unmatched::unmatched_acls;

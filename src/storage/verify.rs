@@ -118,11 +118,6 @@ impl Verifier {
         })
     }
 
-    /// Whether the last broker that used the directory stopped cleanly.
-    pub fn was_cleanly_stopped(&self) -> bool {
-        self.last_stop == LastStop::Clean
-    }
-
     /// The partitions that have a directory here, sorted.
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.directories.keys()

@@ -4,5 +4,4 @@ pub(crate) mod balance;
 pub(crate) mod filter;
 pub(crate) mod redrive;
 #[cfg(feature = "schemas")]
-#[doc(hidden)]
-pub mod schema;
+pub(crate) mod schema;

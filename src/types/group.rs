@@ -20,6 +20,7 @@ macro_rules! text {
             }
 
             /// Java's `String.hashCode`, with which Kafka selects the partition that stores the state of this ID.
+            #[allow(dead_code, reason = "member IDs select no partition")]
             pub fn java_hash(&self) -> i32 {
                 let next = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
                 self.0.encode_utf16().fold(0, next)

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use klamm::broker::Broker;
-use klamm::config::{BrokerConfig, Flags};
+use klamm::internal::config::{BrokerConfig, Flags};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::scenarios::Target;

@@ -1,15 +1,15 @@
 //! Input from the network must not make the broker allocate more than a small multiple of its size, whatever its length fields
 //! claim.
 
-use klamm::metadata::records::ClientQuotaRecord;
-use klamm::metadata::{ClusterImage, EntityName, QuotaEntity, QuotaValue};
-use klamm::quota::{ClientIdentity, ClientQuotas, QuotaKind, QuotaStrictness, Windows};
-use klamm::record::{
+use klamm::internal::metadata::ClientQuotaRecord;
+use klamm::internal::metadata::{ClusterImage, EntityName, QuotaEntity, QuotaValue};
+use klamm::internal::quota::{ClientIdentity, ClientQuotas, QuotaKind, QuotaStrictness, Windows};
+use klamm::internal::record::{
     BatchBuilder, BatchView, Compression, InvalidBatch, Rules, Strictness, recompress, validate_produced,
 };
-use klamm::types::{ClusterId, Offset, TimestampMs};
-use klamm::types::{TargetCompression, TimestampType};
-use klamm::wire::{fetch, produce};
+use klamm::internal::types::{ClusterId, Offset, TimestampMs};
+use klamm::internal::types::{TargetCompression, TimestampType};
+use klamm::internal::wire::{fetch, produce};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use std::time::Duration;

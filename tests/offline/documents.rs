@@ -9,8 +9,8 @@
 //!
 //! `tests/offline/source/` checks the table of modules.
 
-use klamm::config::{BrokerConfig, Flags, GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings};
-use klamm::wire::api_table;
+use klamm::internal::config::{BrokerConfig, Flags, GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings};
+use klamm::internal::wire::api_table;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -10,7 +10,7 @@ use crate::support::requests::{Topic, fetch, metadata_request, produce, topic_na
 use crate::support::wait_until;
 use bytes::Bytes;
 use kafka_protocol::messages::MetadataResponse;
-use klamm::record::BatchView;
+use klamm::internal::record::BatchView;
 use std::path::Path;
 
 /// The metadata log of a controller and two brokers of Apache Kafka 4.3. Broker 1 was registered with epoch 15. It leads

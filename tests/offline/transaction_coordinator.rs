@@ -23,8 +23,8 @@ use kafka_protocol::messages::{
     ProducerId, RequestHeader, ResponseHeader, TransactionalId,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Message, Request};
-use klamm::record::BatchView;
-use klamm::wire::messages::{
+use klamm::internal::record::BatchView;
+use klamm::internal::wire::messages::{
     TxnOffsetCommitRequest,
     txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
 };

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 
-use klamm::runtime::{Disk, FileReader, ReadMode};
-use klamm::storage::evict_directory_from_page_cache;
+use klamm::internal::runtime::{Disk, FileReader, ReadMode};
+use klamm::internal::storage::evict_directory_from_page_cache;
 use rustix::fs::{Advice, fadvise};
 
 const MIB: u64 = 1 << 20;

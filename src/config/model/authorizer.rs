@@ -57,7 +57,8 @@ impl AuthorizerConfig {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{BrokerConfig, Flags, import_properties};
+    use crate::config::sources::import::import_properties;
+    use crate::config::{BrokerConfig, Flags};
 
     fn configured(overrides: &[&str]) -> Result<BrokerConfig, String> {
         let overrides = overrides.iter().map(|text| text.to_string()).collect();

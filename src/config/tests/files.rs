@@ -1,6 +1,7 @@
 //! Tests of files in common encodings and formats, with common mistakes.
 
 use super::{from_file, from_overrides};
+use crate::config::sources::import::import_properties;
 use crate::config::*;
 use std::path::PathBuf;
 

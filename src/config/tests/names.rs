@@ -1,6 +1,7 @@
 //! Checks that the tables contain all of Kafka's settings, and how Klamm treats their values.
 
 use super::AFTER_KAFKA_4_3;
+use crate::config::sources::import::import_properties;
 use crate::config::*;
 
 const KAFKA_SETTINGS: &str = include_str!("../../../tests/golden/kafka-4.3-settings.tsv");

@@ -3,7 +3,7 @@
 use super::*;
 use crate::config::{CleanerLimits, Compaction};
 use crate::record::{BatchView, Compression};
-use crate::storage::CompactionResult;
+use crate::storage::cleaner::CompactionResult;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 

@@ -128,7 +128,7 @@ fn a_directory_in_use_is_refused_and_several_can_verify_it_at_once() {
     let disk = format(log_after(End::Clean));
     let first = Verifier::open(disk.root.path()).unwrap();
     let second = Verifier::open(disk.root.path()).unwrap();
-    assert!(second.was_cleanly_stopped());
+    assert!(second.last_stop == super::LastStop::Clean);
     let refused = crate::storage::DataDirectory::open(disk.root.path(), crate::types::BrokerId(1));
     assert!(matches!(refused, Err(Error::Locked { .. })), "no broker starts meanwhile");
     drop((first, second));

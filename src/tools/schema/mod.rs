@@ -30,7 +30,7 @@ pub use crate::config::RegistryConfig;
 pub use codec::Encoder;
 pub use json_tree::Json;
 pub use registry::Registry;
-pub use supplement::{InvalidSupplement, Supplement};
+pub use supplement::Supplement;
 pub use tag::{Part, Tag, Tagged};
 
 use std::fmt;

@@ -10,7 +10,7 @@ use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, produce_at};
-use klamm::wire::api::{APIS, NodeRole};
+use klamm::internal::wire::api::{APIS, NodeRole};
 
 #[test]
 fn kafka_features_describes_and_changes_feature_levels() {

@@ -5,7 +5,7 @@ use crate::external::java::Tools;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::Topic;
-use klamm::types::TopicId;
+use klamm::internal::types::TopicId;
 
 #[test]
 fn kafka_topics_creates_alters_and_deletes_or_reports_the_error() {

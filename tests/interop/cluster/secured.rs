@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, AlterUserScramCredentialsRequest, BrokerId, CreateAclsRequest, FindCoordinatorRequest,
     ProducerId, WriteTxnMarkersRequest,
 };
-use klamm::client::salted_password;
+use klamm::internal::client::salted_password;
 
 use super::{ALONE, Endpoint, FEATURES, replicate_both_ways};
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};

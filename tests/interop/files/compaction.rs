@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use klamm::record::BatchView;
+use klamm::internal::record::BatchView;
 
 use crate::external::apache_kafka::ApacheKafka;
 use crate::external::java::Tools;

@@ -1,8 +1,8 @@
 //! The client for schema registries, against the documented responses of Confluent's registry and of Karapace.
 
 use crate::support::registry::FakeRegistry;
-use klamm::config::{Password, Store};
-use klamm::tools::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
+use klamm::internal::config::{Password, Store};
+use klamm::internal::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
 use serde_json::json;
 use std::net::TcpListener;
 use std::time::Duration;

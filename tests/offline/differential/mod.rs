@@ -20,8 +20,8 @@ use crate::support::broker::Broker;
 use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::wait_until_led;
-use klamm::wire::ApiKey;
-use klamm::wire::api::{APIS, NodeRole};
+use klamm::internal::wire::ApiKey;
+use klamm::internal::wire::api::{APIS, NodeRole};
 use known_differences::{ACCEPTED, Difference, Found};
 
 /// The responses to each scenario, by its name.

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use klamm::broker::{Broker, Error};
-use klamm::config::{BrokerConfig, Flags};
-use klamm::runtime::{Clock, Disk};
+use klamm::internal::config::{BrokerConfig, Flags};
+use klamm::internal::runtime::{Clock, Disk};
 use tokio::runtime::{Builder, Runtime};
 
 /// The configuration of a broker with this data directory.

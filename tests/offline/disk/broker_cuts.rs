@@ -112,7 +112,7 @@ fn run_workload(
 
 /// Starts a broker on the files of a crash and checks its responses.
 fn check(topics: &[TopicHistory], producer: i64, at: usize, image: &std::path::Path) {
-    let broker = InProcess::start(config(image, &SETTINGS), klamm::runtime::Disk::system());
+    let broker = InProcess::start(config(image, &SETTINGS), klamm::internal::runtime::Disk::system());
     let mut client = Client::connect(broker.address());
     for history in topics {
         let (is_created, name) = (history.created <= at, &history.topic.name);

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm::config::{CleanerLimits, Compaction, LogConfig};
-use klamm::record::{BatchBuilder, BatchView};
-use klamm::runtime::{Clock, Disk};
-use klamm::storage::{Bound, DataDirectory, Log, Minimum, Outcome, Slice};
-use klamm::types::{
+use klamm::internal::config::{CleanerLimits, Compaction, LogConfig};
+use klamm::internal::record::{BatchBuilder, BatchView};
+use klamm::internal::runtime::{Clock, Disk};
+use klamm::internal::storage::{Bound, DataDirectory, Log, Minimum, Outcome, Slice};
+use klamm::internal::types::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, TopicName,
     TopicPartition,
 };

@@ -11,8 +11,8 @@ use kafka_protocol::messages::{
     BrokerId, DeleteRecordsRequest, DescribeQuorumRequest, FindCoordinatorRequest, GroupId, ListOffsetsRequest,
     ProduceResponse, describe_quorum_request,
 };
-use klamm::config::HostPort;
-use klamm::runtime::{Change, Disk, DiskWatcher, Space};
+use klamm::internal::config::HostPort;
+use klamm::internal::runtime::{Change, Disk, DiskWatcher, Space};
 use parking_lot::{Condvar, Mutex};
 use tempfile::TempDir;
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use klamm::runtime::{Disk, DiskWatcher, ReadMode, not_in_memory};
+use klamm::internal::runtime::{Disk, DiskWatcher, ReadMode, not_in_memory};
 
 use super::broker::{InProcess, config};
 use crate::support::batch::Batch;

@@ -70,7 +70,7 @@ fn acknowledged_commits_survive_power_failures() {
         let at = first + random.below(events.len() + 1 - first);
         let image = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
         image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
-        let broker = InProcess::start(config(image.path(), &SETTINGS), klamm::runtime::Disk::system());
+        let broker = InProcess::start(config(image.path(), &SETTINGS), klamm::internal::runtime::Disk::system());
         let mut client = Client::connect(broker.address());
         for (group, name) in GROUPS.iter().enumerate() {
             let guaranteed =

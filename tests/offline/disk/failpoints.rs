@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DeleteTopicsRequest, ListOffsetsRequest};
-use klamm::runtime::{Change, Disk, DiskWatcher};
+use klamm::internal::runtime::{Change, Disk, DiskWatcher};
 use rustix::process::{Signal, getpid, kill_process};
 
 use super::broker::{InProcess, config};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, ListOffsetsRequest};
-use klamm::runtime::{Change, Disk, DiskWatcher};
+use klamm::internal::runtime::{Change, Disk, DiskWatcher};
 
 use super::broker::{InProcess, config};
 use crate::support::batch::Batch;

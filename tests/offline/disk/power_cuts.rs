@@ -8,10 +8,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use klamm::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
-use klamm::runtime::{Clock, Disk};
-use klamm::storage::{Bound, Log, Minimum, Outcome, Slice};
-use klamm::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
+use klamm::internal::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
+use klamm::internal::runtime::{Clock, Disk};
+use klamm::internal::storage::{Bound, Log, Minimum, Outcome, Slice};
+use klamm::internal::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use tempfile::TempDir;
 
 use super::image::{self, Crash};

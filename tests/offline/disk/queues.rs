@@ -71,7 +71,7 @@ fn acknowledgements_survive_power_failures() {
         let at = first + random.below(events.len() + 1 - first);
         let image = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
         image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
-        let broker = InProcess::start(config(image.path(), &SETTINGS), klamm::runtime::Disk::system());
+        let broker = InProcess::start(config(image.path(), &SETTINGS), klamm::internal::runtime::Disk::system());
         let unfinished = unfinished(broker.address(), &topic);
         for offset in 0..RECORDS {
             let (asked, answered) =

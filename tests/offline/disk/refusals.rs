@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use klamm::runtime::{Change, Disk, DiskWatcher};
+use klamm::internal::runtime::{Change, Disk, DiskWatcher};
 
 use super::image::Crash;
 use super::power_cuts::CrashCheck;

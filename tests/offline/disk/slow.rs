@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use klamm::runtime::{Change, Disk, DiskWatcher};
+use klamm::internal::runtime::{Change, Disk, DiskWatcher};
 
 use super::broker::{InProcess, config};
 use crate::support::batch::Batch;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::offset_fetch_request::{
 use kafka_protocol::messages::{
     DescribeGroupsRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest,
 };
-use klamm::runtime::{Change, Disk, DiskWatcher};
+use klamm::internal::runtime::{Change, Disk, DiskWatcher};
 
 use super::broker::{InProcess, config};
 use super::commits::{commit, commit_request};

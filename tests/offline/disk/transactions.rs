@@ -110,7 +110,7 @@ fn after_a_power_failure_a_transaction_commits_completely_or_not_at_all() {
             .expect("the first record was acknowledged before");
         let image = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
         image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
-        let broker = InProcess::start(config(image.path(), &SETTINGS), klamm::runtime::Disk::system());
+        let broker = InProcess::start(config(image.path(), &SETTINGS), klamm::internal::runtime::Disk::system());
         let mut client = Client::connect(broker.address());
         let is_committed = commit(&mut client, &transaction.writer).error_code == 0;
         committed += usize::from(is_committed);

@@ -10,11 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm::config::LogConfig;
-use klamm::record::{BatchBuilder, BatchInfo, BatchView, EndMarker, TransactionEnd};
-use klamm::runtime::{Clock, Disk};
-use klamm::storage::{AppendError, DataDirectory, LeaderBatch, Log, Outcome, Position, TransactionRole, Tuning};
-use klamm::types::{
+use klamm::internal::config::LogConfig;
+use klamm::internal::record::{BatchBuilder, BatchInfo, BatchView, EndMarker, TransactionEnd};
+use klamm::internal::runtime::{Clock, Disk};
+use klamm::internal::storage::{
+    AppendError, DataDirectory, LeaderBatch, Log, Outcome, Position, TransactionRole, Tuning,
+};
+use klamm::internal::types::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId,
     TopicName, TopicPartition,
 };
@@ -56,7 +58,7 @@ pub fn tuning() -> Tuning {
 }
 
 /// Opens the directory, on a disk.
-pub fn open_directory(path: &Path, disk: Disk) -> Result<DataDirectory, klamm::storage::Error> {
+pub fn open_directory(path: &Path, disk: Disk) -> Result<DataDirectory, klamm::internal::storage::Error> {
     DataDirectory::open_on(disk, path, BrokerId(1), tuning())
 }
 
@@ -466,12 +468,12 @@ pub fn open_log(
     directory: &DataDirectory,
     history: &PartitionHistory,
     clock: &Clock,
-) -> Result<Log, klamm::storage::Error> {
+) -> Result<Log, klamm::internal::storage::Error> {
     directory.open_log(&history.partition, history.id, config(), clock)
 }
 
 /// Starts a leader epoch and makes all records readable.
-pub fn lead(log: &Log, epoch: LeaderEpoch) -> Result<(), klamm::storage::Error> {
+pub fn lead(log: &Log, epoch: LeaderEpoch) -> Result<(), klamm::internal::storage::Error> {
     let mut appender = log.lock();
     appender.assign_epoch(epoch)?;
     let log_end = appender.positions().log_end.offset;

@@ -1,6 +1,6 @@
 //! The text of `docs/reference/configuration.md`, rendered from the tables of settings. A test compares it with the committed file.
 
-use klamm::config::{
+use klamm::internal::config::{
     Check, Disposition, GROUP_SETTINGS, LISTENER_KEYS, NATIVE_KEYS, Setting, TOPIC_SETTINGS, Update, Visibility,
     broker_settings, is_fixed_at_start,
 };

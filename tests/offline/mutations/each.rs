@@ -6,8 +6,8 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use klamm::wire::ApiKey;
-use klamm::wire::api::APIS;
+use klamm::internal::wire::ApiKey;
+use klamm::internal::wire::api::APIS;
 use rustix::net::sockopt::set_socket_linger;
 
 use super::{GROWTH_MAX_BYTES, SETTINGS, expect_no_panic, frames, mutate};

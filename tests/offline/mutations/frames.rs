@@ -52,9 +52,9 @@ use kafka_protocol::messages::{
     UpdateFeaturesRequest, alter_configs_request, consumer_group_heartbeat_request, incremental_alter_configs_request,
 };
 use kafka_protocol::protocol::{Encodable, Request};
-use klamm::wire::ApiKey;
-use klamm::wire::api::{APIS, Api, NodeRole};
-use klamm::wire::messages::{
+use klamm::internal::wire::ApiKey;
+use klamm::internal::wire::api::{APIS, Api, NodeRole};
+use klamm::internal::wire::messages::{
     ApiVersionsRequest, DeleteGroupsRequest, DescribeLogDirsRequest, OffsetCommitRequest, OffsetFetchRequest,
     TxnOffsetCommitRequest, WriteTxnMarkersRequest,
     describe_log_dirs_request::DescribableLogDirTopic,

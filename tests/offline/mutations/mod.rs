@@ -215,7 +215,7 @@ fn the_undamaged_frame_of_every_api_and_version_gets_a_response() {
             sender.send_bytes(&frame);
             sender.send_bytes(&api_versions_frame());
             let answered = sender.receive_frame();
-            assert!(answered.is_some() || api.key == klamm::wire::ApiKey::Produce, "{} {version}", api.key);
+            assert!(answered.is_some() || api.key == klamm::internal::wire::ApiKey::Produce, "{} {version}", api.key);
         }
     }
     expect_no_panic(&broker);

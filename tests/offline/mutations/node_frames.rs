@@ -8,8 +8,8 @@ use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerId,
     BrokerRegistrationRequest, ControllerRegistrationRequest, EnvelopeRequest, FetchSnapshotRequest,
 };
-use klamm::wire::api::{APIS, NodeRole, QUORUM_MESSAGE};
-use klamm::wire::{ApiKey, messages};
+use klamm::internal::wire::api::{APIS, NodeRole, QUORUM_MESSAGE};
+use klamm::internal::wire::{ApiKey, messages};
 use uuid::Uuid;
 
 use crate::mutations::frames::{encode, frame_of};

@@ -2,8 +2,8 @@
 //! earlier ones.
 
 use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest};
-use klamm::wire::ApiKey;
-use klamm::wire::messages::share_fetch_request::ForgottenTopic;
+use klamm::internal::wire::ApiKey;
+use klamm::internal::wire::messages::share_fetch_request::ForgottenTopic;
 
 use crate::mutations::frames::encode;
 use crate::support::queues::share_requests::{

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::protocol::StrBytes;
-use klamm::wire::messages::ApiVersionsRequest;
+use klamm::internal::wire::messages::ApiVersionsRequest;
 
 use crate::protocol::connect;
 use crate::support::raw::decode_response;

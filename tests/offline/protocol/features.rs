@@ -3,7 +3,7 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsResponse, UpdateFeaturesRequest, UpdateFeaturesResponse};
-use klamm::wire::messages::ApiVersionsRequest;
+use klamm::internal::wire::messages::ApiVersionsRequest;
 
 use crate::protocol::connect;
 use crate::support::broker::Broker;

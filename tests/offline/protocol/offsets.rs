@@ -5,7 +5,7 @@
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{DeleteTopicsRequest, GroupId};
-use klamm::wire::messages::{
+use klamm::internal::wire::messages::{
     OffsetCommitRequest, OffsetFetchRequest,
     offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
     offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics},

@@ -3,9 +3,9 @@
 use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{CreatePartitionsRequest, GroupId, ShareGroupHeartbeatRequest};
-use klamm::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use klamm::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest};
-use klamm::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
+use klamm::internal::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use klamm::internal::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest};
+use klamm::internal::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;

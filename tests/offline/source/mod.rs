@@ -279,8 +279,10 @@ fn check(file: &str, source: &str) -> Vec<String> {
     let found = FileContents::walk(&tokens(source), &path);
     let mut violations = Vec::new();
     match allowed(module) {
+        // It only exports items of all layers.
+        _ if file == "internal.rs" => {}
         _ if matches!(file, "lib.rs" | "main.rs" | "build.rs") => {
-            let unknown = found.modules.iter().filter(|name| allowed(name).is_none());
+            let unknown = found.modules.iter().filter(|name| *name != "internal" && allowed(name).is_none());
             violations.extend(unknown.map(|name| format!("src/{file}: {name} is not in the table")));
         }
         None => violations.push(format!("src/{file}: {module} is not in the table")),

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Mutex;
 
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
-use klamm::wire::api::HandledBy;
+use klamm::internal::wire::api::HandledBy;
 
 use crate::support::raw::Client;
 use crate::support::requests::text;
@@ -88,7 +88,7 @@ pub fn destination(key: i16) -> i32 {
 
 /// Whether brokers forward requests of this API to the active controller.
 pub fn is_forwarded(key: i16) -> bool {
-    klamm::wire::ApiKey::from_code(key).is_some_and(|key| key.api().handled_by == HandledBy::Controller)
+    klamm::internal::wire::ApiKey::from_code(key).is_some_and(|key| key.api().handled_by == HandledBy::Controller)
 }
 
 /// Connections to all listeners, to read how much of the metadata log each has applied.

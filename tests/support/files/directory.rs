@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest, ListOffsetsRequest};
-use klamm::record::BatchView;
+use klamm::internal::record::BatchView;
 
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, text, topic_name};

@@ -2,14 +2,14 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use klamm::wire::messages::alter_share_group_offsets_request::{
+use klamm::internal::wire::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use klamm::wire::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
-use klamm::wire::messages::describe_share_group_offsets_request::{
+use klamm::internal::wire::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use klamm::internal::wire::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
-use klamm::wire::messages::{
+use klamm::internal::wire::messages::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DeleteShareGroupStateRequest,
     DescribeShareGroupOffsetsRequest, FindCoordinatorRequest, GroupId, InitializeShareGroupStateRequest,
     ReadShareGroupStateRequest, ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest, ShareFetchRequest,

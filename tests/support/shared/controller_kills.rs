@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_protocol::messages::TopicName;
 use klamm::broker::{self, Clock, Disk};
-use klamm::config::{BrokerConfig, Flags};
-use klamm::runtime::{Change, DiskWatcher};
+use klamm::internal::config::{BrokerConfig, Flags};
+use klamm::internal::runtime::{Change, DiskWatcher};
 use rustix::process::{Signal, getpid, kill_process};
 
 use crate::support::broker::Broker;

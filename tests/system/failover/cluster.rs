@@ -117,7 +117,7 @@ pub fn partitions(broker: u8, topic: &Topic) -> Option<Vec<MetadataResponseParti
 
 /// The metadata quorum, if it has a leader.
 pub fn quorum(broker: u8) -> Option<describe_quorum_response::PartitionData> {
-    ask(broker, &klamm::client::quorum_request(), 2)?
+    ask(broker, &klamm::internal::client::quorum_request(), 2)?
         .topics
         .pop()?
         .partitions

@@ -34,7 +34,7 @@ impl Deployment<'_> {
         self.expect_marks();
         self.wait_for("all replicas are in sync", |cluster| cluster.find_unless(|_, one| one.isr_nodes.len() == 3));
         self.wait_for("all brokers have their own addresses", Self::check_addresses);
-        self.request("three voters have the metadata", &klamm::client::quorum_request(), 2, |found| {
+        self.request("three voters have the metadata", &klamm::internal::client::quorum_request(), 2, |found| {
             let Some(quorum) = found.topics.first().map(|topic| &topic.partitions[0]) else { return false };
             let current = quorum.current_voters.iter().filter(|voter| voter.log_end_offset >= quorum.high_watermark);
             quorum.error_code == 0 && quorum.current_voters.len() == 3 && current.count() == 3

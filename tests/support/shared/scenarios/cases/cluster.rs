@@ -6,7 +6,7 @@ use kafka_protocol::messages::{
     ApiVersionsResponse, BrokerId, DescribeClusterRequest, DescribeQuorumRequest, UnregisterBrokerRequest,
     UpdateFeaturesRequest,
 };
-use klamm::wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, RemoveRaftVoterRequest};
+use klamm::internal::wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, RemoveRaftVoterRequest};
 
 use crate::scenarios::scenario::Run;
 use crate::support::requests::{metadata_request, text, topic_name};

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
     ListGroupsRequest, OffsetDeleteRequest, SyncGroupRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::wire::messages::{
+use klamm::internal::wire::messages::{
     DeleteGroupsRequest, OffsetCommitRequest, OffsetFetchRequest,
     offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
     offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics},

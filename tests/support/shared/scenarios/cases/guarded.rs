@@ -19,7 +19,7 @@ use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartiti
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
-use klamm::wire::messages::{
+use klamm::internal::wire::messages::{
     DeleteGroupsRequest, DescribeLogDirsRequest, OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
     WriteTxnMarkersRequest,
     offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -673,11 +673,19 @@ pub fn unregister_broker(run: &mut Run) {
 }
 
 pub fn add_raft_voter(run: &mut Run) {
-    on_cluster(run, operation::ALTER, &klamm::wire::messages::AddRaftVoterRequest::default().with_cluster_id(None));
+    on_cluster(
+        run,
+        operation::ALTER,
+        &klamm::internal::wire::messages::AddRaftVoterRequest::default().with_cluster_id(None),
+    );
 }
 
 pub fn remove_raft_voter(run: &mut Run) {
-    on_cluster(run, operation::ALTER, &klamm::wire::messages::RemoveRaftVoterRequest::default().with_cluster_id(None));
+    on_cluster(
+        run,
+        operation::ALTER,
+        &klamm::internal::wire::messages::RemoveRaftVoterRequest::default().with_cluster_id(None),
+    );
 }
 
 pub fn update_features(run: &mut Run) {

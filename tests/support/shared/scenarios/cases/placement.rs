@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest,
     ListPartitionReassignmentsRequest, TopicName,
 };
-use klamm::wire::messages::{DescribeLogDirsRequest, describe_log_dirs_request::DescribableLogDirTopic};
+use klamm::internal::wire::messages::{DescribeLogDirsRequest, describe_log_dirs_request::DescribableLogDirTopic};
 
 use crate::scenarios::scenario::Run;
 use crate::support::batch::Batch;

@@ -5,8 +5,8 @@
 //! * No step looks at what a ShareFetch acquires while it releases records: in Apache Kafka, the two race.
 
 use kafka_protocol::messages::GroupId;
-use klamm::wire::messages::share_fetch_request::ForgottenTopic;
-use klamm::wire::messages::{ShareFetchRequest, ShareFetchResponse};
+use klamm::internal::wire::messages::share_fetch_request::ForgottenTopic;
+use klamm::internal::wire::messages::{ShareFetchRequest, ShareFetchResponse};
 
 use super::share_groups::set;
 use super::share_states::{initialized, queue};

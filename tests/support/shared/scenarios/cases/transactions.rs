@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, DescribeProducersRequest, DescribeTransactionsRequest, GroupId, InitProducerIdRequest,
     ListTransactionsRequest, ProduceRequest, ProduceResponse, ProducerId, TransactionalId, describe_producers_request,
 };
-use klamm::wire::messages::{
+use klamm::internal::wire::messages::{
     OffsetFetchRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest,
     offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics},
     txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},

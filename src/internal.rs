@@ -1,0 +1,64 @@
+//! What the tests and the benchmarks of this package use. This is no part of the library, and may change with any release.
+//!
+//! Keep the lists short: the compiler does not report unused code in the types and modules that they name.
+
+pub mod client {
+    pub use crate::client::{quorum_request, salted_password};
+}
+
+pub mod config {
+    pub use crate::config::{
+        AuthorizerConfig, BrokerConfig, Check, CleanerLimits, Compaction, Disposition, Flags, GROUP_SETTINGS, HostPort,
+        LISTENER_KEYS, LogConfig, NATIVE_KEYS, Password, Setting, Store, TOPIC_SETTINGS, Update, Visibility,
+        broker_settings, is_fixed_at_start,
+    };
+}
+
+pub mod metadata {
+    pub use crate::metadata::records::{AccessControlEntryRecord, ClientQuotaRecord};
+    pub use crate::metadata::{
+        Acl, ClusterImage, EntityName, Operation, PatternType, Permission, QuotaEntity, QuotaValue, ResourceType,
+    };
+}
+
+pub mod quota {
+    pub use crate::quota::{ClientIdentity, ClientQuotas, QuotaKind, QuotaStrictness, Windows};
+}
+
+pub mod record {
+    pub use crate::record::{
+        BatchBuilder, BatchInfo, BatchView, Compression, EndMarker, InvalidBatch, Rules, Strictness, TransactionEnd,
+        recompress, validate_produced,
+    };
+}
+
+pub mod runtime {
+    pub use crate::runtime::{Change, Clock, Disk, DiskWatcher, FileReader, ReadMode, Space, not_in_memory};
+}
+
+#[cfg(feature = "schemas")]
+pub mod schema {
+    pub use crate::tools::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
+}
+
+pub mod security {
+    pub use crate::security::{Authorizer, Principal, Resource};
+}
+
+pub mod storage {
+    pub use crate::storage::{
+        AppendError, Bound, DataDirectory, Error, LeaderBatch, Log, Minimum, Outcome, Position, Slice, TransactionRole,
+        Tuning, evict_directory_from_page_cache,
+    };
+}
+
+pub mod types {
+    pub use crate::types::{
+        BrokerId, ClusterId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
+        TargetCompression, TimestampMs, TimestampType, TopicId, TopicName, TopicPartition,
+    };
+}
+
+pub mod wire {
+    pub use crate::wire::{ApiKey, TopicRef, api, api_table, decode, fetch, guard, messages, produce, share_status};
+}
