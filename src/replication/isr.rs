@@ -41,11 +41,12 @@ impl Replication {
         let mut repeated_errors = RepeatedErrors::default();
         loop {
             let partitions = tokio::select! {
-                partitions = self.partitions.partitions_to_sync() => partitions,
+                biased;
                 () = sleep_until(next) => {
                     next = tokio::time::Instant::now() + interval;
                     self.partitions.online()
                 }
+                partitions = self.partitions.partitions_to_sync() => partitions,
             };
             let changes = partitions.into_iter().filter_map(|partition| {
                 let change = partition.isr_change()?;

@@ -29,6 +29,10 @@ pub(crate) trait Simulation: Send + Sync {
     /// How long blocking work of this type waits for its turn.
     fn blocking_delay(&self, work: &'static str) -> Duration;
 
+    /// How long a request waits before it goes to the active controller. tokio wakes the requests that have waited for an election in a
+    /// random order, so requests of different APIs need different delays.
+    fn request_delay(&self, api_key: i16) -> Duration;
+
     /// An id in place of a random one.
     fn new_id(&self) -> Uuid;
 

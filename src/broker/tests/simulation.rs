@@ -18,7 +18,6 @@ use crate::types::BrokerId;
 use cluster::{Cluster, Flush};
 use disk::Syncs;
 use executor::simulate;
-use ledger::log_of;
 use network::Link;
 use std::ops::{Range, RangeInclusive};
 use std::panic::catch_unwind;
@@ -67,12 +66,12 @@ async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<St
 
 #[test]
 fn no_history_of_one_or_two_faults_violates_an_invariant() {
-    run_histories(30, SHORT);
+    run_histories(40, SHORT);
 }
 
 #[test]
 fn no_history_of_many_faults_violates_an_invariant() {
-    run_histories(20, LONG);
+    run_histories(30, LONG);
 }
 
 /// The seeds that the environment asks for, or else the first `count`.
@@ -100,7 +99,8 @@ fn run_histories(count: u64, faults: RangeInclusive<u64>) {
 fn a_history_repeats_from_its_seed() {
     for seed in seeds(4) {
         let [first, second] = [(); 2].map(|()| simulate(history(seed, LONG, Syncs::Honest)));
-        assert_eq!(first, second, "seed {seed}");
+        let difference = first.iter().zip(&second).find(|(first, second)| first != second);
+        assert!(first == second, "seed {seed}: {difference:?}");
     }
 }
 
@@ -168,16 +168,16 @@ fn an_isolated_leader_is_fenced_and_later_truncates_its_log() {
         let world = cluster.world.clone();
         cluster.recover().await;
         let first = world.leader().unwrap();
-        let shared = log_of(&first.partition().unwrap());
+        let shared = first.partition().unwrap().stored_batches();
         world.isolate(first.id, Link::Cut);
         assert_eq!(clients::produce(world.clone(), first.clone()).await, None);
-        let diverged = log_of(&first.partition().unwrap());
+        let diverged = first.partition().unwrap().stored_batches();
         assert!(diverged.len() > shared.len());
 
         let is_fenced = async || world.active().is_some_and(|(_, quorum)| quorum.image().brokers[&first.id].fenced);
         cluster.wait_until("the leader is fenced", is_fenced).await;
         cluster.recover().await;
-        let log = log_of(&first.partition().unwrap());
+        let log = first.partition().unwrap().stored_batches();
         assert!(log.starts_with(&shared) && !log.starts_with(&diverged));
     });
 }

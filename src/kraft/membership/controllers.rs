@@ -163,6 +163,10 @@ impl ControllerChannel {
                 let active = changes.wait_for(Option::is_some).await.expect("`self` holds the sender").clone();
                 let ActiveController { id, epoch, address } = active.expect("`wait_for` returns a known controller");
                 last = format!("{address} does not respond");
+                #[cfg(test)]
+                if let Some(delay) = crate::runtime::simulation::current().map(|one| one.request_delay(R::KEY)) {
+                    sleep(delay).await;
+                }
                 let is_replaced = |new: &Option<ActiveController>| match new {
                     // A controller that is out of contact may still be the active one.
                     None => repeat == Repeat::AfterSilence,

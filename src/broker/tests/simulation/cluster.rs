@@ -2,7 +2,6 @@
 
 use super::clients::produce;
 use super::disk::{SimulatedDisk, Syncs};
-use super::ledger::log_of;
 use super::network::Link;
 use super::node::{Exit, Node};
 use super::process::{Process, TOPIC};
@@ -144,7 +143,8 @@ impl Cluster {
             futures_util::future::join_all(written).await.contains(&Some(()))
         };
         self.wait_until("the cluster recovers", async || is_whole() && accepts_record().await && is_whole()).await;
-        let logs: Vec<_> = world.running().iter().map(|process| log_of(&process.partition().unwrap())).collect();
+        let logs: Vec<_> =
+            world.running().iter().map(|process| process.partition().unwrap().stored_batches()).collect();
         assert!(logs.iter().all(|log| *log == logs[0]), "the replicas differ");
         let image = world.active().unwrap().1.image();
         for name in &world.ledger.lock().settings {

@@ -4,7 +4,7 @@
 //! had finished before it began.
 
 use crate::metadata::ClusterImage;
-use crate::partition::{Bound, Partition, Read, ReadOutcome, Replica};
+use crate::partition::{Bound, Partition};
 use crate::record::BatchView;
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,16 +22,6 @@ pub(super) struct Ledger {
     /// The highest offset at which a command has finished.
     pub(super) metadata_end: Option<Offset>,
     pub(super) violations: Vec<String>,
-}
-
-/// The batches of a replica.
-pub(super) fn log_of(partition: &Partition) -> Vec<u8> {
-    let read = Read { replica: Replica::Any, bound: Bound::LogEnd, ..Read::own(Offset::ZERO, 1 << 20) };
-    let mut bytes = Vec::new();
-    if let Ok(ReadOutcome::Records(read)) = partition.read(&read) {
-        read.slice.iter().for_each(|slice| slice.read_into(&mut bytes).unwrap());
-    }
-    bytes
 }
 
 impl Ledger {
@@ -69,7 +59,9 @@ impl Ledger {
             return;
         }
         self.check_only_leader("partition", leadership.epoch, id);
-        let (log, mut stored) = (log_of(partition), BTreeMap::new());
+        self.expect(!partition.refuses_to_lead(), || format!("leader {id} has found records of a later epoch"));
+        let log = partition.stored_batches();
+        let mut stored = BTreeMap::new();
         let mut rest = &log[..];
         while let Ok(batch) = BatchView::parse(rest) {
             stored.insert(batch.info().base_offset, batch.info().max_timestamp);

@@ -138,6 +138,11 @@ impl Simulation for World {
         self.pause(work, if is_slow { BLOCKING_DELAY_MAX } else { BLOCKING_DELAY_MAX / 5 })
     }
 
+    fn request_delay(&self, api_key: i16) -> Duration {
+        // The requests that brokers send to controllers have different remainders.
+        Duration::from_millis(1 + (u64::from(api_key.unsigned_abs()) + self.below("requests", 8)) % 8)
+    }
+
     fn new_id(&self) -> Uuid {
         Uuid::from_u64_pair(1, self.below(("id", self.ids.fetch_add(1, Ordering::Relaxed)), u64::MAX))
     }
