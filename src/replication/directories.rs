@@ -29,7 +29,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 impl Replication {
     /// Assigns replicas to directories until the broker stops.
     pub(super) async fn follow_logs(self: Arc<Self>) {
-        let (mut applied, mut failures) = (self.partitions.subscribe_applied(), self.partitions.subscribe_log_health());
+        let mut applied = self.partitions.subscribe_applied();
+        let mut failures = self.partitions.subscribe_log_health();
         loop {
             applied.mark_unchanged();
             failures.mark_unchanged();
@@ -69,8 +70,10 @@ impl Replication {
     }
 
     /// The partitions whose replica belongs to the directory `wanted`, but is in another one according to the metadata.
-    fn misplaced(&self, wanted: Uuid, directory_of: impl Fn(bool) -> Uuid) -> Vec<(TopicId, PartitionIndex)> {
-        let (image, hosted, local) = (self.member.image(), self.partitions.hosted(), self.member.membership().node_id);
+    fn misplaced(&self, wanted: Uuid, directory_for: impl Fn(bool) -> Uuid) -> Vec<(TopicId, PartitionIndex)> {
+        let image = self.member.image();
+        let hosted = self.partitions.hosted();
+        let local = self.member.membership().node_id;
         let mut misplaced = Vec::new();
         for topic in image.topics() {
             // The topic is not opened yet, or was deleted.
@@ -79,7 +82,7 @@ impl Replication {
                 let id = partition.replicas.iter().position(|replica| *replica == local);
                 let known = id.and_then(|at| partition.placement.directories.get(at));
                 if let (Some(known), Some(health)) = (known, here.log_health(index))
-                    && directory_of(must_be_replaced(health, partition, local)) == wanted
+                    && directory_for(must_be_replaced(health, partition, local)) == wanted
                     && *known != wanted
                     && (wanted == LOST || !(is_empty(here, index) && is_held_back(&image, partition, local)))
                 {

@@ -76,7 +76,9 @@ impl Replication {
 
     /// The exits of replicas whose logs could not be opened for lack of space.
     fn exits_of_unopened_logs(&self) -> Vec<IsrExit> {
-        let (image, hosted, local) = (self.member.image(), self.partitions.hosted(), self.member.membership().node_id);
+        let image = self.member.image();
+        let hosted = self.partitions.hosted();
+        let local = self.member.membership().node_id;
         let mut exits = Vec::new();
         for here in hosted.topics().filter(|here| here.has_full_disk()) {
             let partitions = image.topic_by_id(here.id).into_iter().flat_map(|topic| &topic.partitions);

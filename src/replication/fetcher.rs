@@ -122,14 +122,16 @@ impl Fetcher {
 
     /// Looks up the partitions to copy.
     fn find_partitions(&mut self) {
-        self.partitions = self.replication.partitions_of(self.id);
+        self.partitions = self.replication.copied_partitions(self.id);
         self.session.retain(|key| self.partitions.contains_key(key));
         self.stalls.retain(|key| self.partitions.contains_key(key));
         self.changed = self.partitions.keys().copied().collect();
         let local = self.replication.member.membership().node_id;
         let must_wait = |partition: &Partition| is_throttled(partition) && !partition.leadership().isr.contains(&local);
         self.throttled = self.partitions.iter().filter(|(_, one)| must_wait(one)).map(|(key, _)| *key).collect();
-        (self.is_stale, self.found_at, self.delayed) = (false, Instant::now(), HashMap::new());
+        self.is_stale = false;
+        self.found_at = Instant::now();
+        self.delayed = HashMap::new();
     }
 
     async fn fetch(
@@ -235,7 +237,8 @@ impl Fetcher {
     }
 
     fn end_due_delays(&mut self) {
-        let (now, changed) = (Instant::now(), &mut self.changed);
+        let now = Instant::now();
+        let changed = &mut self.changed;
         self.delayed.retain(|key, until| {
             let is_due = *until <= now;
             if is_due {

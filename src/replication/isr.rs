@@ -86,7 +86,7 @@ impl Replication {
         let mut is_retried = false;
         for (partition, change) in changes {
             let found = results.get(&(change.topic, change.index));
-            let result = result_of(change, found);
+            let result = change_result(change, found);
             let isr: Vec<i32> = change.isr.iter().map(|(id, _)| id.0).collect();
             let TopicPartition { topic, partition: index } = partition.topic_partition();
             if result == IsrChangeResult::Changed {
@@ -113,7 +113,7 @@ fn criteria(image: &ClusterImage, lag_max: Duration) -> IsrCriteria {
 
 /// The result of one change (`Partition.handleAlterPartitionError`). The request may be a repetition after a lost response, so that only
 /// two errors prove that the change was never applied.
-fn result_of(change: &IsrChange, found: Option<&PartitionResult>) -> IsrChangeResult {
+fn change_result(change: &IsrChange, found: Option<&PartitionResult>) -> IsrChangeResult {
     let Some(found) = found else { return IsrChangeResult::Unknown };
     match found.error_code.err() {
         None if found.partition_epoch > change.partition_epoch.0 => IsrChangeResult::Changed,
@@ -166,15 +166,16 @@ mod tests {
             isr: vec![(types::BrokerId(1), None), (types::BrokerId(2), None)],
         };
         let result =
-            |error: ErrorCode| result_of(&change, Some(&PartitionResult::default().with_error_code(error.code())));
+            |error: ErrorCode| change_result(&change, Some(&PartitionResult::default().with_error_code(error.code())));
         assert_eq!(result(ErrorCode::OperationNotAttempted), IsrChangeResult::NotApplied);
         assert_eq!(result(ErrorCode::IneligibleReplica), IsrChangeResult::NotApplied);
         assert_eq!(result(ErrorCode::InvalidUpdateVersion), IsrChangeResult::Outdated);
         assert_eq!(result(ErrorCode::NewLeaderElected), IsrChangeResult::Outdated);
         assert_eq!(result(ErrorCode::NotController), IsrChangeResult::Unknown);
         assert_eq!(result(ErrorCode::UnknownServerError), IsrChangeResult::Unknown);
-        assert_eq!(result_of(&change, None), IsrChangeResult::Unknown);
-        let changed = |epoch: i32| result_of(&change, Some(&PartitionResult::default().with_partition_epoch(epoch)));
+        assert_eq!(change_result(&change, None), IsrChangeResult::Unknown);
+        let changed =
+            |epoch: i32| change_result(&change, Some(&PartitionResult::default().with_partition_epoch(epoch)));
         assert_eq!(changed(6), IsrChangeResult::Changed);
         assert_eq!(changed(5), IsrChangeResult::Outdated);
     }

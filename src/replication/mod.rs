@@ -126,14 +126,14 @@ impl Replication {
     /// The fetchers that have something to copy.
     fn needed_fetchers(&self) -> HashSet<FetcherId> {
         let hosted = self.partitions.hosted();
-        hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|one| self.fetcher_of(one)).collect()
+        hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|one| self.fetcher_for(one)).collect()
     }
 
     /// The partitions that a fetcher copies.
-    fn partitions_of(&self, id: FetcherId) -> HashMap<Key, Arc<Partition>> {
+    fn copied_partitions(&self, id: FetcherId) -> HashMap<Key, Arc<Partition>> {
         let hosted = self.partitions.hosted();
         let all = hosted.topics().flat_map(|topic| topic.online_partitions());
-        all.filter(|one| self.fetcher_of(one) == Some(id)).map(|one| (key(one), one.clone())).collect()
+        all.filter(|one| self.fetcher_for(one) == Some(id)).map(|one| (key(one), one.clone())).collect()
     }
 
     /// Waits until a fetcher has a partition beyond the `known` ones that had another leader before. New topics do not count: creating
@@ -145,7 +145,7 @@ impl Replication {
         mut applied: watch::Receiver<Offset>,
     ) {
         while applied.changed().await.is_ok() {
-            let mut new = self.partitions_of(id).into_iter().filter(|(key, _)| !known.contains_key(key));
+            let mut new = self.copied_partitions(id).into_iter().filter(|(key, _)| !known.contains_key(key));
             if new.any(|(_, partition)| partition.leadership().epoch > LeaderEpoch(0)) {
                 return;
             }
@@ -154,7 +154,7 @@ impl Replication {
     }
 
     /// The fetcher that copies a partition; `None` if this broker leads it, none does, or it waits for disk space.
-    fn fetcher_of(&self, partition: &Partition) -> Option<FetcherId> {
+    fn fetcher_for(&self, partition: &Partition) -> Option<FetcherId> {
         if partition.waits_for_space(self.member.membership().node_id) {
             return None;
         }

@@ -35,7 +35,8 @@ pub fn await_confirmation(
     if member.state() == BrokerState::Alone || partitions.subscribe_applied().borrow().0 <= member.epoch().0 {
         partitions.distrust_metadata();
     }
-    let (member, partitions) = (member.clone(), partitions.clone());
+    let member = member.clone();
+    let partitions = partitions.clone();
     async move {
         partitions.wait_applied(Offset(member.registered().await.0 + 1)).await;
         partitions.confirm_metadata();
@@ -64,7 +65,7 @@ impl Replication {
             let partitions: usize = image.topics().map(|topic| topic.partitions.len()).sum();
             let pause = PAUSE_PER_PARTITION.saturating_mul(u32::try_from(partitions).unwrap_or(u32::MAX));
             if has_contact && !has_bad_disk {
-                newer.note_contact();
+                newer.record_contact();
                 if asked_at.elapsed() > CONFIRMED_WITHIN {
                     newer = NewerLeaders::default();
                 }
@@ -78,7 +79,8 @@ impl Replication {
 
     /// Asks a few brokers, others in each round, and acts on each response as it arrives.
     async fn ask_other_brokers(&self, round: usize, newer: &mut NewerLeaders) {
-        let (image, local) = (self.member.image(), self.member.membership().node_id);
+        let image = self.member.image();
+        let local = self.member.membership().node_id;
         let others = image.brokers.values().filter(|broker| broker.id != local && !broker.fenced);
         let others: Vec<BrokerId> = others.map(|broker| broker.id).collect();
         let mut responses = FuturesUnordered::new();
@@ -101,7 +103,8 @@ impl Replication {
     /// Publishes the newer leaders, and lets the partitions refuse their clients. Returns whether the partitions are up to date. They lag
     /// behind the image if the disk hangs.
     fn give_way(&self, newer: &mut NewerLeaders) -> bool {
-        let (image, local) = (self.member.image(), self.member.membership().node_id);
+        let image = self.member.image();
+        let local = self.member.membership().node_id;
         newer.remove_known(&image);
         match (self.member.set_newer_leaders(newer.clone()).is_outdated(), newer.is_outdated()) {
             (false, true) => {
@@ -113,7 +116,8 @@ impl Replication {
         let mut is_applied = true;
         for partition in self.partitions.online() {
             let TopicPartition { partition: index, .. } = *partition.topic_partition();
-            let (topic, applied) = (partition.topic_id(), partition.leadership().epoch);
+            let topic = partition.topic_id();
+            let applied = partition.leadership().epoch;
             let in_image = image.topic_by_id(topic).and_then(|topic| topic.partition(index));
             let in_image = in_image.filter(|known| known.leader_epoch > applied && known.leader != Some(local));
             let reported = newer.after(topic, index, applied).map(|newer| newer.epoch);

@@ -75,7 +75,7 @@ impl FetchSession {
     }
 
     /// The leader epoch with which a partition was fetched last.
-    pub(super) fn epoch_of(&self, key: &Key) -> Option<LeaderEpoch> {
+    pub(super) fn requested_epoch(&self, key: &Key) -> Option<LeaderEpoch> {
         self.partitions.get(key).map(|requested| LeaderEpoch(requested.current_leader_epoch))
     }
 
@@ -97,7 +97,8 @@ impl FetchSession {
 
     /// Starts a new session after an error.
     pub(super) fn reset(&mut self) {
-        (self.id, self.epoch) = (0, 0);
+        self.id = 0;
+        self.epoch = 0;
     }
 }
 

@@ -165,7 +165,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_unexpected_error_is_reported_at_once_in_one_line_and_repeated_rarely() {
-        let (mut stalls, tiered) = (Stalls::default(), ErrorCode::OffsetMovedToTieredStorage);
+        let mut stalls = Stalls::default();
+        let tiered = ErrorCode::OffsetMovedToTieredStorage;
         let [(error, 3)] = &refuse(&mut stalls, tiered)[..] else { panic!("one line for three partitions") };
         assert!(error.contains("OFFSET_MOVED_TO_TIERED_STORAGE: Klamm cannot copy"), "{error}");
         assert_eq!(refuse(&mut stalls, tiered), []);

@@ -19,7 +19,7 @@ use crate::config::{BrokerConfig, ClusterConfig, OutgoingConfig};
 use crate::kraft::controller::BrokerRegistration;
 use crate::kraft::membership::{
     CLOSED_LISTENER, ClusterMembership, MembershipConfig, MetadataSource, RepeatedErrors, StoredLog,
-    describe_controllers, refusal_of_brokers,
+    describe_controllers, only_brokers_error,
 };
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::metadata::Replay;
@@ -234,7 +234,7 @@ async fn find_cluster_id(controllers: &[String], settings: &Settings) -> Result<
                 Err(client::Error::Refused(refused)) if refused.code == ErrorCode::MismatchedEndpointType.code() => {
                     brokers.insert(address);
                     if controllers.iter().all(|address| brokers.contains(address)) {
-                        return Err(Error::Cluster(refusal_of_brokers(controllers)));
+                        return Err(Error::Cluster(only_brokers_error(controllers)));
                     }
                 }
                 Err(error) if repeated_errors.is_new(&error) => {

@@ -71,8 +71,8 @@ impl ControllerResponse for kafka_protocol::messages::CreateTopicsResponse {
 /// It does not respond.
 pub async fn describe_controllers(connection: &mut Connection) -> Result<DescribeClusterResponse, Error> {
     /// `EndpointType`.
-    const OF_CONTROLLERS: i8 = 2;
-    connection.ask(|_| DescribeClusterRequest::default().with_endpoint_type(OF_CONTROLLERS)).await
+    const CONTROLLER_ENDPOINTS: i8 = 2;
+    connection.ask(|_| DescribeClusterRequest::default().with_endpoint_type(CONTROLLER_ENDPOINTS)).await
 }
 
 /// The active controller, and connections to it.

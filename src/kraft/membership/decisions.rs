@@ -37,7 +37,8 @@ impl ClusterMembership {
     /// # Errors
     /// No controller responds, or it rejects the request.
     pub async fn allocate_producer_ids(&self) -> Result<Range<i64>, Error> {
-        let (id, epoch) = (messages::BrokerId(self.membership().node_id.0), self.epoch().0);
+        let id = messages::BrokerId(self.membership().node_id.0);
+        let epoch = self.epoch().0;
         let request = |_| AllocateProducerIdsRequest::default().with_broker_id(id).with_broker_epoch(epoch);
         let block = self.0.controllers.send(REQUEST_TIMEOUT, request).await.map_err(unavailable)?;
         check(block.error_code, None, "allocating producer ids")?;
@@ -100,7 +101,8 @@ impl ClusterMembership {
         &self,
         request: AlterPartitionRequest,
     ) -> Result<AlterPartitionResponse, ControllerUnavailable> {
-        let (id, epoch) = (messages::BrokerId(self.membership().node_id.0), self.epoch().0);
+        let id = messages::BrokerId(self.membership().node_id.0);
+        let epoch = self.epoch().0;
         let request = request.with_broker_id(id).with_broker_epoch(epoch);
         self.0.controllers.send(REQUEST_TIMEOUT, |_| request.clone()).await
     }

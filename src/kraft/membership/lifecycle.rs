@@ -10,7 +10,7 @@
 
 use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::heartbeats::Heartbeats;
-use super::{DiskReport, MembershipConfig, RepeatedErrors, refusal};
+use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
 use crate::client::text;
 use crate::metadata::{Broker, Published};
 use crate::metadata::{CLUSTER_FEATURES, IGNORES_CASE, LOG_REPORTS, RECORD_SELECTION};
@@ -104,7 +104,8 @@ impl Lifecycle {
         self.epoch.send_replace(Some(epoch));
         self.state.send_replace(BrokerState::CatchingUp);
         let mut repeated_errors = RepeatedErrors::default();
-        let (mut controllers, mut applied) = (self.controllers.subscribe(), self.applied.clone());
+        let mut controllers = self.controllers.subscribe();
+        let mut applied = self.applied.clone();
         let mut heartbeats = Heartbeats::new(self.membership.clone(), self.controllers.clone());
         let mut reports = self.disk.clone();
         loop {
@@ -132,7 +133,7 @@ impl Lifecycle {
                     }
                 }
                 Ok(Err(code)) if code == ErrorCode::StaleBrokerEpoch.code() && self.is_replaced(epoch) => {
-                    return Some(refusal::stale(self.membership.node_id));
+                    return Some(join_errors::stale_epoch_error(self.membership.node_id));
                 }
                 Ok(Err(code)) if repeated_errors.is_new(&name_of(code)) => {
                     warn!(error = name_of(code), "a controller rejected this broker's heartbeat");
@@ -201,7 +202,8 @@ impl Lifecycle {
 
     async fn register(&self) -> Result<BrokerEpoch, String> {
         let since = Instant::now();
-        let (mut is_logged, mut repeated_errors) = (false, RepeatedErrors::default());
+        let mut is_logged = false;
+        let mut repeated_errors = RepeatedErrors::default();
         loop {
             let result = self.controllers.send(REQUEST_TIMEOUT, |_| self.registration()).await;
             let code = match result {
@@ -220,10 +222,10 @@ impl Lifecycle {
             };
             let is_duplicate = code == ErrorCode::DuplicateBrokerRegistration.code();
             if !is_duplicate || since.elapsed() > SESSION_MAX {
-                return Err(refusal::of_registration(code, &self.membership));
+                return Err(join_errors::registration_error(code, &self.membership));
             }
             if !is_logged {
-                match refusal::other_owner_of_id(&self.published.image(), &self.membership) {
+                match join_errors::other_broker_with_id(&self.published.image(), &self.membership) {
                     Some(address) => warn!(
                         address,
                         "another broker has registered with this node.id. Give each node its own node.id. If this one replaces the \
@@ -288,10 +290,10 @@ fn state_in(response: &BrokerHeartbeatResponse) -> Result<BrokerState, i16> {
     if response.error_code != 0 {
         return Err(response.error_code);
     }
-    Ok(match response.is_fenced {
-        _ if response.should_shut_down => BrokerState::Free,
-        false => BrokerState::Serving,
-        true if response.is_caught_up => BrokerState::Fenced,
-        true => BrokerState::CatchingUp,
+    Ok(match response {
+        BrokerHeartbeatResponse { should_shut_down: true, .. } => BrokerState::Free,
+        BrokerHeartbeatResponse { is_fenced: false, .. } => BrokerState::Serving,
+        BrokerHeartbeatResponse { is_caught_up: true, .. } => BrokerState::Fenced,
+        _ => BrokerState::CatchingUp,
     })
 }

@@ -17,13 +17,13 @@ mod controllers;
 mod decisions;
 mod disk_report;
 mod heartbeats;
+mod join_errors;
 mod lifecycle;
 mod log_reader;
 mod newer_leaders;
 mod observer;
 mod own_controller;
 mod peers;
-mod refusal;
 mod repeated_errors;
 mod stored_log;
 mod tail;
@@ -32,11 +32,11 @@ pub use active_controller::ActiveController;
 pub use controllers::{ControllerUnavailable, describe_controllers};
 pub use decisions::Requester;
 pub use disk_report::{DiskReport, IsrExit};
+pub use join_errors::{CLOSED_LISTENER, only_brokers_error, unsupported_features_error};
 pub use lifecycle::BrokerState;
 pub use log_reader::LogReader;
 pub use newer_leaders::NewerLeaders;
 pub use own_controller::OwnController;
-pub use refusal::{CLOSED_LISTENER, of_brokers as refusal_of_brokers, of_features as refusal_of_features};
 pub use repeated_errors::RepeatedErrors;
 pub use stored_log::StoredLog;
 
@@ -166,7 +166,8 @@ impl MetadataSource {
             published.clone(),
             (stored, *replay),
         );
-        let (applied, failure) = (observer.applied(), failure.clone());
+        let applied = observer.applied();
+        let failure = failure.clone();
         let task = tokio::spawn(async move {
             let why = observer.run().await.to_string();
             fail(&failure, why);
@@ -184,10 +185,13 @@ impl ClusterMembership {
     /// it knows its partitions.
     pub async fn join(membership: MembershipConfig, source: MetadataSource) -> Result<ClusterMembership, String> {
         let membership = Arc::new(membership);
-        let (failure, desired_state) = (watch::Sender::new(None), watch::Sender::new(DesiredState::Fenced));
+        let failure = watch::Sender::new(None);
+        let desired_state = watch::Sender::new(DesiredState::Fenced);
         let Following { published, controllers, applied, task } = source.follow(&membership, &failure);
-        let (state, epoch) = (watch::Sender::new(BrokerState::Unknown), watch::Sender::new(None));
-        let (seen_state, seen_epoch) = (state.subscribe(), epoch.subscribe());
+        let state = watch::Sender::new(BrokerState::Unknown);
+        let epoch = watch::Sender::new(None);
+        let seen_state = state.subscribe();
+        let seen_epoch = epoch.subscribe();
         let (contact, seen_contact) = watch::channel(None);
         let disk = watch::Sender::new(DiskReport::default());
         let lifecycle = Lifecycle {
@@ -201,7 +205,9 @@ impl ClusterMembership {
             epoch,
             contact,
         };
-        let (mut first, images, failed) = (applied.clone(), published.clone(), failure.clone());
+        let mut first = applied.clone();
+        let images = published.clone();
+        let failed = failure.clone();
         let living = tokio::spawn(async move {
             let is_known = async { first.wait_for(|applied| applied.0 >= 0).await.is_ok() };
             let is_known = match timeout(SERVE_ALONE_AFTER, is_known).await {
@@ -215,7 +221,7 @@ impl ClusterMembership {
                 return;
             }
             // The features decide whether the broker can join at all.
-            let why = match refusal::of_features(&images.image()) {
+            let why = match join_errors::unsupported_features_error(&images.image()) {
                 Some(why) => Some(why),
                 None => lifecycle.run().await,
             };
@@ -381,7 +387,8 @@ impl ClusterMembership {
         if self.state() != BrokerState::Alone {
             return Some(self.epoch());
         }
-        let (membership, image) = (self.membership(), self.image());
+        let membership = self.membership();
+        let image = self.image();
         let registered = image.brokers.get(&membership.node_id)?;
         let all_records = RetainedRecords { incarnation: registered.incarnation, topics: RetainedTopics::All };
         let is_proven =

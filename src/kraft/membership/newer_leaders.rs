@@ -55,7 +55,8 @@ impl NewerLeaders {
         for topic in &response.topics {
             let Some(known) = image.topic_by_id(TopicId(topic.topic_id)) else { continue };
             for found in &topic.partitions {
-                let (index, epoch) = (PartitionIndex(found.partition_index), LeaderEpoch(found.leader_epoch));
+                let index = PartitionIndex(found.partition_index);
+                let epoch = LeaderEpoch(found.leader_epoch);
                 let Some(partition) = known.partition(index) else { continue };
                 is_older |= epoch < partition.leader_epoch;
                 let newest = self.after(known.id, index, partition.leader_epoch);
@@ -91,7 +92,7 @@ impl NewerLeaders {
     }
 
     /// Notes that a controller responds again, and decides whether this broker is fenced.
-    pub fn note_contact(&mut self) {
+    pub fn record_contact(&mut self) {
         self.is_fenced = false;
     }
 }

@@ -16,7 +16,7 @@ use super::active_controller::ActiveController;
 use super::controllers::{ControllerChannel, describe_controllers};
 use super::log_reader::LogReader;
 use super::tail::Tail;
-use super::{RepeatedErrors, StoredLog, refusal};
+use super::{RepeatedErrors, StoredLog, join_errors};
 use crate::client::{Connection, Error, Settings, address, check};
 use crate::metadata::{ClusterImage, Published, Replay};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs};
@@ -100,7 +100,9 @@ impl Observer {
 
     /// Follows the metadata log until that is no longer possible.
     pub(super) async fn run(mut self) -> ObserverError {
-        let (mut next, mut silent, mut brokers) = (0, None, HashSet::new());
+        let mut next = 0;
+        let mut silent = None;
+        let mut brokers = HashSet::new();
         let mut namesakes = HashSet::new();
         loop {
             let active = self.controllers.active();
@@ -123,7 +125,7 @@ impl Observer {
                 Err(FetchFailure::NotController) => {
                     brokers.insert(address);
                     if self.addresses.iter().all(|address| brokers.contains(address)) {
-                        return ObserverError::NoController(refusal::of_brokers(&self.addresses));
+                        return ObserverError::NoController(join_errors::only_brokers_error(&self.addresses));
                     }
                 }
                 Err(FetchFailure::OtherFounding) => {
@@ -135,7 +137,8 @@ impl Observer {
                         );
                     }
                     if self.addresses.iter().all(|address| namesakes.contains(address)) {
-                        let (controllers, applied) = (self.addresses.join(","), self.tail.end());
+                        let controllers = self.addresses.join(",");
+                        let applied = self.tail.end();
                         let found = "they have founded a second cluster with the same ID".into();
                         return ObserverError::OlderLog { controllers, applied, found };
                     }
@@ -149,7 +152,7 @@ impl Observer {
                             warn!(%error, "active controller unavailable; looking for the new one")
                         }
                         None if is_new => {
-                            warn!(%error, "no active controller found; retrying. {}", refusal::CLOSED_LISTENER)
+                            warn!(%error, "no active controller found; retrying. {}", join_errors::CLOSED_LISTENER)
                         }
                         Some(_) | None => debug!(%error, "controller unavailable"),
                     }
@@ -205,7 +208,8 @@ impl Observer {
         let from = self.required.filter(|required| required.epoch != LeaderEpoch::NONE).unwrap_or(self.tail.end());
         let response = self.identity.fetch(connection, from, (self.epoch, self.high_watermark)).await?;
         if response.error_code == ErrorCode::InconsistentClusterId.code() {
-            let (controllers, cluster_id) = (self.addresses.join(","), self.identity.cluster_id.clone());
+            let controllers = self.addresses.join(",");
+            let cluster_id = self.identity.cluster_id.clone();
             return Err(FetchFailure::Fatal(ObserverError::OtherCluster { controllers, cluster_id }));
         }
         check_log(response.error_code)?;
@@ -214,7 +218,8 @@ impl Observer {
         }
         let partition = response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
         let Some(partition) = partition else {
-            let (address, reason) = (connection.address().to_owned(), "the metadata log is missing".into());
+            let address = connection.address().to_owned();
+            let reason = "the metadata log is missing".into();
             return Err(Error::Unreadable { address, reason }.into());
         };
         if partition.error_code == ErrorCode::UnknownTopicId.code() {
@@ -229,10 +234,10 @@ impl Observer {
         if partition.error_code != 0 {
             let is_active = self.controllers.active().is_some_and(|active| active.address == connection.address());
             // An error of the active controller itself: reconnect.
-            return match is_active && self.epoch == epoch_before {
-                true => Ok(check_log(partition.error_code)?),
-                false => Ok(()),
-            };
+            if is_active && self.epoch == epoch_before {
+                check_log(partition.error_code)?;
+            }
+            return Ok(());
         }
         if let Some(required) = self.required {
             return self.check_log_end(required, &partition).await;
@@ -241,7 +246,8 @@ impl Observer {
             return self.load_snapshot(connection, &partition.snapshot_id).await;
         }
         if partition.diverging_epoch.end_offset >= 0 {
-            let (epoch, offset) = (partition.diverging_epoch.epoch, partition.diverging_epoch.end_offset);
+            let epoch = partition.diverging_epoch.epoch;
+            let offset = partition.diverging_epoch.end_offset;
             let shared = OffsetAndEpoch { offset: Offset(offset), epoch: LeaderEpoch(epoch) };
             if !self.tail.truncate(shared) {
                 return Err(self.older_log(self.tail.end(), format!("their epoch {epoch} ends at offset {offset}")));
@@ -264,7 +270,8 @@ impl Observer {
 
     /// Checks that the metadata so far comes from the cluster that was founded at this time. Epochs and offsets cannot show that.
     async fn check_founding(&self, founded_at: TimestampMs) -> Result<(), FetchFailure> {
-        let (known, last_record) = (self.stored.founded_at(), self.replay.last_time());
+        let known = self.stored.founded_at();
+        let last_record = self.replay.last_time();
         if known == Some(founded_at) {
             return Ok(());
         }
@@ -279,7 +286,8 @@ impl Observer {
     /// Checks that the controllers have everything that the previous process has applied. Afterwards the log is read from where the stored
     /// one ends.
     async fn check_log_end(&mut self, required: OffsetAndEpoch, partition: &PartitionData) -> Result<(), FetchFailure> {
-        let (end, diverging) = (partition.high_watermark, &partition.diverging_epoch);
+        let end = partition.high_watermark;
+        let diverging = &partition.diverging_epoch;
         if diverging.end_offset >= 0 {
             let found = format!("their epoch {} ends at offset {}", diverging.epoch, diverging.end_offset);
             return Err(self.older_log(required, found));
@@ -372,11 +380,10 @@ impl Observer {
 
 /// Checks the error code of a fetch from the metadata log.
 fn check_log(code: i16) -> Result<(), Error> {
-    let what = match code == ErrorCode::ClusterAuthorizationFailed.code() {
-        true => {
-            "metadata log (this broker's user needs ClusterAction on the cluster, or must be in the controllers' super.users)"
-        }
-        false => "metadata log",
+    let what = if code == ErrorCode::ClusterAuthorizationFailed.code() {
+        "metadata log (this broker's user needs ClusterAction on the cluster, or must be in the controllers' super.users)"
+    } else {
+        "metadata log"
     };
     check(code, None, what)
 }

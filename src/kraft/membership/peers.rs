@@ -20,8 +20,9 @@ impl ClusterMembership {
     /// # Errors
     /// The broker is not registered, or does not have this listener. Or this broker has moved, and may be a copy whose metadata has
     /// the addresses of the original cluster.
-    fn address_of(&self, broker: BrokerId) -> Result<String, Error> {
-        let (image, listener) = (self.image(), &self.membership().listener);
+    fn broker_address(&self, broker: BrokerId) -> Result<String, Error> {
+        let image = self.image();
+        let listener = &self.membership().listener;
         let own = image.brokers.get(&self.membership().node_id);
         if own.is_some_and(|own| self.membership().endpoints.iter().all(|endpoint| !own.endpoints.contains(endpoint))) {
             let reason = "the controllers have not registered the new address of this broker yet".into();
@@ -44,7 +45,7 @@ impl ClusterMembership {
     /// # Errors
     /// The broker is unreachable, or authentication failed.
     pub async fn connect(&self, broker: BrokerId, timeout: Duration) -> Result<Connection, Error> {
-        let address = self.address_of(broker)?;
+        let address = self.broker_address(broker)?;
         let mut connection = self.0.brokers.open(&address, timeout).await?;
         connection.use_topic_ids();
         if address.parse::<SocketAddr>().is_ok() || !connection.versions().contains_key(&ApiKey::DescribeConfigs.code())
@@ -66,7 +67,7 @@ impl ClusterMembership {
 
     /// An idle connection to another broker, or a new one.
     async fn take_connection(&self, broker: BrokerId, timeout: Duration) -> Result<Connection, Error> {
-        match self.0.brokers.take(&self.address_of(broker)?, timeout) {
+        match self.0.brokers.take(&self.broker_address(broker)?, timeout) {
             Some(connection) => Ok(connection),
             None => Box::pin(self.connect(broker, timeout)).await,
         }

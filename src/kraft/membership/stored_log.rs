@@ -66,7 +66,8 @@ impl StoredLog {
             state.write(disk, folder).map_err(text)?;
         }
         let end = log.end();
-        let (pending, repeated_errors) = (Vec::new(), RepeatedErrors::default());
+        let pending = Vec::new();
+        let repeated_errors = RepeatedErrors::default();
         Ok((StoredLog(Arc::new(Mutex::new(Files { log, snapshots, state, pending, end, repeated_errors }))), replay))
     }
 
@@ -95,15 +96,18 @@ impl StoredLog {
 
     /// Stores committed batches. They have been applied to `replay`, of which a snapshot is written if the log has become too large.
     pub(super) async fn append(&self, batches: Vec<Bytes>, replay: &Replay, has_changes: bool) {
-        let (files, replay) = (self.0.clone(), replay.clone());
+        let files = self.0.clone();
+        let replay = replay.clone();
         run(move || {
             let mut files = files.lock();
             batches.iter().for_each(|batch| files.pending.extend_from_slice(batch));
             files.end = replay.image().position;
-            let stored = match files.log.is_broken() {
-                true if has_changes => files.begin_again(&replay),
-                true => return,
-                false => files.write(has_changes).and_then(|()| files.shorten(&replay)),
+            let stored = if !files.log.is_broken() {
+                files.write(has_changes).and_then(|()| files.shorten(&replay))
+            } else if has_changes {
+                files.begin_again(&replay)
+            } else {
+                return;
             };
             match stored {
                 Ok(()) => files.repeated_errors.end(),
@@ -164,7 +168,8 @@ impl Files {
 
     fn save_snapshot(&self, replay: &Replay) -> Result<(), storage::Error> {
         let image = replay.image();
-        let (epoch, control) = (image.position.epoch, replay.quorum_records());
+        let epoch = image.position.epoch;
+        let control = replay.quorum_records();
         self.snapshots.save(image.position, &SnapshotWriter::write(image, epoch, replay.last_time(), &control))
     }
 }
@@ -191,7 +196,8 @@ mod tests {
 
     #[tokio::test]
     async fn after_a_failed_sync_a_snapshot_replaces_the_log() {
-        let (folder, disk) = (tempfile::tempdir().unwrap(), Arc::new(Failing::default()));
+        let folder = tempfile::tempdir().unwrap();
+        let disk = Arc::new(Failing::default());
         let open = || {
             let cluster_id = ClusterId("cluster".into());
             let owner = MetadataOwner::new(cluster_id.clone(), BrokerId(1), false);

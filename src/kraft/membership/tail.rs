@@ -40,9 +40,11 @@ impl Tail {
     /// Appends fetched batches. An incomplete last batch is ignored, and fetched again.
     pub(super) fn append(&mut self, mut records: Bytes) -> Result<(), ReplayError> {
         while let Ok(batch) = BatchView::parse(&records) {
-            let (info, length) = (*batch.info(), batch.bytes().len());
+            let info = *batch.info();
+            let length = batch.bytes().len();
             if info.base_offset != self.end().offset {
-                let (offset, expected) = (info.base_offset, self.end().offset);
+                let offset = info.base_offset;
+                let expected = self.end().offset;
                 let reason = format!("it was expected at offset {expected}");
                 return Err(ReplayError::Damaged { offset, reason });
             }
@@ -94,7 +96,8 @@ mod tests {
     #[test]
     fn records_are_committed_below_the_high_watermark_and_an_incomplete_batch_is_fetched_again() {
         let mut tail = Tail::after(point(5, 1));
-        let (first, second) = (batch(5, 1, 3), batch(8, 2, 1));
+        let first = batch(5, 1, 3);
+        let second = batch(8, 2, 1);
         tail.append([&first[..], &second[..], &batch(9, 2, 1)[..20]].concat().into()).unwrap();
         assert_eq!(tail.end(), point(9, 2));
         assert!(tail.commit(Offset(7)).is_empty(), "a batch is committed as a whole");

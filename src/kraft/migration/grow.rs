@@ -8,7 +8,7 @@
 
 use super::release::inspect;
 use super::{Error, Released, encode};
-use crate::kraft::membership::refusal_of_features;
+use crate::kraft::membership::unsupported_features_error;
 use crate::metadata::Replay;
 use crate::runtime::Clock;
 use crate::storage::{NewController, StoppedDirectory};
@@ -93,7 +93,7 @@ fn obstacles(
     found.extend(others.map(|other| {
         format!("controller {other}, which node {id} was formatted with, must be given the metadata at the same time")
     }));
-    if refusal_of_features(new.image()).is_some() {
+    if unsupported_features_error(new.image()).is_some() {
         found.push(format!(
             "controller {id} was formatted with features that Klamm does not have: {AGAIN}, with --feature metadata.version=30 \
              --feature streams.version=0"

@@ -4,7 +4,7 @@
 //! brokers would lose the newer topics.
 
 use super::{Error, Plan};
-use crate::kraft::membership::refusal_of_features;
+use crate::kraft::membership::unsupported_features_error;
 use crate::metadata::{ClusterImage, Replay};
 use crate::storage::KafkaDirectory;
 use crate::types::{PartitionIndex, TopicId};
@@ -53,7 +53,7 @@ pub(super) fn kind(directory: &KafkaDirectory, replay: &Replay) -> Result<NodeKi
 /// Klamm cannot serve one of them.
 pub(super) fn plan(directory: &KafkaDirectory, image: &ClusterImage) -> Result<Plan, Error> {
     let (node_id, ours) = (directory.node_id(), directory.directory_id());
-    let mut refused: Vec<String> = refusal_of_features(image).into_iter().collect();
+    let mut refused: Vec<String> = unsupported_features_error(image).into_iter().collect();
     let (mut topics, mut partitions, mut elsewhere) = (BTreeSet::new(), 0, Vec::new());
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {

@@ -95,19 +95,21 @@ impl Fetcher {
     fn find_current<'a>(&mut self, key: Key, found: &'a PartitionData) -> Option<Fetched<'a>> {
         let partition = self.partitions.get(&key)?.clone();
         self.changed.insert(key);
-        let requested = self.session.epoch_of(&key)?;
+        let requested = self.session.requested_epoch(&key)?;
         let local = self.replication.member.membership().node_id;
         let from = partition.fetch_state(local).filter(|from| from.leader == self.id.0 && from.epoch == requested)?;
         Some(Fetched { partition, from, found })
     }
 
     fn sort<'a>(&mut self, fetched: Fetched<'a>, work: &mut Work<'a>) {
-        let (partition, found) = (&fetched.partition, fetched.found);
+        let partition = &fetched.partition;
+        let found = fetched.found;
         match found.error_code.err() {
             Some(ErrorCode::OffsetOutOfRange) => work.out_of_range.push(fetched),
             Some(code) => self.stall(partition, Cause::Refused(code)),
             None if found.diverging_epoch.end_offset >= 0 => {
-                let (epoch, end) = (found.diverging_epoch.epoch, found.diverging_epoch.end_offset);
+                let epoch = found.diverging_epoch.epoch;
+                let end = found.diverging_epoch.end_offset;
                 let end = partition.truncation_offset(LeaderEpoch(epoch), Offset(end));
                 let leader_start = Offset(found.log_start_offset.max(0));
                 if fetched.from.last_epoch.is_some() && partition.log_start() == fetched.from.end {
@@ -163,8 +165,10 @@ impl Fetcher {
 
     fn append(&mut self, all: &[Fetched<'_>]) {
         for fetched in all {
-            let (partition, records) = (&fetched.partition, fetched.records());
-            let (now, traffic) = (self.replication.partitions.now(), &self.replication.traffic.copied);
+            let partition = &fetched.partition;
+            let records = fetched.records();
+            let now = self.replication.partitions.now();
+            let traffic = &self.replication.traffic.copied;
             traffic.count(records.records.len() as u64);
             if is_throttled(partition) {
                 traffic.record(records.records.len() as u64, now);

@@ -4,7 +4,7 @@
 
 use super::copy::LogCopy;
 use crate::client::{Connection, Settings, address, check};
-use crate::kraft::membership::{LogReader, refusal_of_features};
+use crate::kraft::membership::{LogReader, unsupported_features_error};
 use crate::metadata::records::MetadataRecord;
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -85,7 +85,7 @@ impl Follower {
         changes.extend(self.copy.append(&found.records.unwrap_or_default())?);
         // A node that never catches up cannot be made a voter.
         let is_caught_up = self.copy.end().offset.0 >= found.high_watermark;
-        refusal_of_features(self.copy.replay.image()).filter(|_| is_caught_up).map_or(Ok(changes), Err)
+        unsupported_features_error(self.copy.replay.image()).filter(|_| is_caught_up).map_or(Ok(changes), Err)
     }
 }
 

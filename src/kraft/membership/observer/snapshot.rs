@@ -23,7 +23,8 @@ impl Observer {
         let bytes = self.identity.fetch_snapshot(connection, id, self.epoch).await?;
         info!(offset = %end.offset, bytes = bytes.len(), "loaded a metadata snapshot");
         self.reset(end);
-        let (mut replay, snapshot) = (self.replay.clone(), bytes.clone());
+        let mut replay = self.replay.clone();
+        let snapshot = bytes.clone();
         self.replay = on_blocking_pool(move || replay.snapshot(end, &snapshot).map(|()| replay)).await?;
         self.high_watermark = self.high_watermark.max(end.offset.0);
         self.stored.restart(end, bytes).await;

@@ -11,13 +11,15 @@ pub const CLOSED_LISTENER: &str = "If the only controller is also a broker, chec
     the controller's listener";
 
 /// Why this version cannot join a cluster with the features of `image`, if it cannot. Features that Klamm lacks must be disabled first.
-pub fn of_features(image: &ClusterImage) -> Option<String> {
-    let (mut missing, mut others) = (Vec::new(), Vec::new());
+pub fn unsupported_features_error(image: &ClusterImage) -> Option<String> {
+    let mut missing = Vec::new();
+    let mut others = Vec::new();
     for (name, level) in image.features.iter().filter(|(_, level)| **level != 0) {
         match CLUSTER_FEATURES.iter().find(|feature| feature.name == name) {
             Some(feature) if feature.levels.contains(level) => {}
             Some(feature) => {
-                let (lowest, highest) = (feature.levels.start(), feature.levels.end());
+                let lowest = feature.levels.start();
+                let highest = feature.levels.end();
                 others.push(format!(
                     "{name} is at level {level}, but this version supports levels {lowest} to {highest}"
                 ));
@@ -37,7 +39,7 @@ pub fn of_features(image: &ClusterImage) -> Option<String> {
 }
 
 /// Why the controllers did not register the broker.
-pub(super) fn of_registration(code: i16, membership: &MembershipConfig) -> String {
+pub(super) fn registration_error(code: i16, membership: &MembershipConfig) -> String {
     let MembershipConfig { node_id, directory_id, .. } = membership;
     let reason = match code.err() {
         Some(ErrorCode::DuplicateBrokerRegistration) => {
@@ -60,7 +62,7 @@ pub(super) fn of_registration(code: i16, membership: &MembershipConfig) -> Strin
 
 /// The address of the broker that is registered with this broker's ID, unless it has the same directory and addresses, as the previous
 /// process has.
-pub(super) fn other_owner_of_id(image: &ClusterImage, membership: &MembershipConfig) -> Option<String> {
+pub(super) fn other_broker_with_id(image: &ClusterImage, membership: &MembershipConfig) -> Option<String> {
     let registered = image.brokers.get(&membership.node_id)?;
     if registered.log_dirs.contains(&membership.directory_id) && registered.endpoints == membership.endpoints {
         return None;
@@ -69,13 +71,13 @@ pub(super) fn other_owner_of_id(image: &ClusterImage, membership: &MembershipCon
 }
 
 /// Why these addresses, which belong to brokers, provide no metadata.
-pub fn of_brokers(addresses: &[String]) -> String {
+pub fn only_brokers_error(addresses: &[String]) -> String {
     let addresses = addresses.join(",");
     format!("{addresses} belongs to brokers: set controller.quorum.bootstrap.servers to the listeners of controllers")
 }
 
 /// Why a registered broker must stop after its registration has ended.
-pub(super) fn stale(node_id: BrokerId) -> String {
+pub(super) fn stale_epoch_error(node_id: BrokerId) -> String {
     format!("another process has registered with node.id {node_id}, or this broker was unregistered")
 }
 
@@ -89,13 +91,15 @@ mod tests {
         let mut image = ClusterImage::new(ClusterId("c".into()));
         let levels = [("metadata.version", 30), ("group.version", 1), ("kraft.version", 1), ("transaction.version", 2)];
         image.features = levels.map(|(name, level)| (name.to_owned(), level)).into();
-        assert_eq!(of_features(&image), None);
+        assert_eq!(unsupported_features_error(&image), None);
         image.features.extend([("share.version".into(), 1), ("streams.version".into(), 1)]);
-        let refusal = of_features(&image).unwrap();
+        let refusal = unsupported_features_error(&image).unwrap();
         assert!(refusal.ends_with("downgrade --feature streams.version=0"), "{refusal}");
         image.features = [("metadata.version".to_owned(), 99)].into();
         assert!(
-            of_features(&image).unwrap().starts_with("metadata.version is at level 99, but this version supports ")
+            unsupported_features_error(&image)
+                .unwrap()
+                .starts_with("metadata.version is at level 99, but this version supports ")
         );
     }
 }
