@@ -25,7 +25,7 @@ use crate::wire::api::NodeRole;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 /// How many reads may wait for the disk at a time. Each occupies a thread, and more of them would not make a disk faster.
@@ -58,6 +58,12 @@ pub trait Forwarder: Send + Sync {
     /// # Errors
     /// Kafka's error code, if there is no response.
     fn forward<'a>(&'a self, frame: Bytes, requester: &'a Requester<'_>) -> BoxFuture<'a, Result<Bytes, ErrorCode>>;
+}
+
+/// Builds the reports for the consoles of other brokers.
+pub trait Reporter: Send + Sync {
+    /// The report for a query; `None` if the query is invalid. Blocks the calling thread.
+    fn report(&self, query: &[u8]) -> Option<Vec<u8>>;
 }
 
 /// The parts of the broker that handlers call.
@@ -98,6 +104,8 @@ pub struct Services {
     pub faults: Faults,
     /// The topics that [`reset`](Services::reset) creates again; set only for an ephemeral broker.
     pub first_topics: OnceLock<Vec<NewTopic>>,
+    /// Builds the reports for other brokers; set only if this broker has a console.
+    pub reporter: OnceLock<Weak<dyn Reporter>>,
     /// The role in which this node receives these requests.
     pub role: NodeRole,
     pub(super) sessions: FetchSessions,
@@ -155,6 +163,7 @@ impl Services {
             failures: Failures::default(),
             faults: Faults::default(),
             first_topics: OnceLock::new(),
+            reporter: OnceLock::new(),
             role,
             sessions,
             producer_ids: ProducerIds::default(),

@@ -183,7 +183,7 @@ macro_rules! each_api {
             DescribeConfigs = 32, DescribeConfigsRequest: 1..=4, each, sync configs::describe_configs::handle;
             AlterConfigs = 33, AlterConfigsRequest: 0..=2, controller, async configs::alter_configs::handle_full;
             AlterReplicaLogDirs = 34, AlterReplicaLogDirsRequest: 1..=2, broker, sync cluster::alter_replica_log_dirs::handle;
-            DescribeLogDirs = 35, DescribeLogDirsRequest: 1..=5, broker, sync cluster::describe_log_dirs::handle;
+            DescribeLogDirs = 35, DescribeLogDirsRequest: 1..=5, broker, async cluster::describe_log_dirs::handle;
             SaslAuthenticate = 36, SaslAuthenticateRequest: 0..=2, each, server session;
             CreatePartitions = 37, CreatePartitionsRequest: 0..=3, controller, async topics::create_partitions::handle;
             CreateDelegationToken = 38, CreateDelegationTokenRequest: 1..=3, broker, sync security::delegation_tokens::create;

@@ -23,6 +23,7 @@ pub use offsets::{OffsetSpec, Position};
 pub use producers::Suspects;
 pub use records::BatchRead;
 pub use share_groups::ShareStatuses;
+pub use sizes::ReportResponse;
 pub use transactions::{OPEN_STATES, Transaction};
 
 use super::router::retry;

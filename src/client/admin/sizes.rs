@@ -2,11 +2,37 @@
 
 use super::{Admin, ask_each};
 use crate::client::{Destination, Error};
+use crate::wire::console_report::REPORT_TAG;
+use bytes::Bytes;
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use std::time::Duration;
 use tokio::time::timeout;
 
+/// The response to a query for a [report](crate::wire::console_report).
+pub enum ReportResponse {
+    Report(Bytes),
+    /// The broker has no reports.
+    LogDirectories(DescribeLogDirsResponse),
+}
+
 impl Admin {
+    /// Asks a broker for a report. A broker without reports describes the replicas of `topics` instead, or all of them.
+    pub async fn report(
+        &self,
+        broker: i32,
+        query: Bytes,
+        topics: Option<Vec<DescribableLogDirTopic>>,
+    ) -> Result<ReportResponse, Error> {
+        let request =
+            DescribeLogDirsRequest::default().with_topics(topics).with_unknown_tagged_field(REPORT_TAG, query);
+        let mut response = self.ask(Destination::Broker(broker), |_| request).await?;
+        Ok(match response.unknown_tagged_fields.remove(&REPORT_TAG) {
+            Some(report) => ReportResponse::Report(report),
+            None => ReportResponse::LogDirectories(response),
+        })
+    }
+
     /// The log directories of a broker, with all their replicas.
     pub async fn log_directories(&self, broker: i32) -> Result<DescribeLogDirsResponse, Error> {
         self.ask(Destination::Broker(broker), |_| DescribeLogDirsRequest::default().with_topics(None)).await

@@ -40,7 +40,7 @@ use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-pub use super::context::{ClusterAccess, ControllerRoute, Forwarder, Services};
+pub use super::context::{ClusterAccess, ControllerRoute, Forwarder, Reporter, Services};
 pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};
 pub use cluster::describe_quorum::describe_active_quorum;

@@ -11,15 +11,18 @@
 //! Kafka, a failed log takes its whole directory offline, which is then KAFKA_STORAGE_ERROR without partitions and sizes. Klamm returns
 //! this error only if the file system cannot be queried.
 //!
-//! The response to a request for no topics has the field of [`refused_leads`], for `klamm cluster health`.
+//! The response to a request for no topics has the field of [`refused_leads`], for `klamm cluster health`. If another broker sends the
+//! field of [`console_report`](crate::wire::console_report), the response has only the report for its console.
 //!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
 use crate::partition::{HostedTopic, Partition};
+use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::server::api::names::wire_name;
 use crate::server::api::{Call, Services};
 use crate::types::PartitionIndex;
+use crate::wire::console_report::REPORT_TAG;
 use crate::wire::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,
     describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
@@ -29,11 +32,14 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(in crate::server) fn handle(
+pub(in crate::server) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
+    if let Some(report) = report(services, call, &request).await {
+        return DescribeLogDirsResponse::default().with_unknown_tagged_field(REPORT_TAG, report.into());
+    }
     if let Err(code) = call.authorize(Operation::Describe, Resource::Cluster) {
         return DescribeLogDirsResponse::default().with_error_code(code.code());
     }
@@ -53,6 +59,14 @@ pub(in crate::server) fn handle(
         response.unknown_tagged_fields = refused_leads::encode(refused.map(|partition| partition.topic_partition()));
     }
     response
+}
+
+/// The report that the request asks for; `None` also if this broker has no console, or the client is no broker.
+async fn report(services: &Services, call: &Call<'_>, request: &DescribeLogDirsRequest) -> Option<Vec<u8>> {
+    let query = request.unknown_tagged_fields.get(&REPORT_TAG)?.clone();
+    call.authorize(Operation::ClusterAction, Resource::Cluster).ok()?;
+    let reporter = services.reporter.get()?.upgrade()?;
+    on_blocking_pool(move || reporter.report(&query)).await
 }
 
 fn topics(services: &Services, request: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {
