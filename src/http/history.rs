@@ -12,6 +12,7 @@ use crate::server::RequestStatistics;
 use crate::storage::StrayFiles;
 use crate::types::{GroupId, TimestampMs, TopicName};
 use crate::wire::ApiKey;
+use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -43,7 +44,7 @@ pub(super) struct Sample {
 }
 
 /// The rates of a topic in one sample, per second. They are small, because there is an hour of them for each active topic.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct TopicRates {
     pub(super) records: f32,
     pub(super) written_bytes: f32,
@@ -184,6 +185,11 @@ impl History {
         self.group_lags.get(group)
     }
 
+    /// The groups whose lag [`grows`].
+    pub(super) fn growing_groups(&self) -> impl Iterator<Item = &GroupId> {
+        self.group_lags.iter().filter(|(_, lags)| grows(lags)).map(|(id, _)| id)
+    }
+
     /// The listeners on which logins failed in the last hour, and how many.
     pub(super) fn refused_by_listener<'a>(&self, context: &'a AdminContext) -> Vec<(&'a str, u64)> {
         let before = self.refused.front().into_iter().flatten();
@@ -233,7 +239,7 @@ fn refused(context: &AdminContext) -> Vec<u64> {
 }
 
 /// Whether the lag of a group is growing: in the last five minutes, all later values exceed all earlier ones.
-pub(super) fn grows(lags: &VecDeque<i64>) -> bool {
+fn grows(lags: &VecDeque<i64>) -> bool {
     let recent: Vec<i64> = lags.iter().skip(lags.len().saturating_sub(RECENT)).copied().collect();
     let (earlier, later) = recent.split_at(recent.len() / 2);
     earlier.len() >= GROWTH_MIN && earlier.iter().max() < later.iter().min()

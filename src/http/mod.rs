@@ -79,6 +79,8 @@ pub struct AdminContext {
     pub server: Server,
     /// The security settings of each listener.
     pub listener_security: Arc<[Arc<ListenerSecurity>]>,
+    /// Whether pages and metrics have the parts that only matter beside other brokers.
+    pub shows_peers: bool,
 }
 
 impl AdminContext {
@@ -198,6 +200,8 @@ impl Admin {
             redrive: Mutex::default(),
             runtime: Handle::current(),
         });
+        #[cfg(feature = "console")]
+        let _ = running.context.services.reporter.set(Arc::<RunningBroker>::downgrade(&running));
         let _ = self.state.running.set(running.clone());
         tokio::spawn(sample_history(running, self.state.stop.clone()));
     }

@@ -11,7 +11,9 @@ use super::forward::{CLIENT_ID, client};
 use super::request::PageRequest;
 use crate::client::admin::{Admin, LeaderIds, Partial, ask_each, partition_key};
 use crate::client::{Destination, Error};
+use crate::metadata::ClusterImage;
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicPartition};
+use crate::wire::api::NodeRole;
 use crate::wire::{ErrorCode, name_of};
 use axum::http::StatusCode;
 use std::collections::{BTreeSet, HashMap};
@@ -28,16 +30,28 @@ const DENIALS: [ErrorCode; 3] = [
     ErrorCode::TransactionalIdAuthorizationFailed,
 ];
 
-/// The leader of a partition, which may be this broker. A node that is only a controller asks no broker, and finds none.
+/// The leader of a partition, which may be this broker.
 pub(super) fn leader(request: &PageRequest, topic: &str, partition: PartitionIndex) -> Option<i32> {
-    let services = request.services();
-    let leader = services.image().topic(topic)?.partition(partition)?.leader?;
-    (leader == services.config.node_id || services.router.has_remote_nodes()).then_some(leader.0)
+    Some(request.services().image().topic(topic)?.partition(partition)?.leader?.0)
 }
 
 /// The leader of a partition, if that is another broker.
 pub(super) fn remote_leader(request: &PageRequest, topic: &str, partition: PartitionIndex) -> Option<i32> {
     leader(request, topic, partition).filter(|leader| *leader != request.services().config.node_id.0)
+}
+
+/// The other brokers that hold replicas, but are fenced or not registered. One that was removed permanently has no replicas.
+pub(super) fn down(image: &ClusterImage, node_id: BrokerId) -> BTreeSet<i32> {
+    let replicas = image.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| partition.replicas.iter());
+    let is_down = |id| image.brokers.get(id).is_none_or(|broker| broker.fenced);
+    replicas.filter(|id| **id != node_id && is_down(*id)).map(|id| id.0).collect()
+}
+
+/// The leaders of an internal topic.
+pub(super) fn coordinators(request: &PageRequest, topic: &str) -> BTreeSet<i32> {
+    let image = request.services().image();
+    let partitions = image.topic(topic).into_iter().flat_map(|topic| &topic.partitions);
+    partitions.filter_map(|partition| Some(partition.leader?.0)).collect()
 }
 
 /// Asks the leaders of an internal topic in parallel, and joins their results.
@@ -46,10 +60,7 @@ pub(super) fn ask_coordinators<T>(
     topic: &str,
     ask: impl AsyncFn(i32) -> Result<Vec<T>, Error>,
 ) -> Vec<T> {
-    let partitions = request.services().image().topic(topic).map_or(0, |topic| topic.partitions.len());
-    let leaders = (0..).take(partitions).filter_map(|index| leader(request, topic, PartitionIndex(index)));
-    let leaders: BTreeSet<i32> = leaders.collect();
-    collect(request, ask_each(leaders.into_iter().collect(), |broker| ask(broker)))
+    collect(request, ask_each(coordinators(request, topic).into_iter().collect(), |broker| ask(broker)))
 }
 
 /// Makes the page say that some of its `items` may be missing, if partitions of their internal topic have no leader.
@@ -63,11 +74,15 @@ pub(super) fn report_missing_coordinators(request: &PageRequest, topic: &str, it
 
 /// Waits for the results of several brokers. The page names those that fail.
 pub(super) fn collect<T>(request: &PageRequest, responses: impl Future<Output = Partial<T>>) -> T {
-    let Partial { found, errors } = request.wait(responses);
-    for (broker, error) in errors {
-        request.failed_brokers.lock().entry(BrokerId(broker)).or_insert_with(|| http_error(broker, &error));
+    record_failures(request, request.wait(responses))
+}
+
+/// Makes the page name the brokers that have failed, and returns the results of the others.
+pub(super) fn record_failures<T>(request: &PageRequest, results: Partial<T>) -> T {
+    for (broker, error) in results.errors {
+        request.failed_brokers.lock().entry(BrokerId(broker)).or_insert_with(|| read_error(request, broker, &error));
     }
-    found
+    results.found
 }
 
 /// Waits for the result of one broker. The page names the broker if it does not respond.
@@ -78,7 +93,7 @@ pub(super) fn ask<T>(
 ) -> Result<T, HttpError> {
     request.wait(response).map_err(|error| {
         let is_unreachable = error.code().is_none();
-        let error = http_error(broker, &error);
+        let error = read_error(request, broker, &error);
         if is_unreachable {
             request.failed_brokers.lock().insert(BrokerId(broker), error.clone());
         }
@@ -135,8 +150,17 @@ pub(super) fn change_error(broker: i32, error: &Error) -> HttpError {
     }
 }
 
-/// Turns the error of a request to a broker into one of the console.
-pub(super) fn http_error(broker: i32, error: &Error) -> HttpError {
+/// Turns the error of a page's request to a broker into one of the console.
+pub(super) fn read_error(request: &PageRequest, broker: i32, error: &Error) -> HttpError {
+    if request.services().role == NodeRole::Controller {
+        let message =
+            format!("This node is only a controller and cannot ask broker {broker}. Open a broker's console.");
+        return HttpError::new(StatusCode::BAD_GATEWAY, message);
+    }
+    http_error(broker, error)
+}
+
+fn http_error(broker: i32, error: &Error) -> HttpError {
     let sentence = match error {
         Error::Unreachable { address, reason } => format!("Could not reach broker {broker} at {address}: {reason}."),
         Error::Refused(refused) if DENIALS.iter().any(|denial| denial.code() == refused.code) => {

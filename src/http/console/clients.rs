@@ -1,13 +1,13 @@
-//! Connected clients, grouped by address, user, software and listener.
+//! The clients of all brokers, grouped by address, user, software and listener.
 
 use super::error::HttpError;
 use super::html::layout::{Head, Section, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, name};
 use super::page::Page;
+use super::reports::{Origin, Query, Reports};
 use super::request::PageRequest;
 use crate::security::{Operation, Resource};
-use crate::server::api::Client;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -24,35 +24,20 @@ struct Row {
     connections: usize,
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
-struct Origin {
-    address: String,
-    user: Option<String>,
-    software: Option<String>,
-    listener: String,
-}
-
-/// The name and version of a client's software, if it stated them.
-pub(super) fn software(client: &Client) -> Option<String> {
-    client.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version))
-}
-
 pub(super) fn build(request: &PageRequest) -> Result<Clients, HttpError> {
     request.authorize(Operation::Describe, Resource::Cluster)?;
-    let (is_wanted, mut connections) = (request.name_filter(), BTreeMap::<Origin, usize>::new());
-    for client in request.running.context.server.clients() {
-        let (address, user) = (client.host().to_string(), client.user().map(str::to_owned));
-        let origin = Origin { address, user, software: software(&client), listener: client.listener.clone() };
-        if [&origin.address, &origin.listener]
-            .into_iter()
-            .chain(&origin.user)
-            .chain(&origin.software)
-            .any(|text| is_wanted(text))
-        {
-            *connections.entry(origin).or_default() += 1;
-        }
+    let connections = connections(request).into_iter();
+    Ok(Clients { clients: connections.map(|(origin, connections)| Row { origin, connections }).collect() })
+}
+
+/// The number of connections to all brokers from each origin that contains the field `q`.
+pub(super) fn connections(request: &PageRequest) -> BTreeMap<Origin, usize> {
+    let query = Query { clients: Some(request.param("q").trim().to_lowercase()), ..Query::default() };
+    let mut connections = BTreeMap::new();
+    for (origin, count) in Reports::from_all(request, &query).all().flat_map(|report| &report.clients) {
+        *connections.entry(origin.clone()).or_default() += *count;
     }
-    Ok(Clients { clients: connections.into_iter().map(|(origin, connections)| Row { origin, connections }).collect() })
+    connections
 }
 
 impl Page for Clients {

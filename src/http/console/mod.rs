@@ -19,6 +19,7 @@ mod overview;
 mod page;
 mod partition;
 mod records;
+mod reports;
 mod request;
 mod security;
 mod settings;

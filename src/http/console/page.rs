@@ -3,7 +3,7 @@
 use super::address::Address;
 use super::error::HttpError;
 use super::html::layout::{Frame, Head, Section, is_live, live};
-use super::request::{Format, PageRequest};
+use super::request::{Absence, Format, PageRequest};
 use crate::http::AdminState;
 use crate::http::viewer::Viewer;
 use axum::extract::{Path, Request, State};
@@ -49,6 +49,8 @@ struct Partial<P> {
     page: P,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing_brokers: Vec<i32>,
 }
 
 /// The route of a page.
@@ -73,7 +75,10 @@ pub(super) async fn show<P: Page>(
             let content = page.render(request);
             (status(request), whole(request, &page.head(request), &content)).into_response()
         }
-        (Ok(page), Format::Json) => json(&Partial { page, errors: errors(request) }),
+        (Ok(page), Format::Json) => {
+            let missing_brokers = request.missing_brokers.lock().keys().copied().collect();
+            json(&Partial { page, errors: errors(request), missing_brokers })
+        }
         // If the page of a rejected form is not available, the form's error is the more useful one.
         (Err(error), _) => {
             request.rejection.as_ref().map_or(error, |rejection| rejection.error.clone()).into_response()
@@ -92,10 +97,13 @@ pub(super) fn whole(request: &PageRequest, head: &Head, content: &Markup) -> Mar
     let frame =
         Frame { address: &request.address, root: &request.root, access: Some((&request.running, &request.viewer)) };
     let rejection = request.rejection.as_ref().filter(|rejection| !rejection.is_shown.load(Ordering::Relaxed));
-    let notes = html! { @for error in errors(request) { p.problem { (error) " This page may be incomplete." } } };
+    let notes = html! {
+        @for error in errors(request) { p.problem { (error) " This page may be incomplete." } }
+        @for absence in absences(request) { p.note { (absence) } }
+    };
     let content = html! {
         @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.error.message) } }
-        @if is_live(content) && request.services().router.has_remote_nodes() { (live("errors", notes)) } @else { (notes) }
+        @if is_live(content) && request.running.context.shows_peers { (live("errors", notes)) } @else { (notes) }
         (content)
     };
     frame.render(head, &content)
@@ -103,6 +111,22 @@ pub(super) fn whole(request: &PageRequest, head: &Head, content: &Markup) -> Mar
 
 fn errors(request: &PageRequest) -> Vec<String> {
     request.failed_brokers.lock().values().map(|error| error.message.clone()).collect()
+}
+
+/// Names the brokers that are missing from rates, clients and history. Those that have failed are among the errors.
+fn absences(request: &PageRequest) -> Vec<String> {
+    let missing = request.missing_brokers.lock();
+    let sentence = |(broker, absence): (&i32, &Absence)| match absence {
+        Absence::Down => Some(format!("Broker {broker} is down, so rates, clients and history lack its share.")),
+        Absence::Failed => None,
+        Absence::Unsupported => Some(format!(
+            "Broker {broker} does not report rates, clients and history: it is Apache Kafka or an earlier Klamm, or has no console."
+        )),
+        Absence::Truncated => {
+            Some(format!("Broker {broker} has more clients than this page counts. Its own console has all."))
+        }
+    };
+    missing.iter().filter_map(sentence).collect()
 }
 
 fn json(value: &impl Serialize) -> Response {

@@ -47,6 +47,19 @@ pub(super) struct Rejection {
     pub(super) is_shown: AtomicBool,
 }
 
+/// Why a page lacks the report of a broker, or a part of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Absence {
+    /// The broker is fenced or not registered, and was not asked.
+    Down,
+    /// The request failed.
+    Failed,
+    /// The broker has no reports.
+    Unsupported,
+    /// The broker has too many clients to list all.
+    Truncated,
+}
+
 /// A request to a running broker from a viewer who has access.
 #[derive(Clone)]
 pub(super) struct PageRequest {
@@ -62,6 +75,8 @@ pub(super) struct PageRequest {
     pub(super) admin: Admin,
     /// The brokers whose data is missing from the page, with the reasons.
     pub(super) failed_brokers: Arc<Mutex<BTreeMap<BrokerId, HttpError>>>,
+    /// The brokers that are missing from rates, clients and history.
+    pub(super) missing_brokers: Arc<Mutex<BTreeMap<i32, Absence>>>,
 }
 
 impl FromRequestParts<Arc<AdminState>> for PageRequest {
@@ -80,6 +95,7 @@ impl FromRequestParts<Arc<AdminState>> for PageRequest {
             address,
             rejection: None,
             failed_brokers: Arc::default(),
+            missing_brokers: Arc::default(),
         })
     }
 }

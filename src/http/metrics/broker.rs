@@ -120,7 +120,7 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     page.gauge("klamm_disk_free_bytes", "Free bytes on the file system of the data directory", free)?;
     page.gauge("klamm_disk_size_bytes", "Size of the file system of the data directory", total)?;
     let data: u64 = snapshot.partitions.iter().map(|state| state.partition.size_bytes()).sum();
-    if running.context.services.router.has_remote_nodes() {
+    if running.context.shows_peers {
         let labels = [("cluster_id", &*snapshot.image.cluster_id.0)];
         page.gauges("klamm_replica_bytes", "The size of all replicas on this broker of a cluster", [(labels, data)])?;
     }

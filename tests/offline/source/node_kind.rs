@@ -27,10 +27,6 @@ const QUESTIONS: &[&[&str]] = &[
 
 /// The files that still ask.
 const EXCEPTIONS: &[&str] = &[
-    // Pages and metrics that a single broker lacks.
-    "http/console/brokers.rs",
-    "http/console/page.rs",
-    "http/metrics/broker.rs",
     // Hot paths that skip the search for a remote destination.
     "coordinator/share/store.rs",
     "coordinator/transaction/admission.rs",

@@ -7,17 +7,17 @@ use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
 use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::http::console::brokers;
-use crate::http::console::clients::software;
 use crate::http::console::html::chart::{Chart, Unit, charts};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Section, live, tile};
 use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::Page;
+use crate::http::console::reports::{Query, Report, Reports};
 use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupKind, TopicPartition};
+use crate::types::{GroupKind, TimestampMs, TopicPartition};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
@@ -38,7 +38,7 @@ pub(super) struct GroupPage {
     coordinator: i32,
     assignor: String,
     diagnosis: String,
-    /// Only the coordinator samples the lag.
+    /// Empty if the coordinator does not report the history of the lag.
     charts: Vec<Chart>,
     members: Vec<MemberRow>,
     /// The largest lag first.
@@ -103,27 +103,34 @@ impl Page for AnyGroup {
 }
 
 fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
-    let FoundGroup { group: described, lag, coordinator } = found;
-    let id = &lag.id;
-    let (course, end): (Vec<i64>, _) = {
-        let history = request.running.history.lock();
-        (history.group_lags(id).into_iter().flatten().copied().collect(), history.sampled_at())
+    let FoundGroup { group: described, mut lag, coordinator } = found;
+    confirm_ends(request, &mut lag);
+    let query = Query {
+        group: Some(lag.id.to_string()),
+        trends: true,
+        addresses: described.members.iter().map(|member| member.address.clone()).collect(),
+        ..Query::default()
     };
-    let is_sampled = coordinator == request.services().config.node_id.0;
-    let chart = || Chart::new("Unread records", Unit::Records, end, course.iter().map(|lag| *lag as f64));
+    let reports = Reports::from_brokers(request, [coordinator], &query);
+    let report = reports.get(coordinator);
+    let history = report.map_or(&[][..], |report| report.lags.as_slice());
+    let chart = |report: &Report| {
+        let values = report.lags.iter().map(|lag| *lag as f64);
+        Chart::new("Unread records", Unit::Records, TimestampMs(report.sampled_at_ms), values)
+    };
     GroupPage {
         coordinator,
-        group: rows(request, std::slice::from_ref(&lag)).remove(0),
-        diagnosis: beyond_end(request, &lag).unwrap_or_else(|| diagnosis(&described, &lag, &course)),
-        charts: is_sampled.then(chart).into_iter().collect(),
-        members: members(request, &described.members),
+        group: rows(request, std::slice::from_ref(&lag), &reports).remove(0),
+        diagnosis: beyond_end(&lag).unwrap_or_else(|| diagnosis(&described, &lag, history)),
+        charts: report.map(chart).into_iter().collect(),
+        members: members(&described.members, report),
         partitions: partitions(request, &lag.partitions, &owners(&described.members)),
         assignor: described.assignor,
     }
 }
 
 /// The likely cause of the group's lag.
-fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
+fn diagnosis(group: &Group, lag: &GroupLag, history: &[i64]) -> String {
     let unread = lag.records(None);
     if let unknown @ 1.. = lag.unknown_partitions() {
         return format!(
@@ -169,7 +176,7 @@ fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
                 same key."
             .into();
     }
-    match course.get(course.len().saturating_sub(30)) {
+    match history.get(history.len().saturating_sub(30)) {
         Some(before) if unread < *before => "The group is catching up: it reads faster than producers write.".into(),
         Some(before) if unread > *before => {
             "The group reads more slowly than producers write. Start more consumers, up to the number of partitions."
@@ -180,15 +187,24 @@ fn diagnosis(group: &Group, lag: &GroupLag, course: &[i64]) -> String {
     }
 }
 
-/// The diagnosis of a group that seems to have no lag, but has committed offsets beyond the end of partitions.
-fn beyond_end(request: &PageRequest, group: &GroupLag) -> Option<String> {
-    // The end of a follower on this broker may trail that of the leader.
-    let is_follower = |name: &TopicPartition| {
-        request.services().partitions.find(name.topic.as_str(), name.partition).is_ok()
-            && brokers::leader(request, name.topic.as_str(), name.partition)
-                != Some(request.services().config.node_id.0)
+/// Asks the leaders for the ends of the partitions in which a group seems to be beyond the end. That of a follower on this broker may trail.
+fn confirm_ends(request: &PageRequest, group: &mut GroupLag) {
+    let node_id = request.services().config.node_id.0;
+    let is_doubtful = |lag: &&mut PartitionLag| {
+        lag.end.is_some()
+            && lag.committed > lag.end
+            && brokers::leader(request, lag.partition.topic.as_str(), lag.partition.partition) != Some(node_id)
     };
-    let beyond = group.partitions.iter().filter(|lag| lag.committed > lag.end && !is_follower(&lag.partition)).count();
+    let doubtful: Vec<&mut PartitionLag> = group.partitions.iter_mut().filter(is_doubtful).collect();
+    let offsets = brokers::remote_offsets(request, doubtful.iter().map(|lag| &lag.partition));
+    for lag in doubtful {
+        lag.end = offsets.get(&lag.partition).map(|offsets| offsets.end);
+    }
+}
+
+/// The diagnosis of a group that seems to have no lag, but has committed offsets beyond the end of partitions.
+fn beyond_end(group: &GroupLag) -> Option<String> {
+    let beyond = group.partitions.iter().filter(|lag| lag.committed > lag.end).count();
     (beyond > 0 && group.unknown_partitions() == 0 && group.records(None) == 0).then(|| {
         format!(
             "The group is beyond the end of {}, as after a loss of records. The lag there omits new records.",
@@ -202,18 +218,13 @@ fn owners(members: &[Member]) -> HashMap<&TopicPartition, &Member> {
     members.iter().flat_map(|member| member.partitions.iter().map(move |partition| (partition, member))).collect()
 }
 
-fn members(request: &PageRequest, members: &[Member]) -> Vec<MemberRow> {
-    // A member has no link to its connection, so its software is only known if all clients at its address use the same.
-    let mut used = HashMap::<String, BTreeSet<String>>::new();
-    for client in request.running.context.server.clients() {
-        used.entry(client.host().to_string()).or_default().extend(software(&client));
-    }
+fn members(members: &[Member], coordinator: Option<&Report>) -> Vec<MemberRow> {
     let row = |member: &Member| MemberRow {
         id: member.id.clone(),
         client_id: member.client_id.clone(),
         instance_id: member.instance_id.clone(),
         address: member.address.clone(),
-        software: used.get(&member.address).filter(|used| used.len() == 1).and_then(|used| used.first().cloned()),
+        software: coordinator.and_then(|report| report.software.get(&member.address)).cloned(),
         partitions: member.partitions.len(),
     };
     members.iter().map(row).collect()
@@ -256,9 +267,7 @@ impl Page for GroupPage {
                     (tile("Assignor", if self.assignor.is_empty() { "–" } else { self.assignor.as_str() }))
                 }
             }))
-            @if self.charts.is_empty() {
-                p.note { "Broker " (self.coordinator) " coordinates this group. Its console also shows the lag over time." }
-            } @else { (live("charts", charts(&request.address, "Lag", &self.charts))) }
+            @if !self.charts.is_empty() { (live("charts", charts(&request.address, "Lag", &self.charts))) }
             (live("partitions", self.render_partitions(request)))
             (live("members", self.render_members()))
             (self.reset_form(request))

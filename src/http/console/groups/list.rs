@@ -2,9 +2,12 @@
 
 use super::row::{GroupRow, rows, table};
 use super::{all, share_group};
+use crate::coordinator::OFFSETS_TOPIC;
+use crate::http::console::brokers;
 use crate::http::console::html::layout::{Head, Section, empty, live, name_filter};
 use crate::http::console::html::table::{Sort, paged};
 use crate::http::console::page::Page;
+use crate::http::console::reports::{Query, Reports};
 use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::http::snapshot;
@@ -20,8 +23,11 @@ pub(super) struct Groups {
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Groups, HttpError> {
+    let coordinators = brokers::coordinators(request, OFFSETS_TOPIC);
+    let reports = Reports::from_brokers(request, coordinators, &Query { trends: true, ..Query::default() });
     let found = all(request, snapshot::groups(&request.running), request.name_filter());
-    let (mut groups, sort) = (rows(request, &found.consumers), Sort::new(&request.address, ORDER));
+    let sort = Sort::new(&request.address, ORDER);
+    let mut groups = rows(request, &found.consumers, &reports);
     groups.extend(share_group::rows(request, &found.shared));
     sort.apply(&mut groups, |a, b| match sort.key {
         "state" => a.state.cmp(&b.state),

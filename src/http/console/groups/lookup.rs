@@ -85,7 +85,7 @@ pub(super) fn find(request: &PageRequest) -> Result<FoundGroup, HttpError> {
                         format!("Could not describe group {id}: {}. Try again in a moment.", name_of(code.code()));
                     HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
                 }
-                _ => brokers::http_error(coordinator, &error),
+                _ => brokers::read_error(request, coordinator, &error),
             });
         }
     };

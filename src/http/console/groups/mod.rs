@@ -13,7 +13,7 @@ use crate::http::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use lookup::{Groups, all, for_topic, names};
-pub(super) use offsets::{commit, committed};
+pub(super) use offsets::{commit, committed, coordinator};
 pub(super) use row::{GroupRow, rows, table};
 pub(super) use share_group::rows as share_rows;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 ///
 /// # Errors
 /// The partition that stores the group has no leader, so it is unknown whether the group exists.
-pub(super) fn coordinator(request: &PageRequest, id: &str) -> Result<Option<i32>, HttpError> {
+pub(in crate::http::console) fn coordinator(request: &PageRequest, id: &str) -> Result<Option<i32>, HttpError> {
     let image = request.services().image();
     let Some(index) = request.services().groups.partition_of(&id.into()) else { return Ok(None) };
     let partition = image.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index));

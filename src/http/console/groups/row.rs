@@ -5,8 +5,8 @@ use crate::http::console::address::group_address;
 use crate::http::console::html::layout::{Tone, badge};
 use crate::http::console::html::table::{Column, Sort, sorted_table};
 use crate::http::console::html::text::{count, duration, name};
+use crate::http::console::reports::Reports;
 use crate::http::console::request::PageRequest;
-use crate::http::history::grows;
 use crate::types::GroupKind;
 use maud::{Markup, html};
 use serde::Serialize;
@@ -41,8 +41,8 @@ impl GroupRow {
 }
 
 /// The rows of classic and consumer groups.
-pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag]) -> Vec<GroupRow> {
-    let (history, now) = (request.running.history.lock(), request.now());
+pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag], reports: &Reports) -> Vec<GroupRow> {
+    let now = request.now();
     let row = |group: &GroupLag| GroupRow {
         id: group.id.to_string(),
         kind: group.kind.name(),
@@ -51,7 +51,7 @@ pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag])
         lag: group.records(None),
         unknown_partitions: group.unknown_partitions(),
         lag_seconds: group.time(now).map(|time| time.as_secs_f64()),
-        is_growing: history.group_lags(&group.id).is_some_and(grows),
+        is_growing: reports.is_growing(&group.id),
     };
     groups.iter().map(row).collect()
 }

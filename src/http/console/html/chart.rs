@@ -1,7 +1,7 @@
 //! Line charts of the last 15 minutes or the last hour, as SVG with a scale.
 
 use super::layout::{Precision, moment};
-use super::text::{bytes, duration, rounded};
+use super::text::{bytes, duration, list, rounded};
 use crate::http::console::address::Address;
 use crate::http::history::INTERVAL;
 use crate::types::TimestampMs;
@@ -61,6 +61,16 @@ pub(in crate::http::console) struct Chart {
     end_ms: i64,
     /// Oldest first.
     values: Vec<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gap: Option<Gap>,
+}
+
+/// The oldest values of a chart lack some brokers, which started later.
+#[derive(Debug, Serialize)]
+pub(in crate::http::console) struct Gap {
+    pub brokers: Vec<i32>,
+    /// The number of these values.
+    pub values: usize,
 }
 
 impl Chart {
@@ -71,7 +81,23 @@ impl Chart {
         values: impl IntoIterator<Item = f64>,
     ) -> Chart {
         let values = values.into_iter().map(|value| (value * 1000.0).round() / 1000.0).collect();
-        Chart { name: name.to_owned(), unit, interval_ms: INTERVAL_MS, end_ms: end.0, values }
+        Chart { name: name.to_owned(), unit, interval_ms: INTERVAL_MS, end_ms: end.0, values, gap: None }
+    }
+
+    pub(in crate::http::console) fn with_gap(self, gap: Option<Gap>) -> Chart {
+        Chart { gap, ..self }
+    }
+
+    /// Names the brokers that some of the last `intervals` lack.
+    fn render_gap(&self, intervals: usize) -> Option<Markup> {
+        let gap = self.gap.as_ref()?;
+        let complete = self.values.len().saturating_sub(gap.values);
+        let until = TimestampMs(self.end_ms - complete as i64 * INTERVAL_MS);
+        (complete <= intervals).then(|| {
+            html! { p.note {
+                "Until " (moment(until, Precision::Clock)) ", the charts lack the brokers that started later: " (list(&gap.brokers)) "."
+            } }
+        })
     }
 
     fn render(&self, intervals: usize) -> Markup {
@@ -123,6 +149,7 @@ pub(in crate::http::console) fn charts(address: &Address, heading: &str, charts:
             } }
         }
         div.charts { @for chart in charts { (chart.render(intervals)) } }
+        @if let Some(note) = charts.first().and_then(|chart| chart.render_gap(intervals)) { (note) }
     }
 }
 

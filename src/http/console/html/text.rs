@@ -1,5 +1,6 @@
 //! Formats numbers, times and record data for people.
 
+use crate::types::TopicPartition;
 use crate::types::{IsoTime, TimestampMs};
 use bytesize::ByteSize;
 use serde::de::IgnoredAny;
@@ -28,6 +29,16 @@ pub(super) fn rounded(number: f64) -> String {
 pub(in crate::http::console) fn counted(number: impl TryInto<i64>, noun: &str) -> String {
     let number = count(number);
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
+/// A sum, marked as a lower bound if it is partial.
+pub(in crate::http::console) fn at_least(sum: String, is_partial: bool) -> String {
+    if is_partial { format!("at least {sum}") } else { sum }
+}
+
+/// A number of partitions and the name of the first.
+pub(in crate::http::console) fn partitions(number: usize, first: &TopicPartition) -> String {
+    format!("{} ({first}{})", counted(number, "partition"), if number > 1 { ", …" } else { "" })
 }
 
 /// A name that a client chose. It may be empty, or contain invisible characters.

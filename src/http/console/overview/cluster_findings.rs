@@ -1,13 +1,13 @@
 //! The findings about the controllers, brokers and partitions of the whole cluster, from its metadata.
 
 use super::finding::{Finding, Harm};
-use crate::http::console::html::text::{counted, list};
+use crate::http::console::brokers;
+use crate::http::console::html::text::{counted, list, partitions};
 use crate::http::console::request::PageRequest;
-use crate::http::snapshot::Snapshot;
+use crate::http::snapshot::{Snapshot, has_other_leader};
 use crate::metadata::Topic;
 use crate::types::{PartitionIndex, TopicPartition};
 use crate::wire::api::NodeRole;
-use std::collections::BTreeSet;
 
 pub(super) fn check_nodes(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
     let services = request.services();
@@ -19,11 +19,7 @@ pub(super) fn check_nodes(request: &PageRequest, snapshot: &Snapshot) -> Vec<Fin
         let problem = "No controller is active, so no leader can be elected, and topics cannot change.";
         findings.push(Harm::Outage.finding("no_controller", problem, "Start a majority of the controllers."));
     }
-    // A broker that was removed permanently stays registered, but has no replicas.
-    let replicas =
-        snapshot.image.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| partition.replicas.iter());
-    let is_down = |id| snapshot.image.brokers.get(id).is_none_or(|broker| broker.fenced);
-    let down: BTreeSet<i32> = replicas.filter(|id| **id != snapshot.node_id && is_down(*id)).map(|id| id.0).collect();
+    let down = brokers::down(&snapshot.image, snapshot.node_id);
     if !down.is_empty() {
         let (problem, next_step) = match down.len() {
             1 => (format!("Broker {} is down.", list(&down)), "Start it, or move its replicas to other brokers."),
@@ -35,19 +31,17 @@ pub(super) fn check_nodes(request: &PageRequest, snapshot: &Snapshot) -> Vec<Fin
 }
 
 pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
-    let (mut findings, leaderless) = (Vec::new(), snapshot.leaderless());
-    if let Some(first) = snapshot.offline.first() {
-        let problem = format!("This broker cannot open {}.", partitions(snapshot.offline.len(), first));
-        let next_step =
-            "Find the failed disk or damaged file in the broker's log, and check the logs with klamm log verify.";
-        let link = format!("topics/{}", first.topic);
-        findings.push(Harm::Outage.finding("offline_partitions", problem, next_step).at(link));
-    } else if leaderless > 0 {
+    let mut findings = Vec::new();
+    let leaderless = snapshot.leaderless();
+    // This broker's own finding explains those whose logs it cannot open.
+    let explained = snapshot.offline.iter().filter(|name| !has_other_leader(&snapshot.image, name, snapshot.node_id));
+    if leaderless > explained.count() {
         let problem = format!("There is no leader for {}.", counted(leaderless, "partition"));
         let next_step = "Start the brokers that hold their replicas.";
         findings.push(Harm::Outage.finding("no_leader", problem, next_step).at("cluster"));
     }
-    let (mut too_few, mut enough) = (Vec::new(), Vec::new());
+    let mut too_few = Vec::new();
+    let mut enough = Vec::new();
     for topic in snapshot.image.topics() {
         let led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader.is_some());
         for (index, partition) in led
@@ -74,9 +68,4 @@ pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Ve
 pub(in crate::http::console) fn min_isr(request: &PageRequest, topic: &Topic) -> usize {
     let own = topic.configs.get("min.insync.replicas").and_then(|count| count.trim().parse().ok());
     own.unwrap_or_else(|| request.services().partitions.config().log.insync_replicas_min as usize)
-}
-
-/// A number of partitions and the name of the first.
-fn partitions(number: usize, first: &TopicPartition) -> String {
-    format!("{} ({first}{})", counted(number, "partition"), if number > 1 { ", …" } else { "" })
 }

@@ -1,9 +1,9 @@
 //! An entry in the first page's list of what needs attention.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// How much harm a finding does, the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(in crate::http::console) enum Harm {
     /// Clients fail now.
@@ -17,11 +17,11 @@ pub(in crate::http::console) enum Harm {
 }
 
 /// Something that needs attention.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::http::console) struct Finding {
     pub(super) harm: Harm,
     /// The name by which programs recognize it.
-    kind: &'static str,
+    kind: String,
     pub(in crate::http::console) problem: String,
     pub(super) next_step: String,
     /// The page with the details.
@@ -35,7 +35,7 @@ impl Harm {
         problem: impl Into<String>,
         next_step: impl Into<String>,
     ) -> Finding {
-        Finding { harm: self, kind, problem: problem.into(), next_step: next_step.into(), link: None }
+        Finding { harm: self, kind: kind.into(), problem: problem.into(), next_step: next_step.into(), link: None }
     }
 }
 

@@ -3,25 +3,27 @@
 pub(super) mod cluster_findings;
 mod finding;
 mod findings;
+mod local_findings;
 
 use super::error::HttpError;
 use super::groups::{self, GroupRow, Groups};
 use super::html::chart::{Chart, Unit, charts};
 use super::html::layout::{Head, Section, Tone, badge, live, tile};
 use super::html::table::{Column, table};
-use super::html::text::{bytes, count};
+use super::html::text::{at_least, bytes, count};
 use super::page::Page;
+use super::reports::{self, Query, Report, Reports};
 use super::request::PageRequest;
 use super::topics::{self, TopicRow};
-use crate::http::history::Sample;
 use crate::http::snapshot::Snapshot;
 use crate::metadata::Topic;
 use crate::security::Resource;
-use finding::{Finding, Harm};
+pub(super) use finding::Finding;
+use finding::Harm;
+pub(super) use local_findings::{broker_findings, share_findings};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::cmp::Reverse;
-use std::time::Duration;
 
 /// Topics and groups on the page.
 const TOP: usize = 5;
@@ -44,14 +46,20 @@ pub(super) struct Overview {
 
 #[derive(Serialize)]
 struct Load {
+    /// The connections to all brokers.
     connections: usize,
+    /// The free space of this broker.
     free_bytes: Option<u64>,
-    /// The share of time in which the worker threads were busy.
+    /// The share of time in which the worker threads of this broker were busy.
     busy: f64,
     charts: Vec<Chart>,
+    #[serde(skip)]
+    lacks_brokers: bool,
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
+    let query = Query { all_topics: true, overview: true, trends: true, ..Query::default() };
+    let reports = Reports::from_all(request, &query);
     let mut snapshot = Snapshot::take(&request.running);
     let Groups { consumers, shared } = groups::all(request, std::mem::take(&mut snapshot.groups), |_| true);
     let group_count = consumers.len() + shared.len();
@@ -63,7 +71,7 @@ pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
         snapshot.groups.iter().map(|group| (group.records(None), group)).filter(|(lag, _)| *lag > 0).collect();
     lagging.sort_by_key(|(lag, _)| Reverse(*lag));
     let slowest: Vec<_> = lagging.iter().take(TOP).map(|(_, group)| (*group).clone()).collect();
-    let mut slowest = groups::rows(request, &slowest);
+    let mut slowest = groups::rows(request, &slowest, &reports);
     let shared = Vec::from_iter(groups::share_rows(request, &shared).into_iter().filter(|group| group.lag > 0));
     let lagging_groups = lagging.len() + shared.len();
     slowest.extend(shared);
@@ -72,45 +80,48 @@ pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
     Ok(Overview {
         cluster_id: snapshot.image.cluster_id.to_string(),
         node_id: snapshot.node_id.0,
-        findings: findings::find(request, &snapshot),
+        findings: findings::find(request, &snapshot, &reports),
         topics: listed.len(),
         partitions: listed.iter().map(|topic| topic.partitions.len()).sum(),
         groups: group_count,
         lagging_groups,
-        broker: request.may_describe(Resource::Cluster).then(|| load(request, &snapshot)),
-        busiest_topics: busiest(request, listed),
+        broker: request.may_describe(Resource::Cluster).then(|| load(request, &snapshot, &reports)),
+        busiest_topics: busiest(request, listed, &reports),
         slowest_groups: slowest,
     })
 }
 
-fn busiest(request: &PageRequest, mut topics: Vec<&Topic>) -> Vec<TopicRow> {
-    let (hosted, history) = (request.services().partitions.hosted(), request.running.history.lock());
-    topics.sort_by_cached_key(|topic| Reverse(history.topic_rate(&topic.name).written_bytes as u64));
-    let mut rows = Vec::from_iter(topics.iter().take(TOP).map(|topic| TopicRow::new(topic, &hosted, &history)));
-    drop(history);
-    topics::add_remote_records(request, &mut rows);
-    rows
+fn busiest(request: &PageRequest, mut topics: Vec<&Topic>, reports: &Reports) -> Vec<TopicRow> {
+    topics.sort_by_cached_key(|topic| {
+        let shares = reports.all().filter_map(|report| report.topics.get(topic.name.as_str()));
+        Reverse(shares.map(|figures| figures.rates.written_bytes).sum::<f32>() as u64)
+    });
+    topics.truncate(TOP);
+    topics::rows(request, &topics, reports)
 }
 
-fn load(request: &PageRequest, snapshot: &Snapshot) -> Load {
-    fn milliseconds(time: Option<Duration>) -> f64 {
-        time.map_or(0.0, |time| time.as_secs_f64() * 1000.0)
-    }
-    let history = request.running.history.lock();
-    let chart = |name, unit, value: fn(&Sample) -> f64| {
-        Chart::new(name, unit, history.sampled_at(), history.samples().iter().map(value))
+fn load(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Load {
+    type Series = fn(&reports::Load) -> &Vec<u64>;
+    let sum = |name, unit, series: Series| {
+        let values = |report: &Report| series(&report.load).iter().map(|value| *value as f64).collect();
+        reports.chart(name, unit, values, |a, b| a + b)
+    };
+    let slowest = |name, series: Series| {
+        let values = |report: &Report| series(&report.load).iter().map(|micros| *micros as f64 / 1000.0).collect();
+        reports.chart(name, Unit::Milliseconds, values, f64::max)
     };
     Load {
-        connections: request.running.context.server.clients().len(),
+        connections: reports.all().map(|report| report.load.connections).sum(),
         free_bytes: snapshot.space.map(|space| space.free_bytes),
-        busy: history.samples().back().map_or(0.0, |sample| sample.busy),
+        busy: request.running.history.lock().samples().back().map_or(0.0, |sample| sample.busy),
         charts: vec![
-            chart("Records written", Unit::RecordsPerSecond, |sample| sample.rate.records() as f64),
-            chart("Bytes written", Unit::BytesPerSecond, |sample| sample.rate.written_bytes() as f64),
-            chart("Bytes read by consumers", Unit::BytesPerSecond, |sample| sample.rate.sent_bytes() as f64),
-            chart("Produce processing time, p99", Unit::Milliseconds, |sample| milliseconds(sample.produce_time)),
-            chart("Fetch processing time, p99", Unit::Milliseconds, |sample| milliseconds(sample.fetch_time)),
+            sum("Records written", Unit::RecordsPerSecond, |load| &load.records),
+            sum("Bytes written", Unit::BytesPerSecond, |load| &load.written_bytes),
+            sum("Bytes read by consumers", Unit::BytesPerSecond, |load| &load.sent_bytes),
+            slowest("Produce processing time, p99", |load| &load.produce_micros),
+            slowest("Fetch processing time, p99", |load| &load.fetch_micros),
         ],
+        lacks_brokers: !reports.silent().is_empty(),
     }
 }
 
@@ -120,6 +131,9 @@ impl Page for Overview {
     }
 
     fn render(&self, request: &PageRequest) -> Markup {
+        let shows_peers = request.running.context.shows_peers;
+        let here = if shows_peers { " here" } else { "" };
+        let heading = if shows_peers { "All brokers" } else { "This broker" };
         html! {
             (live("findings", self.render_findings(request)))
             (live("figures", html! {
@@ -128,13 +142,13 @@ impl Page for Overview {
                     (tile("Partitions", count(self.partitions)))
                     (tile("Groups with lag", format!("{} of {}", count(self.lagging_groups), count(self.groups))))
                     @if let Some(load) = &self.broker {
-                        (tile("Connections", count(load.connections)))
-                        (tile("Free disk space", load.free_bytes.map_or("unknown".into(), bytes)))
-                        (tile("Workers busy", format!("{:.0} %", load.busy * 100.0)))
+                        (tile("Connections", at_least(count(load.connections), load.lacks_brokers)))
+                        (tile(&format!("Free disk space{here}"), load.free_bytes.map_or("unknown".into(), bytes)))
+                        (tile(&format!("Workers busy{here}"), format!("{:.0} %", load.busy * 100.0)))
                     }
                 }
             }))
-            @if let Some(load) = &self.broker { (live("charts", charts(&request.address, "This broker", &load.charts))) }
+            @if let Some(load) = &self.broker { (live("charts", charts(&request.address, heading, &load.charts))) }
             (live("top", html! {
                 div.halves {
                     div { h2 { "Busiest topics" } (self.render_topics()) }
@@ -178,8 +192,8 @@ impl Overview {
             @if self.busiest_topics.is_empty() { p.empty { "There are no " a href="topics" { "topics" } " yet." } } @else {
                 (table("Busiest topics", &COLUMNS, html! { @for topic in &self.busiest_topics { tr {
                     th scope="row" { a href=(format!("topics/{}", topic.name)) { (topic.name) } }
-                    td.number { (topic.if_local(Unit::RecordsPerSecond.format(topic.records_per_second.into()))) }
-                    td.number { (topic.if_local(bytes(topic.size_bytes))) }
+                    td.number { (topic.written()) }
+                    td.number { (topic.size()) }
                 } } }))
             }
         }

@@ -3,6 +3,7 @@
 use super::{authorize_change, error, head, may_change};
 use crate::client::{salted_password, text};
 use crate::http::console::address::{Address, encoded};
+use crate::http::console::clients;
 use crate::http::console::forward::{check, send};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Tone, badge, empty, live, name_filter};
@@ -48,16 +49,19 @@ fn mechanism_name(mechanism: ScramMechanism) -> &'static str {
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Users, HttpError> {
-    fn counts<'a>(names: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
-        let mut counts = HashMap::new();
-        names.for_each(|name| *counts.entry(name).or_default() += 1);
-        counts
-    }
     request.authorize(Operation::Describe, Resource::Cluster)?;
-    let (image, clients, is_wanted) =
-        (request.services().image(), request.running.context.server.clients(), request.name_filter());
-    let acls = counts(image.acls.iter().filter_map(|acl| acl.principal.strip_prefix("User:")));
-    let connections = counts(clients.iter().filter_map(|client| client.user()));
+    let image = request.services().image();
+    let is_wanted = request.name_filter();
+    let mut acls = HashMap::<&str, usize>::new();
+    for name in image.acls.iter().filter_map(|acl| acl.principal.strip_prefix("User:")) {
+        *acls.entry(name).or_default() += 1;
+    }
+    let mut connections = HashMap::<String, usize>::new();
+    for (origin, count) in clients::connections(request) {
+        if let Some(user) = origin.user {
+            *connections.entry(user).or_default() += count;
+        }
+    }
     let authorizer = request.services().config.authorizer.as_ref();
     let users = image.scram_users.iter().filter(|(name, _)| is_wanted(name)).map(|(name, credentials)| User {
         name: name.clone(),

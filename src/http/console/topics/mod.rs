@@ -3,6 +3,7 @@
 mod changes;
 mod list;
 mod lookup;
+mod row;
 mod settings;
 mod topic;
 
@@ -10,8 +11,9 @@ use super::page::{named_page, page};
 use crate::http::AdminState;
 use axum::Router;
 use axum::routing::post;
-pub(super) use list::{TopicRow, add_remote_records, is_internal};
+pub(super) use list::is_internal;
 pub(super) use lookup::{find, head};
+pub(super) use row::{TopicRow, rows};
 use std::sync::Arc;
 
 pub(super) fn routes() -> Router<Arc<AdminState>> {

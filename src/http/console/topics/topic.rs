@@ -1,8 +1,7 @@
 //! The overview of a topic: its traffic, groups, clients and partitions.
 
-use super::list::{TopicRow, add_remote_records};
+use super::row::{TopicRow, rows};
 use super::{find, head};
-use crate::http::console::clients::software;
 use crate::http::console::groups::{self, GroupRow, Groups};
 use crate::http::console::html::chart::{Chart, Unit, charts};
 use crate::http::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
@@ -10,14 +9,13 @@ use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{bytes, count, list, name};
 use crate::http::console::page::Page;
 use crate::http::console::partition::AnyPartition;
+use crate::http::console::reports::{Query, Report, Reports, TopicClient};
 use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::http::history::TopicRates;
 use crate::metadata::Topic;
-use crate::partition::LookupError;
 use crate::security::{Operation, Resource};
-use crate::server::api::TopicAccess;
-use crate::types::{PartitionIndex, TimestampMs};
+use crate::types::TimestampMs;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::HashMap;
@@ -30,21 +28,11 @@ pub(super) struct TopicPage {
     charts: Vec<Chart>,
     groups: Vec<GroupRow>,
     /// `None` for a viewer who may not describe the cluster.
-    clients: Option<Vec<ClientRow>>,
+    clients: Option<Vec<TopicClient>>,
     partitions: Vec<PartitionRow>,
 }
 
-/// A connection that used the topic in the last minute.
-#[derive(Serialize)]
-struct ClientRow {
-    role: &'static str,
-    client_id: String,
-    address: String,
-    software: Option<String>,
-    bytes_per_second: u64,
-}
-
-/// A partition. Its offsets are `None` if it is offline, and its size if this broker has no replica that is online.
+/// A partition. Its offsets and its size are `None` if it is offline, or if its leader does not respond.
 #[derive(Serialize)]
 struct PartitionRow {
     partition: i32,
@@ -59,23 +47,17 @@ struct PartitionRow {
 
 pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, HttpError> {
     let topic = find(request, name, Operation::Describe)?;
+    let reports = Reports::from_all(request, &Query { topic: Some(name.into()), trends: true, ..Query::default() });
     let Groups { consumers, shared } = groups::for_topic(request, &topic.name);
-    let mut groups = groups::rows(request, &consumers);
+    let mut groups = groups::rows(request, &consumers, &reports);
     groups.extend(groups::share_rows(request, &shared));
     groups.sort_by_key(|group| std::cmp::Reverse(group.lag));
-    let (mut row, rates, end) = {
-        let history = request.running.history.lock();
-        (
-            TopicRow::new(&topic, &request.services().partitions.hosted(), &history),
-            history.topic_rates(&topic.name),
-            history.sampled_at(),
-        )
+    let chart = |name, unit, value: fn(&TopicRates) -> f32| {
+        let series = |report: &Report| report.topic.rates.iter().map(value).map(f64::from).collect();
+        reports.chart(name, unit, series, |a, b| a + b)
     };
-    add_remote_records(request, std::slice::from_mut(&mut row));
-    let chart =
-        |name, unit, value: fn(&TopicRates) -> f32| Chart::new(name, unit, end, rates.iter().map(value).map(f64::from));
     Ok(TopicPage {
-        topic: row,
+        topic: rows(request, &[&*topic], &reports).remove(0),
         id: topic.id.to_string(),
         created_ms: topic.created_at.0,
         charts: vec![
@@ -84,47 +66,36 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
             chart("Bytes read by consumers", Unit::BytesPerSecond, |rates| rates.sent_bytes),
         ],
         groups,
-        clients: request.may_describe(Resource::Cluster).then(|| clients(request, &topic)),
-        partitions: partitions(request, &topic),
+        clients: request.may_describe(Resource::Cluster).then(|| clients(&reports)),
+        partitions: partitions(request, &topic, &reports),
     })
 }
 
 /// The busiest first.
-fn clients(request: &PageRequest, topic: &Topic) -> Vec<ClientRow> {
-    let mut rows = Vec::new();
-    for client in request.running.context.server.clients() {
-        let seen = client.activity.recent().into_iter().filter(|seen| seen.topic == topic.name);
-        rows.extend(seen.map(|seen| ClientRow {
-            role: match seen.access {
-                TopicAccess::Writes => "producer",
-                TopicAccess::Reads => "consumer",
-            },
-            client_id: seen.client_id,
-            address: client.peer.to_string(),
-            software: software(&client),
-            bytes_per_second: seen.bytes_per_second,
-        }));
-    }
+fn clients(reports: &Reports) -> Vec<TopicClient> {
+    let mut rows: Vec<TopicClient> = reports.all().flat_map(|report| &report.topic.clients).cloned().collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.bytes_per_second));
     rows
 }
 
-fn partitions(request: &PageRequest, topic: &Topic) -> Vec<PartitionRow> {
+fn partitions(request: &PageRequest, topic: &Topic, reports: &Reports) -> Vec<PartitionRow> {
     let offsets: HashMap<i32, _> = AnyPartition::for_topic(request, topic)
         .iter()
         .map(|partition| (partition.index(), partition.offsets()))
         .collect();
     let rows = (0..).zip(&topic.partitions).map(|(index, registration)| {
-        let found = request.services().partitions.find(topic.name.as_str(), PartitionIndex(index));
+        let report = registration.leader.and_then(|leader| reports.get(leader.0));
+        let reported = report.and_then(|report| report.topic.sizes.get(&index)).copied();
+        let other_size = || reports.other_sizes(topic.name.as_str())?.get(&index).copied();
         PartitionRow {
             partition: index,
             leader: registration.leader.map(|id| id.0),
             replicas: registration.replicas.iter().map(|id| id.0).collect(),
             isr: registration.isr.iter().map(|id| id.0).collect(),
-            is_offline: registration.leader.is_none() || matches!(found, Err(LookupError::Offline)),
+            is_offline: registration.leader.is_none() || reported == Some(None),
             first_offset: offsets.get(&index).map(|offsets| offsets.start.0),
             end_offset: offsets.get(&index).map(|offsets| offsets.end.0),
-            size_bytes: found.ok().map(|partition| partition.size_bytes()),
+            size_bytes: reported.flatten().or_else(other_size),
         }
     });
     rows.collect()
@@ -141,12 +112,9 @@ impl Page for TopicPage {
                 dl.tiles {
                     (tile("Partitions", count(self.topic.partitions)))
                     (tile("Replicas", self.topic.replication_factor))
-                    (tile("Records", count(self.topic.records)))
-                    (tile("Size", self.topic.if_local(bytes(self.topic.size_bytes))))
+                    (tile("Records", self.topic.record_count()))
+                    (tile("Size", self.topic.size()))
                     (tile("Created", moment(TimestampMs(self.created_ms), Precision::Minute)))
-                }
-                @if self.partitions.iter().any(|partition| partition.size_bytes.is_none()) {
-                    p.note { "Size and traffic count only the partitions on this broker." }
                 }
             }))
             (live("charts", charts(&request.address, "Traffic", &self.charts)))
@@ -163,7 +131,7 @@ impl Page for TopicPage {
     }
 }
 
-fn render_clients(clients: &[ClientRow]) -> Markup {
+fn render_clients(clients: &[TopicClient]) -> Markup {
     const COLUMNS: [Column; 5] = [
         Column::text("Client ID"),
         Column::text("Role"),

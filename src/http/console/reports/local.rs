@@ -1,0 +1,203 @@
+//! Builds the report of this broker, for its own console and for those of the others.
+
+use super::report::{Load, Origin, Query, Report, TopicClient, TopicDetails, TopicFigures};
+use crate::http::RunningBroker;
+use crate::http::console::overview::{broker_findings, share_findings};
+use crate::http::history::{History, Sample};
+use crate::metadata::Topic;
+use crate::partition::{HostedTopic, LookupError, Partition};
+use crate::server::api::{Client, Reporter, TopicAccess};
+use crate::types::{BrokerId, PartitionIndex};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+impl Reporter for RunningBroker {
+    fn report(&self, query: &[u8]) -> Option<Vec<u8>> {
+        let query = serde_json::from_slice(query).ok()?;
+        serde_json::to_vec(&build(self, &query)).ok()
+    }
+}
+
+/// Blocks the calling thread.
+pub(super) fn build(running: &RunningBroker, query: &Query) -> Report {
+    let mut report = Report::default();
+    add_topics(&mut report, running, query);
+    add_history(&mut report, &running.history.lock(), query);
+    add_clients(&mut report, &running.context.server.clients(), query);
+    if query.overview {
+        report.findings = broker_findings(running);
+        report.share_findings = share_findings(&running.context.services);
+    }
+    report
+}
+
+fn add_topics(report: &mut Report, running: &RunningBroker, query: &Query) {
+    let services = &running.context.services;
+    let node_id = services.config.node_id;
+    let image = services.image();
+    let hosted = services.partitions.hosted();
+    let history = running.history.lock();
+    let named = query.topic.as_deref().and_then(|name| image.topic(name));
+    let topics: Vec<&Arc<Topic>> = if query.all_topics { image.topics().collect() } else { Vec::from_iter(named) };
+    for topic in topics {
+        let Some(replicas) = hosted.topic(topic.name.as_str()) else { continue };
+        let rates = history.topic_rate(&topic.name);
+        report.topics.insert(topic.name.to_string(), TopicFigures { rates, ..figures(topic, replicas, node_id) });
+    }
+    if let Some(topic) = named {
+        let led = hosted.topic(topic.name.as_str()).into_iter().flat_map(|replicas| led(topic, replicas, node_id));
+        let sizes = led.map(|(index, replica)| (index, replica.map(Partition::size_bytes))).collect();
+        report.topic = TopicDetails { sizes, rates: history.topic_rates(&topic.name), clients: Vec::new() };
+    }
+}
+
+fn figures(topic: &Topic, replicas: &HostedTopic, broker: BrokerId) -> TopicFigures {
+    let mut figures = TopicFigures::default();
+    for (_, replica) in led(topic, replicas, broker) {
+        let Some(replica) = replica else {
+            figures.offline += 1;
+            continue;
+        };
+        let positions = replica.positions();
+        figures.online += 1;
+        figures.records += positions.high_watermark.offset.0 - positions.log_start.0;
+        figures.size_bytes += replica.size_bytes();
+        figures.is_compacted = figures.is_compacted || replica.config().compaction.is_some();
+    }
+    figures
+}
+
+/// The partitions of a topic that this broker leads, with their replicas unless those are offline.
+fn led<'a>(
+    topic: &'a Topic,
+    replicas: &'a HostedTopic,
+    broker: BrokerId,
+) -> impl Iterator<Item = (i32, Option<&'a Partition>)> {
+    let led = (0..).zip(&topic.partitions).filter(move |(_, partition)| partition.leader == Some(broker));
+    led.filter_map(move |(index, _)| match replicas.partition(PartitionIndex(index)) {
+        Ok(replica) => Some((index, Some(&**replica))),
+        Err(LookupError::Offline) => Some((index, None)),
+        Err(LookupError::NotHosted | LookupError::Unknown) => None,
+    })
+}
+
+fn add_history(report: &mut Report, history: &History, query: &Query) {
+    fn micros(time: Option<Duration>) -> u64 {
+        time.map_or(0, |time| time.as_micros() as u64)
+    }
+    report.sampled_at_ms = history.sampled_at().0;
+    if query.overview {
+        let series = |value: fn(&Sample) -> u64| history.samples().iter().map(value).collect();
+        report.load = Load {
+            connections: 0,
+            records: series(|sample| sample.rate.records()),
+            written_bytes: series(|sample| sample.rate.written_bytes()),
+            sent_bytes: series(|sample| sample.rate.sent_bytes()),
+            produce_micros: series(|sample| micros(sample.produce_time)),
+            fetch_micros: series(|sample| micros(sample.fetch_time)),
+        };
+    }
+    if query.trends {
+        report.growing_groups = history.growing_groups().map(ToString::to_string).collect();
+    }
+    if let Some(lags) = query.group.as_deref().and_then(|id| history.group_lags(&id.into())) {
+        report.lags = lags.iter().copied().collect();
+    }
+}
+
+fn add_clients(report: &mut Report, clients: &[Arc<Client>], query: &Query) {
+    report.load.connections = clients.len();
+    if let Some(topic) = &query.topic {
+        report.topic.clients = topic_clients(clients, topic);
+    }
+    if let Some(wanted) = &query.clients {
+        report.clients = origins(clients, wanted);
+    }
+    if !query.addresses.is_empty() {
+        report.software = software_by_address(clients, &query.addresses);
+    }
+    if let Some(max) = query.clients_max {
+        report.is_truncated = report.clients.len() > max || report.topic.clients.len() > max;
+        report.clients.truncate(max);
+        report.topic.clients.truncate(max);
+    }
+}
+
+fn topic_clients(clients: &[Arc<Client>], topic: &str) -> Vec<TopicClient> {
+    let mut rows = Vec::new();
+    for client in clients {
+        let seen = client.activity.recent().into_iter().filter(|seen| seen.topic.as_str() == topic);
+        rows.extend(seen.map(|seen| TopicClient {
+            role: match seen.access {
+                TopicAccess::Writes => "producer".into(),
+                TopicAccess::Reads => "consumer".into(),
+            },
+            client_id: seen.client_id,
+            address: client.peer.to_string(),
+            software: software(client),
+            bytes_per_second: seen.bytes_per_second,
+        }));
+    }
+    rows.sort_by_key(|row| Reverse(row.bytes_per_second));
+    rows
+}
+
+/// The origins that contain `wanted`, with their numbers of connections, the largest first.
+fn origins(clients: &[Arc<Client>], wanted: &str) -> Vec<(Origin, usize)> {
+    let mut connections = BTreeMap::<Origin, usize>::new();
+    for client in clients {
+        let origin = Origin {
+            address: client.host().to_string(),
+            user: client.user().map(str::to_owned),
+            software: software(client),
+            listener: client.listener.clone(),
+        };
+        *connections.entry(origin).or_default() += 1;
+    }
+    let is_wanted = |origin: &Origin| {
+        let mut fields = [&origin.address, &origin.listener].into_iter().chain(&origin.user).chain(&origin.software);
+        wanted.is_empty() || fields.any(|field| field.to_lowercase().contains(wanted))
+    };
+    let mut origins: Vec<_> = connections.into_iter().filter(|(origin, _)| is_wanted(origin)).collect();
+    origins.sort_by_key(|(_, connections)| Reverse(*connections));
+    origins
+}
+
+/// A member of a group has no link to its connection, so its software is only known if all clients at its address use the same.
+fn software_by_address(clients: &[Arc<Client>], addresses: &BTreeSet<String>) -> BTreeMap<String, String> {
+    let mut used = BTreeMap::<String, BTreeSet<String>>::new();
+    for client in clients {
+        used.entry(client.host().to_string()).or_default().extend(software(client));
+    }
+    used.retain(|address, names| names.len() == 1 && addresses.contains(address));
+    used.into_iter().filter_map(|(address, mut names)| Some((address, names.pop_first()?))).collect()
+}
+
+/// The name and version of a client's software, if it stated them.
+fn software(client: &Client) -> Option<String> {
+    client.software.lock().as_ref().map(|software| format!("{} {}", software.name, software.version))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::security::Authorizer;
+    use std::net::SocketAddr;
+
+    #[test]
+    fn a_long_list_of_clients_keeps_those_with_the_most_connections_and_a_filter_finds_the_others() {
+        let client = |host| Client::new("A", SocketAddr::from(([10, 0, 0, host], 1)), Arc::new(Authorizer::off()));
+        let clients = [1, 2, 3, 3].map(client).map(Arc::new);
+        let report = |wanted: &str| {
+            let mut report = Report::default();
+            let query = Query { clients: Some(wanted.into()), clients_max: Some(1), ..Query::default() };
+            add_clients(&mut report, &clients, &query);
+            let (origin, connections) = report.clients.pop().unwrap();
+            (origin.address, connections, report.is_truncated)
+        };
+        assert_eq!(report(""), ("10.0.0.3".into(), 2, true));
+        assert_eq!(report("0.2"), ("10.0.0.2".into(), 1, false));
+    }
+}

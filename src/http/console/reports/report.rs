@@ -1,0 +1,120 @@
+//! What a page asks of each broker, and what the broker reports.
+//!
+//! Invariants:
+//! * brokers of different versions exchange these types as JSON. Fields may be added, with a default, but keep their names and meanings;
+//! * a report is not filtered by permissions. The page does that.
+
+use crate::http::console::overview::Finding;
+use crate::http::history::TopicRates;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+/// The parts of a [`Report`] that a page needs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::http::console) struct Query {
+    /// [`Report::topics`], for all topics.
+    pub all_topics: bool,
+    /// [`Report::topic`], and this topic in [`Report::topics`].
+    pub topic: Option<String>,
+    /// [`Report::load`] and the findings.
+    pub overview: bool,
+    /// [`Report::growing_groups`].
+    pub trends: bool,
+    /// [`Report::lags`] of this group.
+    pub group: Option<String>,
+    /// [`Report::software`] of these addresses.
+    pub addresses: BTreeSet<String>,
+    /// [`Report::clients`] that contain this string, which is in lower case.
+    pub clients: Option<String>,
+    /// The limit for each list of clients.
+    pub clients_max: Option<usize>,
+}
+
+/// The measurements of one broker. Parts that the query does not ask for are empty.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::http::console) struct Report {
+    /// The time of the last value of each series. All series have the oldest value first.
+    pub sampled_at_ms: i64,
+    /// The topics with a replica on the broker.
+    pub topics: HashMap<String, TopicFigures>,
+    pub topic: TopicDetails,
+    pub load: Load,
+    /// What needs attention on the broker itself.
+    pub findings: Vec<Finding>,
+    pub share_findings: Vec<ShareFinding>,
+    /// The groups that the broker coordinates, and whose lag is growing.
+    pub growing_groups: HashSet<String>,
+    /// The series of a group's lag in records.
+    pub lags: Vec<i64>,
+    /// The software at each address at which all clients use the same.
+    pub software: BTreeMap<String, String>,
+    /// The number of connections from each origin.
+    pub clients: Vec<(Origin, usize)>,
+    /// Whether a list of clients has exceeded the query's limit.
+    pub is_truncated: bool,
+}
+
+/// A broker's share of a topic. Counts and sizes are those of the partitions that it leads, so that each is counted once.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::http::console) struct TopicFigures {
+    /// The partitions whose logs are online.
+    pub online: usize,
+    pub offline: usize,
+    pub records: i64,
+    pub size_bytes: u64,
+    pub is_compacted: bool,
+    pub rates: TopicRates,
+}
+
+/// What only the page of a topic shows.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::http::console) struct TopicDetails {
+    /// The size of each partition that the broker leads; `None` if its log is offline.
+    pub sizes: BTreeMap<i32, Option<u64>>,
+    pub rates: Vec<TopicRates>,
+    /// The busiest first.
+    pub clients: Vec<TopicClient>,
+}
+
+/// A connection that used a topic in the last minute.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::http::console) struct TopicClient {
+    pub role: String,
+    pub client_id: String,
+    pub address: String,
+    pub software: Option<String>,
+    pub bytes_per_second: u64,
+}
+
+/// The load of a broker, with a series for each chart.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::http::console) struct Load {
+    pub connections: usize,
+    pub records: Vec<u64>,
+    pub written_bytes: Vec<u64>,
+    pub sent_bytes: Vec<u64>,
+    pub produce_micros: Vec<u64>,
+    pub fetch_micros: Vec<u64>,
+}
+
+/// A finding for viewers who may describe both a share group and a topic.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::http::console) struct ShareFinding {
+    pub group: String,
+    pub topic: String,
+    pub finding: Finding,
+}
+
+/// What the connections in one row of the page of clients have in common.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(in crate::http::console) struct Origin {
+    pub address: String,
+    pub user: Option<String>,
+    pub software: Option<String>,
+    pub listener: String,
+}
