@@ -9,5 +9,6 @@ mod queues;
 mod records;
 mod secured_cluster;
 mod speed;
+mod whole_cluster;
 
 use crate::support::console::{record, start, topic_with};

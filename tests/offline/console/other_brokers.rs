@@ -91,8 +91,7 @@ fn a_groups_lag_includes_other_brokers_or_says_that_it_cannot() {
     let topics = fields(&console.json("/topics")["topics"], &["name", "records", "local_partitions"]);
     assert_eq!(topics, [json!(["spread", "t"]), json!([2, 4]), json!([1, 0])]);
     cluster.local.change("/group/reset", "id=g&plan=spread,0,0%0Aspread,1,0");
-    wait_until("the chart has a sample", || cluster.local.json("/group?id=g")["charts"][0]["values"] != json!([]));
-    assert_eq!(cluster.local.json("/group?id=g")["charts"][0]["values"][0].as_f64(), Some(2.0));
+    assert_eq!(cluster.local.json("/groups")["groups"][0]["lag"], 2);
 
     other.stop();
     wait_until("a partition is unknown", || cluster.local.json("/groups")["groups"][0]["unknown_partitions"] == 1);
