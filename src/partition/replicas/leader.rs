@@ -31,6 +31,7 @@ impl Partition {
     ///
     /// # Errors
     /// [`ReadError`]; `UnknownEpoch` if the metadata here does not list the broker as a replica: the broker may have newer metadata.
+    /// As in Kafka, a fetch without a leader epoch gets `NotLeader` instead.
     pub fn read_for_follower(
         self: &Arc<Self>,
         read: &Read,
@@ -47,7 +48,7 @@ impl Partition {
             let log_end = records.positions.log_end.offset;
             // Old versions of Fetch have no log start offset.
             if !self.handle_fetch(fetcher, log_start.max(Offset::ZERO)..read.from, log_end, read.current_epoch) {
-                return Err(ReadError::UnknownEpoch);
+                return Err(if read.current_epoch.is_some() { ReadError::UnknownEpoch } else { ReadError::NotLeader });
             }
             // This fetch may have advanced the high watermark, and with it the last stable offset.
             let after = self.positions();
