@@ -6,6 +6,7 @@
 
 use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group};
 use super::finish::{Used, finish};
+use super::response::AnyResponse;
 use super::{Call, ControllerRoute, RequestError, Services, respond};
 use crate::kraft::membership::Requester;
 use crate::runtime::Outgoing;
@@ -57,10 +58,8 @@ pub async fn forward(
         let forwarded = forwarder.forward(frame.clone(), &requester(&call)).await;
         match forwarded {
             Ok(response) => {
-                let length = i32::try_from(response.len()).map_err(|_| RequestError::UnansweredError(-1))?;
-                out.bytes.extend_from_slice(&length.to_be_bytes());
-                out.bytes.extend_from_slice(&response);
-                return Ok(finish(services, &call, Used::Nothing, Duration::ZERO));
+                let pause = finish(services, &call, Used::Nothing, Duration::ZERO);
+                return relay(&call, response, pause, out).map(|()| pause);
             }
             Err(error) => {
                 tracing::warn!(api = %call.api, ?error, "could not forward request to the controller");
@@ -70,4 +69,19 @@ pub async fn forward(
     }
     // Only the handler can give an error the shape of the response. It has no controller, so it changes no metadata.
     Box::pin(respond(services, &call, body, out)).await
+}
+
+/// Appends the controller's response. If this broker pauses the client, the response has the longer of both throttle times.
+fn relay(call: &Call<'_>, response: Bytes, pause: Option<Duration>, out: &mut Outgoing) -> Result<(), RequestError> {
+    if let Some(pause) = pause
+        && let Some(mut decoded) = AnyResponse::decode_forwarded(call, response.clone())
+    {
+        let longer = pause.max(decoded.throttle_time());
+        decoded.set_throttle_time(longer);
+        return decoded.encode(out, call);
+    }
+    let length = i32::try_from(response.len()).map_err(|_| RequestError::UnansweredError(-1))?;
+    out.bytes.extend_from_slice(&length.to_be_bytes());
+    out.bytes.extend_from_slice(&response);
+    Ok(())
 }

@@ -5,9 +5,21 @@
 use super::{Call, RequestError};
 use crate::runtime::Outgoing;
 use crate::wire::api::each_api;
-use crate::wire::{self, Response, messages, offset_commit};
-use kafka_protocol::protocol::Request;
+use crate::wire::{self, ApiKey, Response, messages, offset_commit};
+use bytes::Bytes;
+use kafka_protocol::messages::ResponseHeader;
+use kafka_protocol::protocol::{Decodable, Message, Request};
 use std::time::Duration;
+
+/// Keeps the decoders of other responses out of the program.
+macro_rules! if_forwarded {
+    (controller, $decoded:expr) => {
+        $decoded
+    };
+    ($handled_by:ident, $decoded:expr) => {
+        None
+    };
+}
 
 // OffsetCommit has its own codec, which borrows from the request.
 macro_rules! responses {
@@ -22,6 +34,14 @@ macro_rules! responses {
         }
 
         impl AnyResponse<'_> {
+            /// Decodes the controller's response to a forwarded request, with its header.
+            pub(super) fn decode_forwarded(call: &Call<'_>, mut frame: Bytes) -> Option<Self> {
+                ResponseHeader::decode(&mut frame, call.api.api().response_header_version(call.version)).ok()?;
+                match call.api {
+                    $(ApiKey::$name => if_forwarded!($handled_by, decode_body(frame, call.version).map(AnyResponse::$name)),)*
+                }
+            }
+
             /// The throttle time; `None` if the API has none.
             fn throttle_ms(&mut self) -> Option<&mut i32> {
                 match self {
@@ -64,6 +84,10 @@ impl AnyResponse<'_> {
             *field = throttle_ms(time);
         }
     }
+}
+
+fn decode_body<T: Decodable + Message>(mut body: Bytes, version: i16) -> Option<T> {
+    T::decode(&mut body, version.min(T::VERSIONS.max)).ok()
 }
 
 /// Converts a time from the wire format. Negative values become zero.
