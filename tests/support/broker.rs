@@ -19,6 +19,7 @@ use super::cluster::routing::{ADDRESSED_NODE, Addresses};
 use super::cluster::three_nodes::{self, Peers};
 use super::cluster::{Process, open_log};
 use super::raw::Client;
+use super::requests::{delete_topics, name_prefix};
 
 /// The time a broker has to print its ready line.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
@@ -331,6 +332,10 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
+        let is_shared = Addresses::shared().is_some_and(|shared| shared.broker(ADDRESSED_NODE) == self.address);
+        if is_shared && !std::thread::panicking() {
+            delete_topics(&mut self.client(), &name_prefix());
+        }
         if let Some(ours) = &mut self.ours {
             let _ = ours.process.end(|| {});
             if std::thread::panicking() {

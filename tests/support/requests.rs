@@ -19,15 +19,15 @@ use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartiti
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DescribeConfigsRequest, FetchRequest, FetchResponse, FindCoordinatorRequest,
-    GroupId, IncrementalAlterConfigsRequest, InitProducerIdRequest, ListOffsetsRequest, MetadataRequest,
-    OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, ProducerId, TopicName,
+    BrokerId, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, FetchRequest, FetchResponse,
+    FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest, InitProducerIdRequest, ListOffsetsRequest,
+    MetadataRequest, OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, ProducerId, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::batch::{self, Stored};
-use super::cluster::routing::ADDRESSED_NODE;
+use super::cluster::routing::{ADDRESSED_NODE, Addresses};
 use super::raw::Client;
 use super::wait_until;
 
@@ -58,8 +58,8 @@ impl Topic {
         Topic::create_on(client, new_name(), &[&[ADDRESSED_NODE]], configs)
     }
 
-    /// The replicas only apply to three nodes.
-    fn create_on(client: &mut Client, name: TopicName, replicas: &[&[i32]], configs: &[(&str, &str)]) -> Topic {
+    /// Creates a topic with a partition for each list of replicas. The replicas only apply to three nodes.
+    pub fn create_on(client: &mut Client, name: TopicName, replicas: &[&[i32]], configs: &[(&str, &str)]) -> Topic {
         let request = if client.has_three_nodes() {
             create_request_on(&name, replicas, configs)
         } else {
@@ -80,7 +80,32 @@ impl Topic {
 
 /// A unique topic name.
 pub fn new_name() -> TopicName {
-    topic_name(&format!("t-{}", Uuid::new_v4().simple()))
+    topic_name(&format!("{}{}", name_prefix(), Uuid::new_v4().simple()))
+}
+
+/// The start of each [`new_name`]. Each test that uses shared nodes has a process of its own, and so its own prefix.
+pub fn name_prefix() -> String {
+    if Addresses::shared().is_some() { format!("t-{}-", std::process::id()) } else { "t-".to_owned() }
+}
+
+/// Waits until earlier changes are in effect on each of three nodes, which is a moment after they have the metadata. A single broker
+/// applies a change before it responds.
+pub fn wait_for_effect(client: &mut Client) {
+    if client.has_three_nodes() {
+        // A broker applies changes in order.
+        let topic = Topic::create_on(client, new_name(), &[&[1], &[2], &[3]], &[]);
+        client.call(&DeleteTopicsRequest::default().with_topic_names(vec![topic.name]).with_timeout_ms(15000), 5);
+    }
+}
+
+/// Deletes the topics whose names start with this prefix. In a cluster, each change of metadata takes time for every replica.
+pub fn delete_topics(client: &mut Client, prefix: &str) {
+    let all = client.call(&MetadataRequest::default().with_topics(None), 12).topics;
+    let names: Vec<_> =
+        all.into_iter().filter_map(|topic| topic.name).filter(|name| name.starts_with(prefix)).collect();
+    if !names.is_empty() {
+        client.call(&DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(15000), 5);
+    }
 }
 
 pub fn topic_name(name: &str) -> TopicName {
@@ -149,6 +174,7 @@ pub fn set(client: &mut Client, topic: &Topic, name: &str, value: Option<&str>) 
         .with_configs(vec![config]);
     let answer = client.call(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
     assert_eq!(answer.responses[0].error_code, 0, "{:?}", answer.responses[0].error_message);
+    wait_for_effect(client);
 }
 
 /// Requests these settings of a topic.

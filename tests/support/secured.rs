@@ -2,6 +2,7 @@
 
 use super::broker::Broker;
 use super::certificates::Authority;
+use super::cluster::three_nodes;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
@@ -62,10 +63,16 @@ impl Secured {
         write("users", "# the first ones\nalice:alice-secret\n");
         write("keys.json", &issuer.keys());
         write("token", &issuer.token("dora", "kafka", 3600));
+        // A node that is only a broker cannot create users, so three nodes have no `alice`.
+        let first_users = if three_nodes::is_requested() {
+            String::new()
+        } else {
+            format!("first_users = \"{}/users\"", path.display())
+        };
         let text = format!(
             r#"
             [security]
-            first_users = "{path}/users"
+            {first_users}
             [kafka]
             num.partitions = 4
             group.initial.rebalance.delay.ms = 0

@@ -18,7 +18,9 @@ use crate::protocol::{connect, wait_until};
 use crate::support::batch::{Batch, LOG_APPEND_TIME};
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, batches, fetch, leader, new_name, produce, text, values, wait_until_led};
+use crate::support::requests::{
+    Topic, batches, fetch, leader, new_name, produce, text, values, wait_for_effect, wait_until_led,
+};
 
 const TOPIC: i8 = 2;
 const SET: i8 = 0;
@@ -210,6 +212,9 @@ fn alter_incrementally(
         client.call(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), version).responses;
     let answer = answer.remove(0);
     assert_eq!((answer.resource_type, &answer.resource_name), (TOPIC, &topic.name.0));
+    if answer.error_code == 0 {
+        wait_for_effect(client);
+    }
     (answer.error_code, answer.error_message.map(|message| message.to_string()))
 }
 

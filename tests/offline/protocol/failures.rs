@@ -168,7 +168,8 @@ fn extreme_numbers_in_a_fetch_are_answered_at_every_version() {
 #[test]
 fn extreme_numbers_in_a_produce_are_answered_at_every_version() {
     let (_broker, mut client) = connect();
-    let topic = Topic::create(&mut client, 1, &[]);
+    // With followers, a negative timeout expires before they have the batch.
+    let topic = Topic::create_unreplicated(&mut client, &[]);
     for version in 3..=13 {
         for partition in [i32::MIN, -1, i32::MAX] {
             let answer = produce(&mut client, version, &topic, partition, Batch::of(&["a"]).build());

@@ -1,6 +1,8 @@
 //! UpdateFeatures (key 57, versions 0–2), and the features in ApiVersions (18, from version 3).
 
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::DescribeQuorumRequest;
+use kafka_protocol::messages::describe_quorum_request::TopicData;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsResponse, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use klamm::internal::wire::messages::ApiVersionsRequest;
@@ -8,7 +10,7 @@ use klamm::internal::wire::messages::ApiVersionsRequest;
 use crate::protocol::connect;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, metadata_request, text};
+use crate::support::requests::{Topic, text, topic_name};
 
 const METADATA_VERSION: &str = "metadata.version";
 const UPGRADE: i8 = 1;
@@ -35,6 +37,12 @@ fn metadata_version(client: &mut Client, version: i16) -> (i16, i16, i16, i64) {
 fn level(version: i16, feature: &str, level: i16, upgrade_type: i8) -> FeatureUpdateKey {
     let update = FeatureUpdateKey::default().with_feature(text(feature)).with_max_version_level(level);
     if version >= 1 { update.with_upgrade_type(upgrade_type) } else { update }
+}
+
+fn active_controller(client: &mut Client) -> i32 {
+    let metadata = TopicData::default().with_topic_name(topic_name("__cluster_metadata"));
+    let metadata = metadata.with_partitions(vec![Default::default()]);
+    client.call(&DescribeQuorumRequest::default().with_topics(vec![metadata]), 0).topics[0].partitions[0].leader_id.0
 }
 
 fn update(client: &mut Client, version: i16, updates: Vec<FeatureUpdateKey>) -> UpdateFeaturesResponse {
@@ -91,7 +99,7 @@ fn kip_584_an_update_to_the_finalized_level_succeeds_at_every_version() {
 #[test]
 fn kip_584_invalid_levels_are_rejected_with_kafkas_messages_at_every_version() {
     let (broker, mut client) = connect();
-    let controller = client.call(&metadata_request(&[]), 12).controller_id.0;
+    let controller = active_controller(&mut client);
     let (lowest, highest, finalized, _) = metadata_version(&mut client, 4);
     let range = format!("Local controller {controller} only supports versions {lowest}-{highest}");
     let unsupported = format!("Local controller {controller} does not support this feature.");

@@ -178,7 +178,7 @@ fn an_offline_partition_is_omitted_and_its_directory_stays_online() {
 fn kip_827_a_missing_directory_is_a_storage_error_without_partitions_and_sizes() {
     let broker = Broker::start_ours(&[]);
     let mut client = Client::connect(broker.address());
-    Topic::create(&mut client, 1, &[]);
+    let topic = Topic::create(&mut client, 1, &[]);
     let away = broker.data().with_extension("away");
     std::fs::rename(broker.data(), &away).expect("the directory can be renamed");
     for version in 1..=5 {
@@ -190,7 +190,7 @@ fn kip_827_a_missing_directory_is_a_storage_error_without_partitions_and_sizes()
         assert_eq!(directory.log_dir.as_str(), broker.data().display().to_string());
     }
     std::fs::rename(&away, broker.data()).expect("the directory can be renamed back");
-    assert_eq!(describe(&mut client, 4, None).topics.len(), 1);
+    assert_eq!(partitions(&describe(&mut client, 4, None), &topic).len(), 1);
 }
 
 #[test]

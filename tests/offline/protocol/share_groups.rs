@@ -16,7 +16,9 @@ use crate::support::queues::share_session::{
     ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request,
 };
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, fetch, new_group, produce_at, set, text, values, wait_until_led};
+use crate::support::requests::{
+    Topic, fetch, new_group, produce_at, set, text, values, wait_for_effect, wait_until_led,
+};
 use crate::support::wait_until;
 
 const SETTINGS: [&str; 3] = [
@@ -250,6 +252,7 @@ fn a_topic_that_is_created_again_is_read_from_its_first_record_by_a_new_coordina
     let heartbeat = heartbeat.with_member_epoch(fixture.client.call(&join, 1).member_epoch);
     let shell = Shell::new(fixture.broker.address());
     shell.output(&format!("klamm topic delete {} -y", &*name));
+    wait_for_effect(&mut fixture.client);
     fixture.topic = Topic::create_named(&mut fixture.client, name, 1, &[]);
     fixture.produce(&Batch::of(&["job"]), 0);
     fixture.broker.kill();

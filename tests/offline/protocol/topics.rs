@@ -12,7 +12,8 @@ use crate::protocol::connect;
 use crate::support::batch::Batch;
 use crate::support::raw::Client;
 use crate::support::requests::{
-    Topic, create_request, fetch, leader, metadata_request, new_name, produce, topic_name, values, wait_until_led,
+    Topic, create_request, fetch, leader, metadata_request, new_name, produce, topic_name, values, wait_for_effect,
+    wait_until_led,
 };
 
 fn create(client: &mut Client, version: i16, request: &CreateTopicsRequest) -> CreatableTopicResult {
@@ -40,6 +41,7 @@ fn wait_until_deleted(client: &mut Client, name: &TopicName) {
     while exists(client, name) {
         assert!(std::time::Instant::now() < deadline, "the topic still exists");
     }
+    wait_for_effect(client);
 }
 
 #[test]

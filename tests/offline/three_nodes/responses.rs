@@ -1,7 +1,7 @@
 //! Compares the responses of three nodes to the scenarios with those of a single broker, field by field.
 
 use super::table::Table;
-use crate::differential::known_differences::{Found, differences};
+use crate::differential::known_differences::{Found, differences, matches};
 use crate::differential::{GUARDED_RESPONSES, RESPONSES, Responses, describe};
 use crate::scenarios::catalogue::{GUARDED, LAST, SCENARIOS};
 use crate::scenarios::scenario::Scenario;
@@ -44,8 +44,11 @@ fn compare(single: &Responses, three: &Responses) {
         three.iter().flat_map(|(name, answers)| differences(name, &single[name], answers)).collect();
     let unexplained = found.iter().filter(|each| !table.fields().any(|field| field.explains(each)));
     let mut errors = describe(unexplained, ["single", "three"]);
-    for field in table.fields().filter(|field| three.contains_key(field.scenario.as_str())) {
-        if !found.iter().any(|each| field.explains(each)) {
+    for field in table.fields() {
+        // A scenario that is left to the long run may be the one that differs.
+        let names: Vec<_> = single.keys().filter(|name| matches(&field.scenario, name)).collect();
+        let has_run = !names.is_empty() && names.iter().all(|name| three.contains_key(*name));
+        if has_run && !found.iter().any(|each| field.explains(each)) {
             errors.push(format!("no longer different: {field:?}"));
         }
     }

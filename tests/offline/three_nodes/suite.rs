@@ -71,7 +71,7 @@ fn the_table_names_only_existing_tests_and_scenarios() {
         assert!(tests.contains(&test.name), "{test:?}");
     }
     for field in table.fields() {
-        assert!(scenarios.contains(&field.scenario.as_str()), "{field:?}");
+        assert!(scenarios.iter().any(|name| matches(&field.scenario, name)), "{field:?}");
     }
     for pattern in &table.slow {
         let mut names = tests.iter().map(String::as_str).chain(scenarios.iter().copied());
@@ -135,6 +135,7 @@ fn suite() -> Vec<String> {
 
 fn this_binary() -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.env_remove("KLAMM_TEST_BOOTSTRAP");
+    // Many tests are expected to panic, and a backtrace takes longer than most of them.
+    command.env_remove("KLAMM_TEST_BOOTSTRAP").env("RUST_BACKTRACE", "0");
     command
 }

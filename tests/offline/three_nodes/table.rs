@@ -69,7 +69,7 @@ impl Table {
 
 impl Field {
     pub fn explains(&self, found: &Found) -> bool {
-        self.scenario == found.scenario
+        matches(&self.scenario, found.scenario)
             && matches(&self.step, &found.step)
             && matches(&self.path, &found.field)
             && matches(&self.single, &found.expected)

@@ -186,4 +186,6 @@ fn start_coordinators(client: &mut Client, settings: &[&str]) {
     }
     new_group(client);
     new_producer(client);
+    // The block of producer IDs is a record in the metadata log.
+    client.wait_for_metadata();
 }

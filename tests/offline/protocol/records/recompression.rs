@@ -13,7 +13,7 @@ use crate::support::batch::{Batch, GZIP, LOG_APPEND_TIME, LZ4, Record, SNAPPY, S
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{
-    Topic, batches, fetch, new_producer, produce, produce_at, produce_request, text, values,
+    Topic, batches, fetch, new_producer, produce, produce_at, produce_request, text, values, wait_for_effect,
 };
 
 /// The values of `compression.type`, each at the index of its codec's number.
@@ -109,6 +109,7 @@ fn alter(client: &mut Client, topic: &Topic, name: &str, value: &str) {
     let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(topic.name.0.clone());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
     assert_eq!(client.call(&request, 1).responses[0].error_code, 0);
+    wait_for_effect(client);
     let described = DescribeConfigsResource::default()
         .with_resource_type(2)
         .with_resource_name(topic.name.0.clone())

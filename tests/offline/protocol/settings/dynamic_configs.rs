@@ -16,7 +16,7 @@ use crate::protocol::connect;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, metadata_request, new_group, new_name, produce, text};
+use crate::support::requests::{Topic, metadata_request, new_group, new_name, produce, text, wait_for_effect};
 use crate::support::wait_until;
 
 const BROKER: i8 = 4;
@@ -61,6 +61,9 @@ fn send(client: &mut Client, version: i16, request: &IncrementalAlterConfigsRequ
     let answer = client.call(request, version).responses.remove(0);
     let asked = &request.resources[0];
     assert_eq!((answer.resource_type, &answer.resource_name), (asked.resource_type, &asked.resource_name));
+    if answer.error_code == 0 {
+        wait_for_effect(client);
+    }
     (answer.error_code, answer.error_message.map(|message| message.to_string()).unwrap_or_default())
 }
 
@@ -277,15 +280,17 @@ fn broker_settings_take_effect_at_once_and_survive_a_restart() {
 #[test]
 fn a_new_connection_limit_applies_to_new_connections_only() {
     let broker = Broker::start_ours(&[]);
-    let mut client = Client::connect(broker.address());
-    let mut other = Client::connect(broker.address());
+    // Other brokers connect from 127.0.0.1.
+    let connect = || Client::connect_from([127, 0, 0, 2].into(), broker.address());
+    let mut client = connect();
+    let mut other = connect();
     assert_eq!(node_id(&mut other), "1");
     assert_eq!(alter(&mut client, 1, BROKER, "1", &[("max.connections.per.ip", SET, Some("2"))]).0, 0);
-    Client::connect(broker.address()).expect_close();
+    connect().expect_close();
     assert_eq!(node_id(&mut other), "1", "open connections stay open");
-    let overrides = ("max.connections.per.ip.overrides", SET, Some("127.0.0.1:3"));
+    let overrides = ("max.connections.per.ip.overrides", SET, Some("127.0.0.2:3"));
     assert_eq!(alter(&mut client, 1, BROKER, "1", &[overrides]).0, 0);
-    assert_eq!(node_id(&mut Client::connect(broker.address())), "1");
+    assert_eq!(node_id(&mut connect()), "1");
 }
 
 #[test]

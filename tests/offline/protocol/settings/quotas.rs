@@ -10,7 +10,7 @@ use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasReq
 use crate::protocol::connect;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::text;
+use crate::support::requests::{text, wait_for_effect};
 
 pub type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 pub type Values<'a> = &'a [(&'a str, Option<f64>)];
@@ -39,6 +39,9 @@ fn request(entity: Entity<'_>, values: Values<'_>) -> AlterClientQuotasRequest {
 pub fn alter(client: &mut Client, version: i16, entity: Entity<'_>, values: Values<'_>) -> (i16, Option<String>) {
     let answer = client.call(&request(entity, values), version).entries.remove(0);
     assert_eq!(answer.entity.len(), entity.len());
+    if answer.error_code == 0 {
+        wait_for_effect(client);
+    }
     (answer.error_code, answer.error_message.map(|message| message.to_string()))
 }
 

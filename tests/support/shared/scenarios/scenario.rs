@@ -22,8 +22,9 @@ use super::normalize::Names;
 use super::ranges;
 use super::render::{Line, lines};
 use crate::support::acls::{self, Grant};
+use crate::support::cluster::routing::ADDRESSED_NODE;
 use crate::support::raw::{Client, with_length};
-use crate::support::requests::{Topic, new_group, topic_name, wait_until_led};
+use crate::support::requests::{Topic, delete_topics, new_group, topic_name, wait_until_led};
 use crate::support::transactions::find_coordinator;
 use crate::support::wait_until;
 
@@ -66,6 +67,9 @@ impl Scenario {
         (self.steps)(&mut run);
         if !self.is_guarded {
             run.malformed(self.versions());
+        }
+        if run.client.has_three_nodes() {
+            delete_topics(&mut run.client, &run.prefix);
         }
         std::mem::take(&mut run.answers)
     }
@@ -140,6 +144,14 @@ impl Run {
         topic
     }
 
+    /// Like [`Run::topic`], with one replica on three nodes too.
+    pub fn unreplicated_topic(&mut self, topic: &str, partitions: usize) -> Topic {
+        let name = self.name(topic);
+        let topic = Topic::create_on(&mut self.client, name, &vec![&[ADDRESSED_NODE][..]; partitions], &[]);
+        self.names.add_topic(&topic.name, topic.id);
+        topic
+    }
+
     /// Returns a topic of this run that a step created, once it accepts records.
     pub fn created(&mut self, topic: &str) -> Topic {
         let name = self.name(topic);
@@ -171,7 +183,10 @@ impl Run {
     pub fn grant(&mut self, grants: &[Grant]) {
         let (_, host) = self.restricted.as_ref().expect("only brokers with an authorizer have ACLs");
         acls::create(&mut self.client, *host, grants);
-        self.wait_for_changes();
+        // The client of three nodes has waited for the metadata, which is all that Klamm's authorizer needs.
+        if !self.client.has_three_nodes() {
+            self.wait_for_changes();
+        }
     }
 
     /// Repeats an unrecorded request until the response is right.
@@ -214,7 +229,7 @@ impl Run {
     /// Waits until the broker has applied all earlier changes, which Apache Kafka does after the response.
     pub fn wait_for_changes(&mut self) {
         self.settled += 1;
-        self.topic(&format!("settle-{}", self.settled), 1, &[]);
+        self.unreplicated_topic(&format!("settle-{}", self.settled), 1);
     }
 
     /// Records a request to another API that shows the effect of the steps.

@@ -81,7 +81,10 @@ pub fn produce(run: &mut Run) {
     for acks in [2, -2, i16::MAX] {
         run.step(&format!("acks={acks}"), &to(&topic, &[(0, batch().build())]).with_acks(acks));
     }
-    run.read("the stored records", &fetch_request(12, &topic, &[(0, 0), (1, 0)]), 12);
+    let stored = fetch_request(12, &topic, &[(0, 0), (1, 0)]);
+    // The response to acks=1 does not wait for followers.
+    run.call_until(&stored, 12, |response| response.responses[0].partitions[0].high_watermark >= 8);
+    run.read("the stored records", &stored, 12);
     let bad = bad_batches();
     let count = i32::try_from(bad.len()).expect("there are few batches");
     let others = run.topic("bad", count + 1, KEEP_RECORDS);

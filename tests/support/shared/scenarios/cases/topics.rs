@@ -93,8 +93,15 @@ pub fn create(run: &mut Run) {
     create(run, "one name twice", vec![topic(name.clone(), 1, 1), topic(name, 2, 1), topic(other, 1, 1)]);
 
     let name = run.name("bad");
+    // Three nodes accept some of these requests. The next step needs the name again.
+    let create_bad = |run: &mut Run, step: &str, topic: CreatableTopic| {
+        if run.step_of(step, &create_all(vec![topic]), show_few_settings).topics[0].error_code == 0 {
+            let names = vec![run.name("bad")];
+            run.call(&DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(15000), 5);
+        }
+    };
     for partitions in [0, -1, -2, i32::MAX, 10001] {
-        create(run, &format!("{partitions} partitions, two replicas"), vec![topic(name.clone(), partitions, 2)]);
+        create_bad(run, &format!("{partitions} partitions, two replicas"), topic(name.clone(), partitions, 2));
     }
     for partitions in [0, -2, 2_000_000_000] {
         create(run, &format!("{partitions} partitions"), vec![topic(name.clone(), partitions, 1)]);
@@ -103,7 +110,7 @@ pub fn create(run: &mut Run) {
         create(run, &format!("replication factor {factor}, and no partitions"), vec![topic(name.clone(), 0, factor)]);
     }
     for factor in [0, -2, 2, i16::MAX] {
-        create(run, &format!("replication factor {factor}"), vec![topic(name.clone(), 1, factor)]);
+        create_bad(run, &format!("replication factor {factor}"), topic(name.clone(), 1, factor));
     }
     let both = assigned(name.clone(), &[(0, &[1])]);
     create(run, "assigned, and a number of partitions", vec![both.clone().with_num_partitions(1)]);
@@ -168,7 +175,7 @@ fn new_partitions(name: TopicName, count: i32, assignments: Option<&[&[i32]]>) -
 }
 
 pub fn create_partitions(run: &mut Run) {
-    let topic = run.topic("grows", 2, &[]).name;
+    let topic = run.unreplicated_topic("grows", 2).name;
     let of = |topics: Vec<CreatePartitionsTopic>| {
         CreatePartitionsRequest::default().with_topics(topics).with_timeout_ms(15000)
     };
