@@ -72,8 +72,11 @@ fn a_cycle_through_other_files_and_re_exports_is_found() {
 
 #[test]
 fn a_cycle_through_a_re_export_that_is_used_is_found() {
-    let found =
-        cycles_in(&[("log/a.rs", "pub use super::b::Item; fn f(_: Item) {}"), ("log/b.rs", "use super::a::f;")]);
+    let found = cycles_in(&[
+        ("log/mod.rs", "mod a; mod b;"),
+        ("log/a.rs", "pub use super::b::Item; fn f(_: Item) {}"),
+        ("log/b.rs", "use super::a::f;"),
+    ]);
     assert_eq!(found, ["log/a.rs, log/b.rs"]);
 }
 
