@@ -188,7 +188,9 @@ impl StateStore {
     }
 
     fn remote_coordinator(&self, key: &ShareKey) -> Option<Destination<'static>> {
-        if !self.router.has_remote_nodes() {
+        // Hashing a key allocates, which a broker that coordinates all states can avoid.
+        let slots = self.local.runtime.slots();
+        if !slots.is_empty() && slots.iter().all(Option::is_some) {
             return None;
         }
         let coordinator = Destination::Leader(SHARE_STATE_TOPIC, self.local.partition_of(key)?.0);

@@ -79,10 +79,7 @@ impl TransactionCoordinator {
         if protocol == TransactionProtocol::V1 && !self.runtime.partitions().config().transactions.is_verified {
             return vec![Ok(()); partitions.len()];
         }
-        if self.router.has_remote_nodes()
-            && self.runtime.slot(id).is_err()
-            && self.router.is_remote(Destination::Transaction(id.as_str()))
-        {
+        if self.runtime.slot(id).is_err() && self.router.is_remote(Destination::Transaction(id.as_str())) {
             return self.ask_other_broker(id, producer, partitions, protocol).await;
         }
         match protocol {

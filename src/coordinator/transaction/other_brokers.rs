@@ -25,9 +25,6 @@ impl TransactionCoordinator {
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<BrokerId, Vec<TopicPartition>>, String> {
         let mut others: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
-        if !self.router.has_remote_nodes() {
-            return Ok(others);
-        }
         let image = self.groups.images.load();
         for partition in partitions {
             let topic = image.topic(partition.topic.as_str());
