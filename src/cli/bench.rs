@@ -294,7 +294,7 @@ async fn read_all(cluster: &mut Cluster, topic: &str) -> Result<(Table, ExitCode
             .await?
             .on_wait(report_wait);
         while !ends.is_empty() {
-            let chunk = reader.next(cluster).await?;
+            let chunk = reader.next().await?;
             chunk.each(|_, _, record| {
                 records += 1;
                 bytes += record.key.map_or(0, <[u8]>::len) as u64 + record.value.map_or(0, <[u8]>::len) as u64;
@@ -333,10 +333,10 @@ async fn end_to_end(cluster: &mut Cluster, topic: &str, count: usize, size: usiz
             partition: Some(partition.1),
             ..Message::default()
         };
-        producer.write(cluster, &message).await?;
-        producer.flush(cluster).await?;
+        producer.write(&message).await?;
+        producer.flush().await?;
         while position < end[&partition] + producer.sent() as i64 {
-            position = reader.next(cluster).await?.next_offset;
+            position = reader.next().await?.next_offset;
         }
         latencies.push(from.elapsed());
     }

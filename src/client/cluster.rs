@@ -13,8 +13,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A client's connections to a cluster.
-#[derive(Debug)]
+/// A client's connections to a cluster. Clones share them.
+#[derive(Clone, Debug)]
 pub struct Cluster {
     settings: Settings,
     discovery: Arc<Discovery>,

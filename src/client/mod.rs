@@ -7,6 +7,7 @@
 //! * an error of a broker is returned with Kafka's name for it.
 
 pub(crate) mod admin;
+mod chunk;
 mod cluster;
 mod connection;
 mod connections;
@@ -27,6 +28,7 @@ mod tls;
 mod transport;
 
 pub use admin::OffsetSpec;
+pub use chunk::Chunk;
 pub use cluster::Cluster;
 pub use connection::{Connection, Sent};
 pub use connections::{Connect, Connections};
@@ -36,7 +38,7 @@ pub use error::{DamagedBatch, Error, Refused, check};
 pub use member::{Member, MemberState};
 pub use produce_batch::ProduceError;
 pub use producer::{Message, Producer};
-pub use reader::{Chunk, Reader};
+pub use reader::Reader;
 pub use replica_logs::LeaderlessPartition;
 pub use router::{Destination, Leaders, Router, Topology};
 pub use scram::salted_password;

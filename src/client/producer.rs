@@ -8,11 +8,10 @@
 //! * a record with a key goes to the same partition as with the Java clients. Records without a key go to one partition with a leader,
 //!   which changes with each flush.
 
-use super::{Cluster, Connection, Destination, Error, IfMissing, check, topic_name};
+use super::{Cluster, Connection, Destination, Error, IfMissing, Router, Settings, check, topic_name};
 use crate::record::{BatchBuilder, HEADER_BYTES, partition_of};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::wire::ErrorCode;
-use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
 use std::collections::BTreeMap;
@@ -34,6 +33,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Writes records to a topic.
 #[derive(Debug)]
 pub struct Producer {
+    router: Router,
+    settings: Settings,
+    /// Creates a missing topic, and has the connections for `acks=0`. `None` inside a broker.
+    cluster: Option<Cluster>,
     topic: String,
     leaders: Vec<i32>,
     /// Set if the producer is idempotent.
@@ -74,9 +77,31 @@ impl Producer {
     ///
     /// # Errors
     /// The topic does not exist, or no broker responds.
-    pub async fn new(cluster: &mut Cluster, topic: &str) -> Result<Producer, Error> {
-        let identity = if cluster.settings().acks == ALL_REPLICAS { identity(cluster).await? } else { None };
+    pub async fn new(cluster: &Cluster, topic: &str) -> Result<Producer, Error> {
+        Producer::start(cluster.router(), cluster.settings().clone(), Some(cluster.clone()), topic).await
+    }
+
+    /// Creates a producer with `acks=all` inside a broker. It waits and retries for the router's timeout.
+    ///
+    /// # Errors
+    /// The topic does not exist.
+    pub async fn with_router(router: Router, topic: &str) -> Result<Producer, Error> {
+        let timeout = router.timeout();
+        Producer::start(router, Settings { timeout, delivery_timeout: timeout, ..Settings::default() }, None, topic)
+            .await
+    }
+
+    async fn start(
+        router: Router,
+        settings: Settings,
+        cluster: Option<Cluster>,
+        topic: &str,
+    ) -> Result<Producer, Error> {
+        let identity = if settings.acks == ALL_REPLICAS { identity(&router).await? } else { None };
         let mut producer = Producer {
+            router,
+            settings,
+            cluster,
             topic: topic.to_owned(),
             leaders: Vec::new(),
             identity,
@@ -90,7 +115,7 @@ impl Producer {
             on_wait: |_| {},
             connections: BTreeMap::new(),
         };
-        producer.find_leaders(cluster).await?;
+        producer.find_leaders().await?;
         producer.keyless = std::process::id() as usize % producer.leaders.len().max(1);
         Ok(producer)
     }
@@ -131,8 +156,8 @@ impl Producer {
     ///
     /// # Errors
     /// The partition does not exist, or the flush failed.
-    pub async fn write(&mut self, cluster: &mut Cluster, message: &Message<'_>) -> Result<(), Error> {
-        self.write_with_raw_headers(cluster, message, message.headers).await
+    pub async fn write(&mut self, message: &Message<'_>) -> Result<(), Error> {
+        self.write_with_raw_headers(message, message.headers).await
     }
 
     /// Like [`write`](Producer::write), with these headers instead of the message's. Their names need not be UTF-8.
@@ -141,7 +166,6 @@ impl Producer {
     /// The partition does not exist, or the flush failed.
     pub async fn write_with_raw_headers(
         &mut self,
-        cluster: &mut Cluster,
         message: &Message<'_>,
         headers: &[(impl AsRef<[u8]>, Option<&[u8]>)],
     ) -> Result<(), Error> {
@@ -166,9 +190,9 @@ impl Producer {
             .get(&partition)
             .is_some_and(|batch| batch.records_bytes() + message_bytes > self.batch_bytes_max)
         {
-            self.flush(cluster).await?;
+            self.flush().await?;
         }
-        let compression = cluster.settings().compression;
+        let compression = self.settings.compression;
         let batch =
             self.batches.entry(partition).or_insert_with(|| BatchBuilder::new(Offset::ZERO).compression(compression));
         let before = batch.records_bytes();
@@ -180,7 +204,7 @@ impl Producer {
         let is_full = batch.records_bytes() >= BATCH_BYTES;
         self.buffered_bytes += batch.records_bytes() - before;
         if is_full || self.buffered_bytes >= BUFFERED_BYTES_MAX {
-            self.flush(cluster).await?;
+            self.flush().await?;
         }
         Ok(())
     }
@@ -196,15 +220,18 @@ impl Producer {
     ///
     /// # Errors
     /// A broker refuses records, or does not accept them before the delivery timeout.
-    pub async fn flush(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
+    pub async fn flush(&mut self) -> Result<(), Error> {
         let buffered = std::mem::take(&mut self.batches);
         let mut unsent = self.with_sequences(buffered);
-        (self.buffered_bytes, self.keyless) = (0, self.keyless + 1);
-        let (since, mut failures, mut last_error) = (Instant::now(), 0, None);
+        self.buffered_bytes = 0;
+        self.keyless += 1;
+        let since = Instant::now();
+        let mut failures = 0;
+        let mut last_error = None;
         while !unsent.is_empty() {
-            let Err(error) = self.try_send(cluster, &mut unsent, last_error.as_ref()).await else { continue };
+            let Err(error) = self.try_send(&mut unsent, last_error.as_ref()).await else { continue };
             let is_final = !error.is_retriable() && !is_out_of_order(&error);
-            if is_final || since.elapsed() > cluster.settings().delivery_timeout {
+            if is_final || since.elapsed() > self.settings.delivery_timeout {
                 return Err(error);
             }
             failures += 1;
@@ -231,24 +258,23 @@ impl Producer {
 
     async fn try_send(
         &mut self,
-        cluster: &mut Cluster,
         unsent: &mut BTreeMap<i32, BatchBuilder>,
         last_error: Option<&Error>,
     ) -> Result<(), Error> {
         if last_error.is_some() {
-            self.find_leaders(cluster).await?;
+            self.find_leaders().await?;
         }
         if last_error.is_some_and(is_out_of_order) {
             // The broker lost the latest sequence numbers, for example in a power failure. From a new producer ID it accepts any.
-            self.identity = identity(cluster).await?;
+            self.identity = identity(&self.router).await?;
             self.sequences.fill(Sequence(0));
             *unsent = self.with_sequences(std::mem::take(unsent));
         }
-        self.send(cluster, unsent).await
+        self.send(unsent).await
     }
 
     /// Sends the batches to their leaders, and removes acknowledged ones from `unsent`.
-    async fn send(&mut self, cluster: &mut Cluster, unsent: &mut BTreeMap<i32, BatchBuilder>) -> Result<(), Error> {
+    async fn send(&mut self, unsent: &mut BTreeMap<i32, BatchBuilder>) -> Result<(), Error> {
         let mut by_leader: BTreeMap<i32, Vec<PartitionProduceData>> = BTreeMap::new();
         for (partition, batch) in &*unsent {
             let data = PartitionProduceData::default().with_index(*partition).with_records(Some(batch.build()));
@@ -259,12 +285,12 @@ impl Producer {
         for (leader, partitions) in by_leader {
             let indexes: Vec<i32> = partitions.iter().map(|data| data.index).collect();
             let data = TopicProduceData::default().with_name(topic_name(&self.topic)).with_partition_data(partitions);
-            let acks = cluster.settings().acks;
+            let acks = self.settings.acks;
             let request = ProduceRequest::default()
                 .with_acks(acks)
-                .with_timeout_ms(i32::try_from(cluster.settings().timeout.as_millis()).unwrap_or(i32::MAX))
+                .with_timeout_ms(i32::try_from(self.settings.timeout.as_millis()).unwrap_or(i32::MAX))
                 .with_topic_data(vec![data]);
-            if acks == 0 {
+            if let Some(cluster) = self.cluster.as_ref().filter(|_| acks == 0) {
                 // With acks=0, brokers send no response.
                 let mut connection = match self.connections.remove(&leader) {
                     Some(connection) => connection,
@@ -272,15 +298,15 @@ impl Producer {
                 };
                 let _sent = connection.send(|_| request).await?;
                 self.connections.insert(leader, connection);
-                indexes.iter().for_each(|index| self.note_sent(unsent.remove(index)));
+                indexes.iter().for_each(|index| self.count_sent(unsent.remove(index)));
                 continue;
             }
-            let response = cluster.ask(Destination::Broker(leader), |_| request).await?;
+            let response = self.router.ask(Destination::Broker(leader), |_| request).await?;
             for partition in response.responses.into_iter().flat_map(|topic| topic.partition_responses) {
                 // A duplicate means that an earlier attempt succeeded and only its response was lost.
                 let is_written = [0, ErrorCode::DuplicateSequenceNumber.code()].contains(&partition.error_code);
                 if is_written {
-                    self.note_sent(unsent.remove(&partition.index));
+                    self.count_sent(unsent.remove(&partition.index));
                     continue;
                 }
                 let of_record =
@@ -310,18 +336,18 @@ impl Producer {
         self.leaders.get(partition as usize).copied().ok_or_else(missing)
     }
 
-    fn note_sent(&mut self, batch: Option<BatchBuilder>) {
+    fn count_sent(&mut self, batch: Option<BatchBuilder>) {
         self.sent += batch.map_or(0, |batch| u64::try_from(batch.record_count()).unwrap_or(0));
     }
 
-    async fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
-        let topic = cluster.existing_topic(&self.topic, IfMissing::Create).await?;
-        self.leaders = vec![-1; topic.partitions.len()];
-        for partition in topic.partitions {
-            if let Some(leader) = self.leaders.get_mut(partition.partition_index as usize) {
-                *leader = partition.leader_id.0;
-            }
+    async fn find_leaders(&mut self) -> Result<(), Error> {
+        let mut leaders = self.router.leaders(&[&self.topic]).await;
+        if let (Err(Error::Refused(_)), Some(cluster)) = (&leaders, &self.cluster) {
+            cluster.existing_topic(&self.topic, IfMissing::Create).await?;
+            leaders = self.router.leaders(&[&self.topic]).await;
         }
+        let by_index: BTreeMap<i32, i32> = leaders?.into_iter().map(|((_, index), leader)| (index, leader)).collect();
+        self.leaders = by_index.into_values().collect();
         self.sequences.resize(self.leaders.len().max(self.sequences.len()), Sequence(0));
         Ok(())
     }
@@ -334,20 +360,17 @@ fn is_out_of_order(error: &Error) -> bool {
 }
 
 /// Requests a producer ID. `None` if the cluster does not support idempotence, or does not permit it.
-async fn identity(cluster: &mut Cluster) -> Result<Option<(ProducerId, ProducerEpoch)>, Error> {
-    let deadline = Instant::now() + cluster.settings().timeout;
-    loop {
+async fn identity(router: &Router) -> Result<Option<(ProducerId, ProducerEpoch)>, Error> {
+    let attempt = || async move {
         let request =
             InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(i32::MAX);
-        let response = match cluster.ask(Destination::AnyBroker, |_| request).await {
-            Err(Error::Unsupported { .. }) => return Ok(None),
-            other => other?,
-        };
-        match response.error_code.err() {
-            None => return Ok(Some((ProducerId(response.producer_id.0), ProducerEpoch(response.producer_epoch)))),
-            Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(None),
-            Some(error) if error.is_retriable() && Instant::now() < deadline => sleep(RETRY_PAUSE).await,
-            Some(_) => check(response.error_code, None, "could not get a producer ID")?,
-        }
+        let response = router.ask(Destination::AnyBroker, |_| request).await?;
+        check(response.error_code, None, "could not get a producer ID")?;
+        Ok((ProducerId(response.producer_id.0), ProducerEpoch(response.producer_epoch)))
+    };
+    match router.retry(attempt, |error: &Error| error.code().is_some() && error.is_retriable()).await {
+        Err(Error::Unsupported { .. }) => Ok(None),
+        Err(error) if error.error_code() == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
+        identity => identity.map(Some),
     }
 }

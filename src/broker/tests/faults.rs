@@ -18,15 +18,15 @@ async fn broker_and_client() -> (Broker, Cluster) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_producer_writes_each_record_once_despite_errors_and_disconnects() {
     let (broker, mut cluster) = broker_and_client().await;
-    let mut producer = Producer::new(&mut cluster, "orders").await.unwrap();
+    let mut producer = Producer::new(&cluster, "orders").await.unwrap();
     broker.fail_next(ApiKey::Produce, Fault::Refuse(ErrorCode::NotLeaderOrFollower));
     broker.fail_next(ApiKey::Produce, Fault::Disconnect);
     broker.fail_next(ApiKey::Produce, Fault::Delay(Duration::from_millis(20)));
     let since = Instant::now();
     for value in [b"a", b"b"] {
         let message = Message { value: Some(value), ..Message::default() };
-        producer.write(&mut cluster, &message).await.unwrap();
-        producer.flush(&mut cluster).await.unwrap();
+        producer.write(&message).await.unwrap();
+        producer.flush().await.unwrap();
     }
     assert!(since.elapsed() >= Duration::from_millis(20));
     let partition = ("orders".to_owned(), 0);
@@ -40,13 +40,13 @@ async fn a_producer_writes_each_record_once_despite_errors_and_disconnects() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_producer_continues_when_the_broker_has_lost_its_sequence_numbers() {
     let (broker, mut cluster) = broker_and_client().await;
-    let mut producer = Producer::new(&mut cluster, "orders").await.unwrap();
+    let mut producer = Producer::new(&cluster, "orders").await.unwrap();
     for lost in [false, true, false] {
         if lost {
             broker.fail_next(ApiKey::Produce, Fault::Refuse(ErrorCode::OutOfOrderSequenceNumber));
         }
-        producer.write(&mut cluster, &Message { value: Some(b"a"), ..Message::default() }).await.unwrap();
-        producer.flush(&mut cluster).await.unwrap();
+        producer.write(&Message { value: Some(b"a"), ..Message::default() }).await.unwrap();
+        producer.flush().await.unwrap();
     }
     let partition = ("orders".to_owned(), 0);
     let ends = cluster.offsets([(partition.clone(), OffsetSpec::End)], Isolation::ReadUncommitted).await.unwrap();

@@ -62,7 +62,7 @@ async fn read_ranges(
     let mut reader = Reader::new(cluster, starts).await?.on_wait(report_wait);
     let mut tails: HashMap<Partition, Tail> = HashMap::new();
     while !ranges.is_empty() {
-        let chunk = reader.next(cluster).await?;
+        let chunk = reader.next().await?;
         let Some(end) = ranges.get(&chunk.partition).map(|range| range.end) else { continue };
         let (topic, partition) = &chunk.partition;
         let tail = tails.entry(chunk.partition.clone()).or_default();

@@ -265,11 +265,11 @@ async fn read_all(
     let mut reader = printer.begin(cluster, &mut starts, source.partitions()).await?;
     while !printer.is_done() {
         if printer.stops_at_end {
-            printer.write(&reader.next(cluster).await?)?;
+            printer.write(&reader.next().await?)?;
             continue;
         }
         tokio::select! {
-            chunk = reader.next(cluster) => printer.write(&chunk?)?,
+            chunk = reader.next() => printer.write(&chunk?)?,
             () = sleep_until(source.refresh_at()), if source.has_patterns() => {}
             () = sleep_until(starts.check_at()), if starts.has_pending() => {}
         }
@@ -311,7 +311,7 @@ async fn read_as_member(
         let mut must_stop = false;
         while state == MemberState::Stable && !must_stop && !printer.is_done() {
             let written = tokio::select! {
-                chunk = reader.next(cluster) => printer.write(&chunk?),
+                chunk = reader.next() => printer.write(&chunk?),
                 () = sleep_until(heartbeat_at.min(commit_at)) => Ok(()),
                 _ = &mut is_interrupted => {
                     must_stop = true;

@@ -13,7 +13,7 @@ use super::input::position;
 use super::settings::message_bytes_max;
 use super::units::plural;
 use super::{ConnectionOptions, Failure, report_retries, usage, with_cluster};
-use crate::client::{Cluster, Error, Message, Producer, compression};
+use crate::client::{Error, Message, Producer, compression};
 use clap::Args;
 use delivery_time::DeliveryOptions;
 use std::fs::File;
@@ -115,10 +115,10 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let mut producer = producer.limit_batch_bytes(message_bytes_max(cluster, &arguments.topic).await);
         arguments.delivery.check_retention(cluster, &arguments.topic).await;
         let input = Input { arguments, headers, encoders };
-        let produced = input.produce_all(cluster, &mut producer).await;
+        let produced = input.produce_all(&mut producer).await;
         if matches!(produced, Err(Failure::Client(Error::Usage(_)))) {
             // The records before the invalid one are written, so the user can continue from there.
-            producer.flush(cluster).await?;
+            producer.flush().await?;
         }
         if produced.is_err() || io::stderr().is_terminal() {
             eprintln!("klamm: wrote {} to {}", plural(producer.sent(), "record"), arguments.topic);
@@ -136,33 +136,28 @@ struct Input<'a> {
 }
 
 impl Input<'_> {
-    async fn produce_all(&self, cluster: &mut Cluster, producer: &mut Producer) -> Result<(), Failure> {
+    async fn produce_all(&self, producer: &mut Producer) -> Result<(), Failure> {
         let Arguments { files, lines, json, .. } = self.arguments;
         if files.is_empty() {
-            self.produce_split(cluster, producer, Box::new(io::stdin())).await?;
+            self.produce_split(producer, Box::new(io::stdin())).await?;
         }
         for path in files {
             let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
             let mut file = File::open(path).map_err(named)?;
             if *lines || *json {
-                self.produce_split(cluster, producer, Box::new(file)).await?;
+                self.produce_split(producer, Box::new(file)).await?;
             } else {
                 let mut value = Vec::new();
                 file.read_to_end(&mut value).map_err(named)?;
                 let text = value.strip_prefix(BOM).filter(|_| self.encoders.expects_json());
-                self.produce_one(cluster, producer, text.unwrap_or(&value)).await?;
+                self.produce_one(producer, text.unwrap_or(&value)).await?;
             }
         }
-        Ok(producer.flush(cluster).await?)
+        Ok(producer.flush().await?)
     }
 
     /// Splits a source at the delimiter, and writes each part as a record.
-    async fn produce_split(
-        &self,
-        cluster: &mut Cluster,
-        producer: &mut Producer,
-        mut source: Box<dyn Read + Send>,
-    ) -> Result<(), Failure> {
+    async fn produce_split(&self, producer: &mut Producer, mut source: Box<dyn Read + Send>) -> Result<(), Failure> {
         let (blocks, mut read) = mpsc::channel(BLOCKS_MAX);
         // Reading can block for hours, so it has its own thread, which ends with the process.
         std::thread::spawn(move || {
@@ -193,7 +188,7 @@ impl Input<'_> {
         loop {
             let block = match timeout(LINGER, read.recv()).await {
                 Err(_) => {
-                    producer.flush(cluster).await?;
+                    producer.flush().await?;
                     read.recv().await
                 }
                 Ok(block) => block,
@@ -211,14 +206,14 @@ impl Input<'_> {
                 // Like Kafka's console producer, accept Windows line endings.
                 let record = record.strip_suffix(b"\r").filter(|_| is_line).unwrap_or(record);
                 number += 1;
-                self.produce_one(cluster, producer, record).await.map_err(|failure| self.locate(failure, number))?;
+                self.produce_one(producer, record).await.map_err(|failure| self.locate(failure, number))?;
                 from = at + delimiter.len();
                 search_from = from;
             }
             rest.drain(..from);
         }
         if !rest.is_empty() {
-            self.produce_one(cluster, producer, &rest).await.map_err(|failure| self.locate(failure, number + 1))?;
+            self.produce_one(producer, &rest).await.map_err(|failure| self.locate(failure, number + 1))?;
         }
         Ok(())
     }
@@ -232,9 +227,9 @@ impl Input<'_> {
         }
     }
 
-    async fn produce_one(&self, cluster: &mut Cluster, producer: &mut Producer, record: &[u8]) -> Result<(), Failure> {
+    async fn produce_one(&self, producer: &mut Producer, record: &[u8]) -> Result<(), Failure> {
         if self.arguments.json {
-            return self.produce_json(cluster, producer, record).await;
+            return self.produce_json(producer, record).await;
         }
         if self.encoders.expects_json() && !self.arguments.null && record.trim_ascii().is_empty() {
             return Ok(());
@@ -250,12 +245,11 @@ impl Input<'_> {
         let headers = &self.headers[..];
         let partition = self.arguments.partition;
         let message = Message { key, value, headers, timestamp: position::now(), partition };
-        self.write(cluster, producer, message, &[None, None]).await
+        self.write(producer, message, &[None, None]).await
     }
 
     async fn write(
         &self,
-        cluster: &mut Cluster,
         producer: &mut Producer,
         message: Message<'_>,
         decodings: &[Option<Decoding>; 2],
@@ -264,14 +258,14 @@ impl Input<'_> {
         let [key, value] = self.encoders.encode([message.key, message.value], decodings)?;
         let message = Message { key: key.as_deref(), value: value.as_deref(), ..message };
         let Some((name, time)) = self.arguments.delivery.header() else {
-            return Ok(producer.write(cluster, &message).await?);
+            return Ok(producer.write(&message).await?);
         };
         let others = message.headers.iter().copied().filter(|(other, _)| *other != name);
         let headers: Vec<_> = others.chain([(name, Some(time.as_bytes()))]).collect();
-        Ok(producer.write(cluster, &Message { headers: &headers, ..message }).await?)
+        Ok(producer.write(&Message { headers: &headers, ..message }).await?)
     }
 
-    async fn produce_json(&self, cluster: &mut Cluster, producer: &mut Producer, line: &[u8]) -> Result<(), Failure> {
+    async fn produce_json(&self, producer: &mut Producer, line: &[u8]) -> Result<(), Failure> {
         if line.trim_ascii().is_empty() {
             return Ok(());
         }
@@ -289,7 +283,7 @@ impl Input<'_> {
             timestamp: record.timestamp.unwrap_or_else(position::now),
             partition: self.arguments.partition,
         };
-        self.write(cluster, producer, message, &record.decodings).await
+        self.write(producer, message, &record.decodings).await
     }
 }
 

@@ -29,7 +29,7 @@ impl Redrive<'_> {
             .await?
             .on_wait(report_wait);
         while !ends.is_empty() {
-            let chunk = reader.next(cluster).await?;
+            let chunk = reader.next().await?;
             let Some(mut end) = ends.get(&chunk.partition).copied() else { continue };
             let mut blocked = None;
             self.find_limits(cluster, &chunk).await?;

@@ -89,14 +89,14 @@ impl Sender {
             // A new topic with the old name can have fewer partitions.
             partition: letter.partition.filter(|index| (*index as usize) < producer.partitions()),
         };
-        producer.write_with_raw_headers(cluster, &message, &headers).await?;
+        producer.write_with_raw_headers(&message, &headers).await?;
         Ok(())
     }
 
     /// Waits for the acknowledgements, and stores that the dead letters of `source` before `until` were sent.
     async fn complete(&mut self, cluster: &mut Cluster, source: &Partition, until: i64) -> Result<(), Failure> {
         for producer in self.producers.values_mut() {
-            producer.flush(cluster).await?;
+            producer.flush().await?;
         }
         let missing = self.missing.get(source).cloned().unwrap_or_default();
         let sent = self.progress.entry(source.clone()).or_default();

@@ -112,7 +112,7 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
     let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
     let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?.on_wait(report_wait)) };
     while let Some(reader) = reader.as_mut().filter(|_| !ends.is_empty()) {
-        let chunk = reader.next(cluster).await?;
+        let chunk = reader.next().await?;
         let Some(end) = ends.get(&chunk.partition).copied() else { continue };
         let mut records = Vec::new();
         chunk.each(|offset, batch, record| {
@@ -130,14 +130,14 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
             let key = key.as_deref();
             let value = value.as_deref();
             let message = Message { key, value, headers: &[], timestamp: *timestamp, partition: None };
-            producer.write_with_raw_headers(cluster, &message, &headers).await?;
+            producer.write_with_raw_headers(&message, &headers).await?;
         }
         progress.add(records.len() as u64);
         if chunk.next_offset >= end {
             ends.remove(&chunk.partition);
         }
     }
-    producer.flush(cluster).await?;
+    producer.flush().await?;
     progress.clear();
     eprintln!("klamm: copied {} to {to}", plural(producer.sent(), "record"));
     Ok(())

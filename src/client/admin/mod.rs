@@ -22,6 +22,7 @@ pub use lag::{GroupLag, ONLY_MARKERS, PartitionLag};
 pub use offsets::{OffsetSpec, Position};
 pub use producers::Suspects;
 pub use records::BatchRead;
+pub(super) use records::fetch_request;
 pub use share_groups::ShareStatuses;
 pub use sizes::ReportResponse;
 pub use transactions::{OPEN_STATES, Transaction};

@@ -107,8 +107,7 @@ impl Admin {
 
     /// At least one batch from an offset on. There are none at the end of the partition, or if the offset was deleted.
     pub async fn fetch_batches(&self, leader: i32, read: BatchRead<'_>) -> Result<Batches, Error> {
-        let request = fetch_request([(read.partition, read.offset)].into_iter(), read.bytes_max)
-            .with_isolation_level(i8::from(read.isolation == Isolation::ReadCommitted));
+        let request = fetch_request([(read.partition, read.offset)].into_iter(), read.bytes_max, read.isolation);
         let response = self.fetch_within_quota(leader, request).await?;
         let what = format!("could not read {}-{}", read.partition.0, read.partition.1);
         check(response.error_code, None, &what)?;
@@ -184,7 +183,8 @@ impl Admin {
         if ranges.is_empty() {
             return Ok(false);
         }
-        let request = fetch_request(ranges.iter().map(|(partition, range)| (partition, range.start)), partition_bytes);
+        let offsets = ranges.iter().map(|(partition, range)| (partition, range.start));
+        let request = fetch_request(offsets, partition_bytes, Isolation::ReadUncommitted);
         let mut has_read = false;
         for topic in self.fetch_within_quota(leader, request).await?.responses {
             for data in topic.partitions {
@@ -235,14 +235,20 @@ impl Admin {
 }
 
 /// A request that does not wait for records.
-fn fetch_request<'a>(offsets: impl Iterator<Item = (&'a Partition, i64)>, partition_bytes: i32) -> FetchRequest {
+pub fn fetch_request<'a>(
+    offsets: impl Iterator<Item = (&'a Partition, i64)>,
+    partition_bytes: i32,
+    isolation: Isolation,
+) -> FetchRequest {
     let partition = |index, offset| {
         let partition = FetchPartition::default().with_partition(index).with_fetch_offset(offset);
         partition.with_partition_max_bytes(partition_bytes)
     };
     let topic = |name, partitions| FetchTopic::default().with_topic(name).with_partitions(partitions);
     let request = FetchRequest::default().with_replica_id(BrokerId(-1)).with_max_bytes(RESPONSE_BYTES_MAX);
-    request.with_topics(by_topic(offsets, partition, topic))
+    request
+        .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
+        .with_topics(by_topic(offsets, partition, topic))
 }
 
 /// Apache Kafka cuts the last batch of a response at the limit of bytes. The first batch is never cut.
