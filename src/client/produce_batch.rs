@@ -36,7 +36,7 @@ pub enum ProduceError {
 }
 
 impl Router {
-    /// Sends a batch once, with `acks=all`, to a [remote](Router::is_remote) leader. Returns the offset of its first record. The leader
+    /// Sends a batch once, with `acks=all`, to the leader of its partition. Returns the offset of its first record. The leader
     /// waits for its replicas for at most the router's timeout.
     ///
     /// # Errors

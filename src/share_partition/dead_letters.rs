@@ -9,21 +9,16 @@
 use super::context::ShareContext;
 use super::window::Failure;
 use super::{ShareError, batches};
-use crate::client::{Destination, ProduceError};
 use crate::config::{DeadLetterSettings, LogConfig};
 use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
-use crate::partition::{Acks, Bound, LeaderBatch, Partition, ReadError};
-use crate::record::{
-    BatchBuilder, Compression, DECOMPRESSED_BYTES_MAX, RecordView, Rules, Strictness, validate_produced,
-};
+use crate::partition::{Bound, Partition, ReadError};
+use crate::record::{BatchBuilder, Compression, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::types::{GroupId, Offset, PartitionIndex, TimestampMs, TopicPartition};
 use crate::wire::dead_letter_headers as header;
-use bytes::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 use tracing::warn;
 
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(10);
@@ -72,7 +67,8 @@ pub(super) async fn write(
         topic: topic.name.clone(),
         partition: PartitionIndex(source.partition.topic_partition().partition.0 % count),
     };
-    let appended = append(cx, &topic, &target, &config, letters.batch.build()).await;
+    let router = cx.router.with_timeout(ACKNOWLEDGED_WITHIN);
+    let appended = router.produce(&topic.name, topic.id, target.partition, letters.batch.build()).await;
     appended.map_err(|error| format!("Could not write dead letters to {target}: {error}"))?;
     let (offset, _) = letters.pending[letters.done - 1];
     if letters.is_too_large {
@@ -253,42 +249,4 @@ impl Letters<'_> {
         self.batch.append_with_raw_headers(timestamp, key, value, &headers);
         self.done += 1;
     }
-}
-
-/// Appends a batch like a producer with `acks=all`.
-async fn append(
-    cx: &ShareContext,
-    topic: &Topic,
-    target: &TopicPartition,
-    config: &LogConfig,
-    batch: Bytes,
-) -> Result<(), String> {
-    if topic.partition(target.partition).is_none_or(|partition| partition.leader.is_none()) {
-        return Err(ProduceError::NoLeader.to_string());
-    }
-    if cx.router.is_remote(Destination::Leader(target.topic.as_str(), target.partition.0)) {
-        let router = cx.router.with_timeout(ACKNOWLEDGED_WITHIN);
-        let produced = router.produce(&target.topic, topic.id, target.partition, batch).await;
-        return produced.map(drop).map_err(|error| error.to_string());
-    }
-    let now = cx.clock.now();
-    let rules = Rules {
-        message_bytes_max: config.message_bytes_max,
-        timestamp_type: config.timestamp_type,
-        timestamp_before_max: config.timestamp_before_max,
-        timestamp_after_max: config.timestamp_after_max,
-        now,
-        strictness: Strictness::Header,
-        compacted: config.compaction.map(|_| target),
-    };
-    let info = validate_produced(&batch, &rules).map_err(|error| error.to_string())?;
-    let partition = cx.partitions.find(target.topic.as_str(), target.partition).map_err(|error| error.to_string())?;
-    let mut batches = [LeaderBatch::new(&batch[..], info)];
-    partition.append_as_leader(&mut batches, Acks::All, now).map_err(|error| error.to_string())?;
-    let acknowledged = partition.wait_until_acknowledged(
-        batches[0].info.next_offset(),
-        Acks::All,
-        Instant::now() + ACKNOWLEDGED_WITHIN,
-    );
-    acknowledged.await.map_err(|_| "its replicas did not confirm them".to_owned())
 }

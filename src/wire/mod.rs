@@ -31,7 +31,6 @@ pub mod messages;
 pub mod offset_commit;
 mod partition_fields;
 pub mod produce;
-pub mod produce_one;
 pub mod refused_leads;
 pub mod replica_logs;
 mod shape;

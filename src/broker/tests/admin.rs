@@ -4,8 +4,6 @@ use super::*;
 use crate::broker::secured::Identity;
 use crate::coordinator::{Claim, Commit, CommittedOffset};
 use crate::record::BatchBuilder;
-use crate::security::Authorizer;
-use crate::server::api::{Client, produce_one};
 use crate::types::{Generation, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -146,8 +144,9 @@ async fn an_occupied_address_only_prevents_the_start_if_it_was_configured() {
     broker.shutdown().await.unwrap();
 }
 
-pub(super) fn any_client() -> Client {
-    Client::new("test", "127.0.0.1:1".parse().unwrap(), Arc::new(Authorizer::off()))
+pub(super) async fn append_batch(broker: &Broker, topic: &str, index: PartitionIndex, batch: &BatchBuilder) {
+    let topic = broker.services.image().topic(topic).unwrap().clone();
+    broker.services.router.produce(&topic.name, topic.id, index, batch.build()).await.unwrap();
 }
 
 /// Requests a page of the console like a browser on this machine.
@@ -324,7 +323,7 @@ async fn pages_of_records_are_complete_and_ordered_by_time() {
         batch.append(TimestampMs(1_000_000 + number), Some(key.as_bytes()), Some(value.as_bytes()), &[]);
         let index = if number < 700 { number % 2 } else { 2 };
         let index = PartitionIndex(index as i32);
-        produce_one(&broker.services, &any_client(), "me", "t", index, &batch.build()).await.unwrap();
+        append_batch(&broker, "t", index, &batch).await;
     }
     let place = regex::Regex::new(r#"class="place">(\d):(\d+)<"#).unwrap();
     let on = regex::Regex::new(r#"href="([^"]+)">Show more records"#).unwrap();

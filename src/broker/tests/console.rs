@@ -1,8 +1,7 @@
 //! Tests of the console: reported problems, links and hidden records.
 
-use super::admin::{any_client, ask, commit, config_with_admin, get, page, started_by, value};
+use super::admin::{append_batch, ask, commit, config_with_admin, get, page, started_by, value};
 use super::*;
-use crate::server::api::produce_one;
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 
 /// Resolves a relative link on a page.
@@ -65,7 +64,7 @@ async fn all_links_and_forms_stay_below_the_path_of_a_proxy() {
 async fn append(broker: &Broker, topic: &str, value: &str) {
     let mut batch = BatchBuilder::new(Offset(0));
     batch.append(TimestampMs(1_000_000_000_000), None, Some(value.as_bytes()), &[]);
-    produce_one(&broker.services, &any_client(), "me", topic, PartitionIndex(0), &batch.build()).await.unwrap();
+    append_batch(broker, topic, PartitionIndex(0), &batch).await;
 }
 
 /// The log file of a topic with one partition.

@@ -17,7 +17,7 @@ async fn broker_and_client() -> (Broker, Cluster) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_producer_writes_each_record_once_despite_errors_and_disconnects() {
-    let (broker, mut cluster) = broker_and_client().await;
+    let (broker, cluster) = broker_and_client().await;
     let mut producer = Producer::new(&cluster, "orders").await.unwrap();
     broker.fail_next(ApiKey::Produce, Fault::Refuse(ErrorCode::NotLeaderOrFollower));
     broker.fail_next(ApiKey::Produce, Fault::Disconnect);
@@ -39,7 +39,7 @@ async fn a_producer_writes_each_record_once_despite_errors_and_disconnects() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_producer_continues_when_the_broker_has_lost_its_sequence_numbers() {
-    let (broker, mut cluster) = broker_and_client().await;
+    let (broker, cluster) = broker_and_client().await;
     let mut producer = Producer::new(&cluster, "orders").await.unwrap();
     for lost in [false, true, false] {
         if lost {

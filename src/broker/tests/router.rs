@@ -1,10 +1,13 @@
 //! The router of a broker, beside that of a client.
 
 use super::*;
-use crate::client::{Cluster, Destination, Error as ClientError, Router, Settings, text, topic_name};
+use crate::client::admin::{Admin, BatchRead};
+use crate::client::{Cluster, Destination, Error as ClientError, Isolation, Router, Settings, text, topic_name};
+use crate::record::BatchBuilder;
 use crate::server::api::Client;
+use crate::types::{Offset, PartitionIndex, TimestampMs};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, FindCoordinatorRequest, MetadataRequest};
+use kafka_protocol::messages::{CreateTopicsRequest, FindCoordinatorRequest, MetadataRequest, SaslHandshakeRequest};
 
 /// The broker's own router, and that of a client which is connected to it.
 async fn routers(broker: &Broker) -> [Router; 2] {
@@ -62,8 +65,40 @@ async fn a_request_in_process_has_the_permissions_of_its_client() {
         let response = router.ask(Destination::Controller, |_| CreateTopicsRequest::default().with_topics(topics));
         response.await.unwrap().topics[0].error_code
     };
-    assert_eq!(create(&services.router_for(anonymous, "test")).await, ErrorCode::TopicAuthorizationFailed.code());
+    let anonymous = services.router_for(anonymous, "test");
+    let denied = ErrorCode::TopicAuthorizationFailed.code();
+    assert_eq!(create(&anonymous).await, denied);
     assert_eq!(create(&services.router).await, 0);
+
+    let topic = services.image().topic("orders").unwrap().clone();
+    let batch = BatchBuilder::new(Offset::ZERO).append(TimestampMs(1), None, Some(b"value"), &[]).build();
+    let refusal = anonymous.produce(&topic.name, topic.id, PartitionIndex(0), batch).await.unwrap_err();
+    assert!(refusal.to_string().contains("TOPIC_AUTHORIZATION_FAILED"), "{refusal}");
+    assert_eq!(code(read_orders(&broker, anonymous).await), denied);
+    let refusal = services.router.ask(Destination::AnyBroker, |_| ProduceRequest::default().with_acks(0)).await;
+    assert!(refusal.unwrap_err().to_string().contains("acks=0"));
+}
+
+/// The batches of `orders-0`.
+async fn read_orders(broker: &Broker, router: Router) -> Result<Vec<u8>, ClientError> {
+    let partition = &("orders".to_owned(), 0);
+    let read = BatchRead { partition, offset: 0, bytes_max: 1 << 20, isolation: Isolation::ReadCommitted };
+    Ok(Admin::new(router).fetch_batches(broker.services.config.node_id.0, read).await?.bytes.to_vec())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_written_and_read_in_process_as_over_a_socket() {
+    let broker = Broker::builder().ephemeral().topic("orders", 1).start().await.unwrap();
+    let topic = broker.services.image().topic("orders").unwrap().clone();
+    let [own, client] = routers(&broker).await;
+    // A large response has a slice of the segment in place of its records.
+    for (offset, value) in (0..).zip([vec![1; 10], vec![2; 400_000]]) {
+        let batch = BatchBuilder::new(Offset::ZERO).append(TimestampMs(1), None, Some(&value), &[]).build();
+        assert_eq!(own.produce(&topic.name, topic.id, PartitionIndex(0), batch).await.unwrap(), Offset(offset));
+        let read = read_orders(&broker, own.clone()).await.unwrap();
+        assert!(read.len() > value.len());
+        assert!(read == read_orders(&broker, client.clone()).await.unwrap());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,8 +107,7 @@ async fn requests_that_need_a_connection_or_another_version_are_not_supported_in
     let router = &broker.services.router;
     let here = Destination::AnyBroker;
     let errors = [
-        router.ask(here, |_| ProduceRequest::default()).await.unwrap_err(),
-        router.ask(here, |_| FetchRequest::default()).await.unwrap_err(),
+        router.ask(here, |_| SaslHandshakeRequest::default()).await.unwrap_err(),
         router.ask_in_version(here, 99, FindCoordinatorRequest::default().with_key(text("g"))).await.unwrap_err(),
     ];
     assert!(errors.iter().all(|error| matches!(error, ClientError::Unsupported { .. })), "{errors:?}");

@@ -23,6 +23,8 @@ pub struct Client {
     pub principal: Principal,
     /// Authorizes the client's requests.
     pub authorizer: Arc<Authorizer>,
+    /// Whether quotas apply. They do not to the broker's own requests.
+    pub has_quotas: bool,
     /// The client software from ApiVersions (KIP-511).
     pub software: Mutex<Option<Software>>,
     /// The topics that the client reads and writes.
@@ -39,6 +41,7 @@ impl Client {
             peer,
             principal: Principal::anonymous(),
             authorizer,
+            has_quotas: true,
             software: Mutex::default(),
             activity: Activity::default(),
             is_appending: AtomicBool::new(false),

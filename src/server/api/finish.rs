@@ -39,7 +39,7 @@ pub fn is_limited(services: &Services, call: &Call<'_>, kind: QuotaKind) -> bool
 /// A Fetch response that exceeds the quota is sent without records, so its bytes do not count.
 #[inline]
 pub fn finish(services: &Services, call: &Call<'_>, used: Used, spent: Duration) -> Option<Duration> {
-    if services.quotas.are_any() { charge(services, call, used, spent) } else { None }
+    if services.quotas.are_any() && call.client.has_quotas { charge(services, call, used, spent) } else { None }
 }
 
 fn charge(services: &Services, call: &Call<'_>, used: Used, spent: Duration) -> Option<Duration> {

@@ -3,16 +3,22 @@
 //! Invariants:
 //! * a request is authorized, forwarded and handled like one from a connection;
 //! * the transport does not keep a stopped broker alive;
-//! * Produce, Fetch and logins need a connection, and are not supported.
+//! * a client over its quota gets the response of a throttled one, but there is no connection to mute;
+//! * logins need a connection, and are not supported.
 
 use super::forward::{forward, is_forwarded};
-use super::{Call, Client, Services, respond};
+use super::records::produce::Clearance;
+use super::records::{fetch, produce};
+use super::{Call, Client, RequestError, Services, respond};
 use crate::client::{Error, Header, RawRequest, RawResponse, common_version};
-use crate::runtime::Outgoing;
+use crate::runtime::{Next, Outgoing};
+use crate::wire::api::NodeRole;
 use crate::wire::{ApiKey, parse_header};
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
+use std::collections::VecDeque;
 use std::fmt::Display;
+use std::io;
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,8 +28,7 @@ const ADDRESS: &str = "this process";
 /// The size of the length field of a frame.
 const LENGTH_BYTES: usize = size_of::<i32>();
 /// The APIs that `server` handles itself.
-const NEED_CONNECTION: [ApiKey; 5] =
-    [ApiKey::Produce, ApiKey::Fetch, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::Envelope];
+const NEED_CONNECTION: [ApiKey; 3] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::Envelope];
 
 /// A client of this broker inside its process.
 #[derive(Debug)]
@@ -55,13 +60,54 @@ impl InProcess {
         let (header, body) = parse_header(&frame).map_err(|error| invalid(&error))?;
         let call = Call::new(&self.client, &header, Instant::now(), frame.len());
         let mut out = Outgoing::default();
-        let handled = if is_forwarded(services, &call, body) {
-            Box::pin(forward(services, &call, frame.clone(), &mut out)).await
+        let handled = if call.api == ApiKey::Produce {
+            Box::pin(append(services, call, body, &mut out.bytes)).await
+        } else if call.api == ApiKey::Fetch && services.role == NodeRole::Broker {
+            let request = fetch::parse(call.version, body).map_err(|error| invalid(&error))?;
+            Box::pin(fetch::handle(services, &call, request, &mut out)).await;
+            Ok(())
+        } else if is_forwarded(services, &call, body) {
+            Box::pin(forward(services, &call, frame.clone(), &mut out)).await.map(drop)
         } else {
-            Box::pin(respond(services, &call, body, &mut out)).await
+            Box::pin(respond(services, &call, body, &mut out)).await.map(drop)
         };
         handled.map_err(|error| invalid(&error))?;
-        Ok(Bytes::from(std::mem::take(&mut out.bytes)).slice(LENGTH_BYTES..))
+        if out.is_empty() {
+            return Err(invalid(&"a Produce request with acks=0 has no response"));
+        }
+        let response = collect(services, out).await.map_err(|error| unreachable(&error.to_string()))?;
+        Ok(Bytes::from(response).slice(LENGTH_BYTES..))
+    }
+}
+
+/// Handles a Produce request, and waits for its replicas.
+async fn append(services: &Services, call: Call<'_>, body: &[u8], out: &mut Vec<u8>) -> Result<(), RequestError> {
+    let mut clearance = Clearance::default();
+    let mut waiting = VecDeque::new();
+    loop {
+        let handled = produce::handle(services, &[(call, body)], &mut clearance, out, &mut waiting)?;
+        let Some(mut blocked) = handled.blocked else { break };
+        blocked.wait(services, &mut clearance).await;
+    }
+    if let Some(delayed) = waiting.front_mut() {
+        *out = delayed.complete(services).await;
+    }
+    Ok(())
+}
+
+/// The bytes of a response, with the slices of segments that a socket would get from their files.
+async fn collect(services: &Services, mut out: Outgoing) -> io::Result<Vec<u8>> {
+    let mut response = Vec::new();
+    loop {
+        let before = response.len();
+        match out.next() {
+            Next::Bytes { bytes, .. } => response.extend_from_slice(bytes),
+            Next::File { slice, .. } => {
+                services.cold_reads.take().await.run_blocking(|| slice.read_into(&mut response))?
+            }
+            Next::Nothing => return Ok(response),
+        }
+        out.advance(response.len() - before);
     }
 }
 

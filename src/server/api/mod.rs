@@ -20,7 +20,6 @@ pub(crate) mod forward;
 mod groups;
 mod in_process;
 mod names;
-pub(crate) mod produce_one;
 pub(super) mod records;
 mod response;
 mod routes;
@@ -46,7 +45,6 @@ pub use call::{Call, Client, Software};
 pub use cluster::describe_quorum::describe_active_quorum;
 pub use faults::Fault;
 pub use forward::{forward, is_forwarded};
-pub use produce_one::produce_one;
 
 /// Why the broker closes a connection instead of responding.
 #[derive(Debug, thiserror::Error)]

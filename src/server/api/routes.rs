@@ -37,7 +37,8 @@ impl Services {
     ) -> Arc<Services> {
         Arc::new_cyclic(|services| {
             let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-            let client = Client::new(listener(&config), peer, Arc::new(Authorizer::off()));
+            let client =
+                Client { has_quotas: false, ..Client::new(listener(&config), peer, Arc::new(Authorizer::off())) };
             let client_id = text(&format!("broker-{}", config.node_id));
             let local = InProcess { services: services.clone(), client, client_id };
             let router = router(&config, &*access.membership, local);
@@ -45,7 +46,7 @@ impl Services {
         })
     }
 
-    /// A router whose requests to this broker have the principal and the permissions of `client`.
+    /// A router whose requests to this broker have the principal, the permissions and the quotas of `client`.
     pub fn router_for(self: &Arc<Self>, client: Client, client_id: &str) -> Router {
         let client = Client { listener: listener(&self.config).to_owned(), ..client };
         let local = InProcess { services: Arc::downgrade(self), client, client_id: text(client_id) };

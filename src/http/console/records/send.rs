@@ -3,9 +3,10 @@
 use super::presenter::Presenter;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
+use crate::client::ProduceError;
 use crate::config::LogConfig;
 use crate::http::console::address::{Address, Fields, encoded};
-use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
+use crate::http::console::brokers::CHANGE_TIMEOUT;
 use crate::http::console::forward::{CLIENT_ID, client};
 use crate::http::console::html::form::Form;
 use crate::http::console::html::layout::Head;
@@ -16,7 +17,6 @@ use crate::http::console::topics;
 use crate::http::error::HttpError;
 use crate::record::{BatchBuilder, partition_of};
 use crate::security::Operation;
-use crate::server::api::produce_one;
 use crate::tools::schema::{self, Part, SchemaId, Selector, Tagged};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
 use axum::extract::Path;
@@ -30,13 +30,6 @@ use tracing::info;
 /// Records larger than this cannot be edited in a form.
 const EDITED_BYTES_MAX: usize = 256 << 10;
 
-/// The `max.message.bytes` of a topic, as this broker resolves it.
-pub(super) fn message_bytes_max(request: &PageRequest, topic: &str) -> Option<usize> {
-    let (services, image) = (request.services(), request.services().image());
-    let config = LogConfig::resolve(&image.topic(topic)?.configs, &services.partitions.config()).ok()?;
-    Some(config.message_bytes_max as usize)
-}
-
 /// Appends one record at the leader of its partition, compressed if it fits only then. The viewer must have the permission. Blocks the calling thread.
 pub(super) fn append(
     request: &PageRequest,
@@ -49,32 +42,24 @@ pub(super) fn append(
         record.headers.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
     let mut batch = BatchBuilder::new(Offset::ZERO);
     batch.append_with_raw_headers(at, record.key.as_deref(), record.value.as_deref(), &headers);
-    if let Some(limit) = message_bytes_max(request, topic) {
+    let services = request.services();
+    let found = services.image().topic(topic).cloned().ok_or_else(|| format!("there is no topic {topic}"))?;
+    if let Ok(config) = LogConfig::resolve(&found.configs, &services.partitions.config()) {
         // If no codec is enough, the leader refuses the batch.
-        batch.compress_to_fit(limit);
+        batch.compress_to_fit(config.message_bytes_max as usize);
     }
-    let image = request.services().image();
-    let found = image.topic(topic);
-    if found.and_then(|found| found.partition(partition)).is_some_and(|found| found.leader.is_none()) {
-        return Err(format!("partition {partition} has no leader"));
-    }
-    let appended = match found.filter(|_| brokers::remote_leader(request, topic, partition).is_some()) {
-        Some(found) => {
-            let router = request.services().router.with_timeout(CHANGE_TIMEOUT);
-            request
-                .wait(router.produce(&found.name, found.id, partition, batch.build()))
-                .map_err(|error| error.to_string())
-        }
-        None => {
-            request.wait(produce_one(request.services(), &client(request), CLIENT_ID, topic, partition, &batch.build()))
-        }
-    };
-    appended.map_err(|error| record_error(&error).unwrap_or(&error).to_owned())
+    let router = services.router_for(client(request), CLIENT_ID).with_timeout(CHANGE_TIMEOUT);
+    request.wait(router.produce(&found.name, found.id, partition, batch.build())).map_err(|error| match error {
+        ProduceError::NoLeader => format!("partition {partition} has no leader"),
+        ProduceError::Refused { message, .. } if !message.is_empty() => record_error(&message).to_owned(),
+        error => error.to_string(),
+    })
 }
 
 /// The reason in Kafka's message about a rejected record, which wraps it in a list in Java's notation.
-fn record_error(message: &str) -> Option<&str> {
-    message.split_once("[RecordError(batchIndex=0, message='")?.1.strip_suffix("')]")
+pub(super) fn record_error(message: &str) -> &str {
+    let reason = message.split_once("[RecordError(batchIndex=0, message='");
+    reason.and_then(|(_, rest)| rest.strip_suffix("')]")).unwrap_or(message)
 }
 
 /// How the fields of the form encode bytes.

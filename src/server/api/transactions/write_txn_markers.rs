@@ -13,8 +13,7 @@ use crate::partition::{Acks, MarkerError};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged, unavailable};
-use crate::server::api::produce_one::ACKNOWLEDGED_WITHIN_MS;
-use crate::server::api::{Call, Services, milliseconds};
+use crate::server::api::{Call, Services};
 use crate::types::{PartitionIndex, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
@@ -23,7 +22,11 @@ use kafka_protocol::messages::WriteTxnMarkersResponse;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// How long a marker waits for replicas and the disk. The request has no timeout.
+const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(30);
 
 /// The first level of `transaction.version` at which every transaction has its own epoch.
 const LEVEL_EPOCH_PER_TRANSACTION: i8 = 2;
@@ -78,6 +81,6 @@ async fn write(services: &Services, topic: &str, index: PartitionIndex, marker: 
             (partition, end)
         }
     };
-    let deadline = Instant::now() + milliseconds(ACKNOWLEDGED_WITHIN_MS);
+    let deadline = Instant::now() + ACKNOWLEDGED_WITHIN;
     partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(unacknowledged)
 }

@@ -69,7 +69,7 @@ impl Limits {
 
     /// Limits the response to the bytes that the quota allows in all its windows together. A larger one could never be sent.
     pub(super) fn bound_by_quota(&mut self, services: &Services, call: &Call<'_>) {
-        if self.is_follower {
+        if self.is_follower || !call.client.has_quotas {
             return;
         }
         let Some(most) = services.quotas.most_in_windows(QuotaKind::Fetch, call.identity()) else { return };
