@@ -56,7 +56,14 @@ impl Chunk {
                     Err(malformed) => malformed.to_string(),
                     Ok(_) => "the record batch ends before this offset".into(),
                 };
-                Err(DamagedBatch { partition, offset: from, next_offset: None, fault })
+                Err(DamagedBatch {
+                    partition,
+                    offset: from,
+                    next_offset: None,
+                    fault,
+                    is_transactional: false,
+                    is_aborted: false,
+                })
             }
         }
     }
@@ -94,11 +101,14 @@ impl Chunk {
             while aborted.last().is_some_and(|transaction| transaction.first_offset <= info.last_offset().0) {
                 undone.extend(aborted.pop().map(|transaction| transaction.producer_id.0));
             }
+            let is_undone = info.attributes.is_transactional() && undone.contains(&info.producer_id.0);
             let damaged = |malformed: Malformed| DamagedBatch {
                 partition: self.partition.clone(),
                 offset: info.base_offset.0.max(self.from),
                 next_offset: Some(info.next_offset().0),
                 fault: malformed.to_string(),
+                is_transactional: info.attributes.is_transactional() && !info.attributes.is_control(),
+                is_aborted: is_undone,
             };
             if !batch.verify_crc() {
                 return Err(damaged(Malformed::Checksum).into());
@@ -110,7 +120,6 @@ impl Chunk {
                 }
                 continue;
             }
-            let is_undone = info.attributes.is_transactional() && undone.contains(&info.producer_id.0);
             if self.isolation == Isolation::ReadCommitted && is_undone {
                 continue;
             }

@@ -54,11 +54,15 @@ pub struct DamagedBatch {
     pub next_offset: Option<i64>,
     /// The kind of damage.
     pub fault: String,
+    /// Whether its header is that of records in a transaction.
+    pub is_transactional: bool,
+    /// Whether that transaction was aborted. Only a read of committed records can tell.
+    pub is_aborted: bool,
 }
 
 impl fmt::Display for DamagedBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let DamagedBatch { partition: (topic, partition), offset, next_offset, fault } = self;
+        let DamagedBatch { partition: (topic, partition), offset, next_offset, fault, .. } = self;
         write!(
             f,
             "could not read {topic}-{partition} at offset {offset}: {fault}. The records are damaged. To find all damaged batches, \

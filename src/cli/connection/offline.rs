@@ -10,12 +10,7 @@ use crate::types::GroupId;
 use crate::wire::ErrorCode;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
-/// The time that an election, or the first leader of a new partition, may take.
-const ELECTION_TIME: Duration = Duration::from_secs(1);
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const NAMED_MAX: usize = 10;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";

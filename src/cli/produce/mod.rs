@@ -10,7 +10,6 @@ mod delivery_time;
 use super::input::encoding::{Encoders, EncodingOptions};
 use super::input::json_input::{Decoding, JsonRecord};
 use super::input::position;
-use super::settings::message_bytes_max;
 use super::units::plural;
 use super::{ConnectionOptions, Failure, report_retries, usage, with_cluster};
 use crate::client::{Error, Message, Producer, compression};
@@ -112,7 +111,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
         let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
         let producer = Producer::new(cluster, &arguments.topic).await?.on_wait(report_retries);
-        let mut producer = producer.limit_batch_bytes(message_bytes_max(cluster, &arguments.topic).await);
+        let mut producer = producer.limit_batch_bytes(cluster.admin().message_bytes_max(&arguments.topic).await);
         arguments.delivery.check_retention(cluster, &arguments.topic).await;
         let input = Input { arguments, headers, encoders };
         let produced = input.produce_all(&mut producer).await;

@@ -108,7 +108,7 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
     let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
     let mut progress = CopyProgress::new(total as u64);
     let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
-    let mut producer = producer.limit_bytes(message_bytes_max(cluster, to).await);
+    let mut producer = producer.limit_bytes(cluster.admin().message_bytes_max(to).await);
     let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
     let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?.on_wait(report_wait)) };
     while let Some(reader) = reader.as_mut().filter(|_| !ends.is_empty()) {

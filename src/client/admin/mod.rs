@@ -14,6 +14,7 @@ mod producers;
 mod records;
 mod share_groups;
 mod sizes;
+mod topics;
 mod transactions;
 
 pub use committed::{Commits, Committer};
@@ -48,11 +49,13 @@ const MOVE_TIME: Duration = Duration::from_secs(2);
 /// The leader of each partition; −1 for none.
 pub type LeaderIds = HashMap<Partition, i32>;
 
-/// The admin client. Clones share the list of unreachable brokers.
+/// The admin client. Clones share the list of unreachable brokers, and the leaders that they have found.
 #[derive(Clone)]
 pub struct Admin {
     router: Router,
     unreachable: Arc<Mutex<HashMap<i32, Error>>>,
+    /// The leaders that were looked up. They may have moved since.
+    last_leaders: Arc<Mutex<LeaderIds>>,
     /// How long a fetch waits for the client's quota; `None` for the router's timeout.
     quota_wait: Option<Duration>,
 }
@@ -115,7 +118,7 @@ impl Cluster {
 
 impl Admin {
     pub fn new(router: Router) -> Admin {
-        Admin { router, unreachable: Arc::default(), quota_wait: None }
+        Admin { router, unreachable: Arc::default(), last_leaders: Arc::default(), quota_wait: None }
     }
 
     /// A clone whose fetches wait at most this long for the client's quota.
@@ -127,12 +130,6 @@ impl Admin {
     /// Makes later operations try the brokers again that did not respond.
     pub fn clear_unreachable(&self) {
         self.unreachable.lock().clear();
-    }
-
-    /// The leaders of all partitions in the topics of these. Fails if a topic does not exist.
-    pub async fn leaders(&self, partitions: impl Iterator<Item = &Partition>) -> Result<LeaderIds, Error> {
-        let topics = topics_of(partitions);
-        self.router.leaders(&topics).await
     }
 
     async fn ask<R: Request>(

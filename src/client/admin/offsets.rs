@@ -88,6 +88,16 @@ impl Admin {
         Ok(offsets.collect())
     }
 
+    /// The offsets that consumers can read in a partition; none if it does not exist.
+    pub async fn offset_range(&self, partition: &Partition) -> Result<Range<i64>, Error> {
+        if self.leader(partition).await?.is_none() {
+            return Ok(0..0);
+        }
+        let starts = self.offsets([(partition.clone(), OffsetSpec::Start)], Isolation::ReadUncommitted).await?;
+        let ends = self.offsets([(partition.clone(), OffsetSpec::End)], Isolation::ReadUncommitted).await?;
+        Ok(starts.get(partition).copied().unwrap_or(0)..ends.get(partition).copied().unwrap_or(i64::MAX))
+    }
+
     /// The offsets that consumers can read in these partitions.
     pub async fn offset_ranges(&self, leaders: &LeaderIds) -> Partial<HashMap<Partition, Range<i64>>> {
         let all = |spec| -> Specs { leaders.keys().map(|partition| (partition.clone(), spec)).collect() };

@@ -22,6 +22,7 @@ const RESPONSE_BYTES_MAX: i32 = 32 << 20;
 const THROTTLE_PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// A read from one partition.
+#[derive(Clone, Copy)]
 pub struct BatchRead<'a> {
     pub partition: &'a Partition,
     pub offset: i64,
@@ -42,67 +43,27 @@ pub struct Batches {
 impl Admin {
     /// The records from an offset on. `None` if the partition or the offset does not exist, and with [`Isolation::ReadCommitted`] also
     /// from the first open transaction on. Fails if the partition has no leader.
-    pub async fn fetch_at(
-        &self,
-        partition: &Partition,
-        offset: i64,
-        isolation: Isolation,
-    ) -> Result<Option<Chunk>, Error> {
-        self.fetch_and_keep_leaders(&mut LeaderIds::new(), partition, offset, isolation).await
-    }
-
-    /// Like [`fetch_with_leaders`](Admin::fetch_with_leaders), but adds the result of a lookup to `known`.
-    pub async fn fetch_and_keep_leaders(
-        &self,
-        known: &mut LeaderIds,
-        partition: &Partition,
-        offset: i64,
-        isolation: Isolation,
-    ) -> Result<Option<Chunk>, Error> {
-        if let Some(leader @ 0..) = known.get(partition).copied() {
-            match self.fetch_chunk(leader, partition, offset, isolation).await {
+    ///
+    /// Tries the last known leader first. A lookup transfers the metadata of the whole topic, so one for each partition would take
+    /// quadratic time.
+    pub async fn fetch_at(&self, read: BatchRead<'_>) -> Result<Option<Chunk>, Error> {
+        let known = self.last_leaders.lock().get(read.partition).copied();
+        if let Some(leader @ 0..) = known {
+            match self.fetch_chunk(leader, read).await {
                 Err(error) if error.error_code() != Some(ErrorCode::ThrottlingQuotaExceeded) => {}
                 found => return found,
             }
         }
-        let leaders = match self.leaders([partition].into_iter()).await {
-            Err(error) if error.error_code() == Some(ErrorCode::UnknownTopicOrPartition) => return Ok(None),
-            leaders => leaders?,
-        };
-        let Some(leader) = leaders.get(partition).copied() else { return Ok(None) };
-        known.extend(leaders);
-        if leader < 0 {
-            return Err(Error::no_leader(&partition.0, partition.1));
-        }
-        self.fetch_chunk(leader, partition, offset, isolation).await
+        let Some(leader) = self.leader(read.partition).await? else { return Ok(None) };
+        self.fetch_chunk(leader, read).await
     }
 
-    /// Like [`fetch_at`](Admin::fetch_at), but tries the known leader first. A lookup transfers the metadata of the whole topic, so one
-    /// for each partition would take quadratic time.
-    pub async fn fetch_with_leaders(
-        &self,
-        known: &LeaderIds,
-        partition: &Partition,
-        offset: i64,
-        isolation: Isolation,
-    ) -> Result<Option<Chunk>, Error> {
-        let mut own: LeaderIds = known.get(partition).map(|leader| (partition.clone(), *leader)).into_iter().collect();
-        self.fetch_and_keep_leaders(&mut own, partition, offset, isolation).await
-    }
-
-    async fn fetch_chunk(
-        &self,
-        leader: i32,
-        partition: &Partition,
-        offset: i64,
-        isolation: Isolation,
-    ) -> Result<Option<Chunk>, Error> {
-        let read = BatchRead { partition, offset, bytes_max: FIRST_PARTITION_BYTES, isolation };
+    async fn fetch_chunk(&self, leader: i32, read: BatchRead<'_>) -> Result<Option<Chunk>, Error> {
         let Batches { bytes, aborted } = self.fetch_batches(leader, read).await?;
         if bytes.is_empty() {
             return Ok(None);
         }
-        Ok(Some(Chunk::new(partition.clone(), offset, bytes, aborted, isolation)?))
+        Ok(Some(Chunk::new(read.partition.clone(), read.offset, bytes, aborted, read.isolation)?))
     }
 
     /// At least one batch from an offset on. There are none at the end of the partition, or if the offset was deleted.

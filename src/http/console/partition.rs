@@ -14,6 +14,7 @@ use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::{BrokerId, Offset, PartitionIndex, ProducerId, TimestampMs, TopicPartition};
 use axum::http::StatusCode;
 use parking_lot::Mutex;
+use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -77,8 +78,7 @@ impl AnyPartition {
         AnyPartition::available(request, vec![name]).pop().ok_or_else(|| {
             let leader = brokers::remote_leader(request, topic, partition);
             let failure = leader.and_then(|id| request.failed_brokers.lock().get(&BrokerId(id)).cloned());
-            let sentence = format!("Cannot read {what}: it is offline. See Overview for what to do.");
-            failure.unwrap_or_else(|| HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence))
+            failure.unwrap_or_else(|| offline(topic, partition.0))
         })
     }
 
@@ -93,19 +93,6 @@ impl AnyPartition {
             }
             None => self,
         }
-    }
-
-    /// Like [`Self::reaching`], but fails if the record may exist although it cannot be read. That is so without a leader, and while a
-    /// new leader waits for its replicas.
-    pub(super) fn try_reaching(self, request: &PageRequest, offset: Offset) -> Result<AnyPartition, HttpError> {
-        let reached = self.reaching(request, offset);
-        if let Location::Local(partition) = &reached.location
-            && partition.latest(Bound::HighWatermark, None).is_err()
-            && offset >= reached.offsets().end
-        {
-            return Err(unknown_end(&reached.name));
-        }
-        Ok(reached)
     }
 
     /// Fails if the replica on this broker may have committed records after [`Self::offsets`].
@@ -183,18 +170,10 @@ impl AnyPartition {
 
     /// The header of the batch that contains an offset, or of the next batch.
     pub(super) fn header_at(&self, offset: Offset) -> Option<BatchInfo> {
-        self.try_header_at(offset).ok()?
-    }
-
-    /// Like [`Self::header_at`], but fails if the log is unreadable, or if another broker does not answer, refuses or throttles.
-    pub(super) fn try_header_at(&self, offset: Offset) -> Result<Option<BatchInfo>, ReadFailure> {
-        if let Location::Local(partition) = &self.location
-            && let Some(header) = lag::header_at(partition, offset)
-        {
-            return Ok(Some(header));
+        match &self.location {
+            Location::Local(partition) => lag::header_at(partition, offset),
+            Location::Remote(..) => BatchInfo::parse_header(&self.read(offset, HEADER_BYTES).ok()?).ok(),
         }
-        // Only a read of the whole batch tells a failure from the end of the partition.
-        Ok(BatchInfo::parse_header(&self.read(offset, HEADER_BYTES)?).ok())
     }
 
     /// The timestamp of the record at an offset, approximated by its batch.
@@ -230,7 +209,13 @@ fn local_replica(request: &PageRequest, name: &TopicPartition) -> Option<Arc<Par
         .filter(|partition| !lag::trails_leader(partition, services.config.node_id))
 }
 
-fn unknown_end(name: &TopicPartition) -> HttpError {
+pub(super) fn offline(topic: &str, index: i32) -> HttpError {
+    let sentence =
+        format!("Cannot read partition {index} of topic {topic}: it is offline. See Overview for what to do.");
+    HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
+}
+
+pub(super) fn unknown_end(name: &dyn Display) -> HttpError {
     let sentence = format!("The end of {name} is not known yet. See Overview for what to do.");
     HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence)
 }

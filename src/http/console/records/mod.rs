@@ -5,16 +5,15 @@
 mod columns;
 mod conditions;
 mod copy;
-mod dead_letters;
 mod download;
 mod list;
-mod origins;
 mod outcomes;
 mod presenter;
 mod query;
 mod read;
 mod record;
 mod redrive;
+mod redrive_errors;
 mod search;
 mod searches;
 mod send;

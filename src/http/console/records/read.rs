@@ -20,8 +20,8 @@ const FIRST_READ_BYTES: usize = 16 << 10;
 pub(super) struct Unreadable {
     pub(super) partition: i32,
     pub(super) offset: i64,
-    is_damaged: bool,
-    reason: String,
+    pub(super) is_damaged: bool,
+    pub(super) reason: String,
 }
 
 impl Unreadable {
@@ -63,11 +63,6 @@ impl From<Unreadable> for HttpError {
 /// Reads whole batches from an offset, without verifying them. Returns no bytes at the end of the partition.
 pub(super) fn read(partition: &AnyPartition, from: Offset, bytes_max: usize) -> Result<Vec<u8>, Unreadable> {
     partition.read(from, bytes_max).map_err(|failure| Unreadable::failed(partition, from, failure))
-}
-
-/// The header of the batch that contains an offset, or of the next batch. Fails if it cannot be read.
-pub(super) fn read_header(partition: &AnyPartition, offset: Offset) -> Result<Option<BatchInfo>, Unreadable> {
-    partition.try_header_at(offset).map_err(|failure| Unreadable::failed(partition, offset, failure))
 }
 
 /// Parses the first batch in `bytes` and verifies its checksum.

@@ -1,39 +1,45 @@
 //! The page that sends dead letters back, after a preview.
 //!
-//! Invariants:
-//! * a redrive ends at the offsets at which its preview ended, so it sends nothing that the preview did not count;
-//! * progress is stored after the records were acknowledged: a crash can repeat a dead letter, but not lose one.
+//! Invariant: conditions apply to the stored bytes, as in `klamm redrive`, so they are rejected where records are masked or hidden.
 
-use super::dead_letters::{Selected, Selection};
+use super::conditions::FILTERS_MAX;
+use super::presenter::Presenter;
+use super::redrive_errors::http_error;
 use super::searches::SearchSlot;
-use super::send::append;
-use crate::client::text;
+use crate::client::{Isolation, Producer, text};
+use crate::http::BROKER_TIMEOUT;
 use crate::http::console::address::{Address, Fields, encoded};
-use crate::http::console::forward::send;
+use crate::http::console::brokers::CHANGE_TIMEOUT;
+use crate::http::console::forward::{CLIENT_ID, client, send};
 use crate::http::console::groups;
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::Head;
 use crate::http::console::html::table::{Column, table};
 use crate::http::console::html::text::{counted, line, list};
 use crate::http::console::page::{self, Page};
+use crate::http::console::partition::offline;
 use crate::http::console::request::{Format, PageRequest};
 use crate::http::console::submission::Submission;
 use crate::http::console::topics;
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
-use crate::tools::redrive::GROUP;
+use crate::tools::filter::Filter;
+use crate::tools::redrive::{
+    Access, Delivery, Entry, Error, GROUP, Guard, Obstacle, Options, Outcome, Redrive, Selection,
+};
 use axum::extract::Path;
 use axum::response::Response;
 use kafka_protocol::messages::FindCoordinatorRequest;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 use tracing::info;
 
 /// The dead letters of one redrive, at most.
 const LETTERS_MAX: usize = 10_000;
+/// Of the conditions of all partitions together.
+const WEIGHT_MAX: usize = 30 * Filter::WEIGHT_MAX;
 /// A preview ends after this time, and so does the wait for the group's coordinator.
 const TIME_MAX: Duration = Duration::from_secs(5);
 /// The dead letters that the preview lists.
@@ -83,42 +89,110 @@ pub(super) async fn show(request: PageRequest, Path(topic): Path<String>) -> Res
 
 fn preview(request: &PageRequest, topic: &str) -> Result<Preview, HttpError> {
     let _slot = SearchSlot::take(request)?;
-    let (selection, began, mut selected) = (Selection::new(request, topic, &request.address.query)?, Instant::now(), 0);
+    let deadline = Instant::now() + TIME_MAX;
+    let query = &request.address.query;
+    let guard = guard(request, query);
+    let mut redrive = start(request, topic, query, &guard)?;
     let mut preview = Preview { topic: topic.into(), is_complete: true, ..Preview::default() };
-    for (partition, mut source) in (0..).zip(selection.sources()?) {
-        let (mut next, end) = (0, if preview.is_complete { source.partition.offsets().end.0 } else { 0 });
-        selection.scan(&mut source, (&mut next, end), |offset, found| {
-            // Those of missing topics are found again by each preview, and must not use up its limit.
-            selected += usize::from(matches!(found, Some(Selected::Letter(_) | Selected::Skipped(_))));
-            found.into_iter().for_each(|found| preview.add(partition, offset, found));
-            preview.is_complete = selected < LETTERS_MAX && began.elapsed() < TIME_MAX;
-            Ok(if preview.is_complete { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-        })?;
-        preview.until.push(next.min(end));
-    }
-    preview.is_complete &= !preview.has_pending;
+    let has_ended = request.wait(redrive.preview(Some(deadline), |entry| preview.add(request, entry)));
+    preview.is_complete &= has_ended.map_err(|error| http_error(request, error))?;
+    preview.until = redrive.ends();
     Ok(preview)
 }
 
+/// The redrive that the fields `where`, `to` and `again` select.
+fn start<'a>(
+    request: &PageRequest,
+    topic: &str,
+    query: &Fields,
+    guard: &'a Guard<'a>,
+) -> Result<Redrive<'a>, HttpError> {
+    let conditions: Vec<String> = conditions(query).map(str::to_owned).collect();
+    if conditions.len() > FILTERS_MAX {
+        return Err(HttpError::invalid("where", format!("Enter at most {FILTERS_MAX} conditions.")));
+    }
+    check_masks(request, topic, query)?;
+    let to = target(query);
+    let mut selection = Selection::new(topic, conditions, to).map_err(|error| http_error(request, error))?;
+    selection.includes_sent = !query.get("again").is_empty();
+    if let Some(to) = to {
+        topics::find(request, to, Operation::Write).map_err(|error| error.in_field("to"))?;
+    }
+    let mut partitions = Vec::new();
+    for (index, partition) in (0..).zip(&topics::find(request, topic, Operation::Read)?.partitions) {
+        partition.leader.ok_or_else(|| offline(topic, index))?;
+        partitions.push((topic.to_owned(), index));
+    }
+    let options = Options {
+        router: request.services().router.with_timeout(BROKER_TIMEOUT),
+        isolation: Isolation::ReadCommitted,
+        letters_max: LETTERS_MAX,
+        weight_max: WEIGHT_MAX,
+        quota_wait: BROKER_TIMEOUT,
+        on_wait: |_| {},
+        guard: Some(guard),
+    };
+    let commits = groups::committed(request, GROUP)?;
+    request.wait(Redrive::new(selection, options, partitions, &commits)).map_err(|error| http_error(request, error))
+}
+
+fn conditions(query: &Fields) -> impl Iterator<Item = &str> {
+    query.all("where").map(str::trim).filter(|condition| !condition.is_empty())
+}
+
+fn target(query: &Fields) -> Option<&str> {
+    Some(query.get("to").trim()).filter(|to| !to.is_empty())
+}
+
+/// Checks the viewer's permissions on the topics that dead letters name. The redrive reads with those of the broker.
+fn guard<'a>(request: &'a PageRequest, query: &'a Fields) -> impl Fn(Access, &str) -> Result<(), Error> + 'a {
+    move |access, topic| {
+        let checked = match access {
+            Access::Select => check_masks(request, topic, query),
+            Access::Read => request.authorize(Operation::Read, Resource::Topic(topic)),
+            Access::Write => request.authorize(Operation::Write, Resource::Topic(topic)),
+        };
+        checked.map_err(|error| Error::Denied(error.message))
+    }
+}
+
+/// Rejects a redrive that could reveal hidden or masked content of a topic.
+fn check_masks(request: &PageRequest, topic: &str, query: &Fields) -> Result<(), HttpError> {
+    let presenter = Presenter::new(request, topic);
+    if conditions(query).next().is_some() {
+        presenter.check_unchanged("select them by conditions")?;
+    }
+    target(query).map_or(Ok(()), |_| presenter.check_unmasked("send them to another topic"))
+}
+
 impl Preview {
-    fn add(&mut self, partition: i32, offset: i64, selected: Selected) {
-        let (outcome, value) = match selected {
-            Selected::Letter(letter) => {
-                let value = letter.content.value.filter(|_| letter.is_visible).map(|value| line(&value, 120));
+    fn add(&mut self, request: &PageRequest, Entry { partition, offset, outcome }: Entry) {
+        let mut value = None;
+        let outcome = match outcome {
+            Outcome::Send(letter) => {
+                let is_visible = |topic: &str| Presenter::new(request, topic).check_unchanged("see them").is_ok();
+                if is_visible(&self.topic) && letter.origin.is_none_or(|origin| is_visible(&origin.partition.0)) {
+                    value = letter.value.map(|value| line(&value, 120));
+                }
                 *self.targets.entry(letter.topic.clone()).or_default() += 1;
-                (format!("to {}-{}", letter.topic, letter.partition), value)
+                format!("to {}-{}", letter.topic, letter.partition.unwrap_or(0))
             }
-            Selected::Skipped(reason) => {
+            Outcome::Skip(reason) => {
                 self.skipped += 1;
-                (format!("skipped: {reason}"), None)
+                format!("skipped: {reason}")
             }
-            Selected::Pending => {
+            Outcome::MissingTopic(topic) => {
+                self.skipped += 1;
+                format!("left for a later redrive: there is no topic {topic}")
+            }
+            Outcome::Wait(Obstacle::NoLeader((topic, index))) => {
+                self.is_complete = false;
+                format!("waits for a leader of {topic}-{index}, and so do the later ones of its partition")
+            }
+            Outcome::Wait(Obstacle::OriginTransaction | Obstacle::OwnTransaction) => {
+                self.is_complete = false;
                 self.has_pending = true;
-                ("waits for an open transaction, and so do the later ones of its partition".into(), None)
-            }
-            Selected::MissingTopic(topic) => {
-                self.skipped += 1;
-                (format!("left for a later redrive: there is no topic {topic}"), None)
+                "waits for an open transaction, and so do the later ones of its partition".into()
             }
         };
         self.letters.extend((self.letters.len() < LISTED_MAX).then_some(Listed { partition, offset, outcome, value }));
@@ -208,26 +282,14 @@ fn run(request: &PageRequest, topic: &str, query: &Fields, until: &[i64]) -> Res
     }
     // A second click waits, and then finds nothing to send.
     let _alone = request.running.redrive.lock();
-    let (selection, mut sent) = (Selection::new(request, topic, query)?, 0);
-    let sources = selection.sources()?;
-    sources.first().map_or(Ok(()), |source| selection.check_commit(source))?;
-    for (mut source, until) in sources.into_iter().zip(until) {
-        let (mut next, end) = (0, source.partition.offsets().end.0.min(*until));
-        let scanned = selection.scan(&mut source, (&mut next, end), |offset, selected| {
-            if let Some(Selected::Letter(letter)) = selected {
-                append(request, &letter.topic, &letter.content, letter.partition, request.services().clock.now())
-                    .map_err(|error| {
-                        HttpError::conflict(format!(
-                            "Sent {}, but not the one at offset {offset}: {error}",
-                            counted(sent, "dead letter")
-                        ))
-                    })?;
-                sent += 1;
-            }
-            Ok(if sent < LETTERS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-        });
-        selection.commit(source, next.min(end)).and(scanned)?;
-    }
+    let guard = guard(request, query);
+    let mut redrive = start(request, topic, query, &guard)?;
+    redrive.end_at(until);
+    let router = request.services().router_for(client(request), CLIENT_ID).with_timeout(CHANGE_TIMEOUT);
+    // One at a time, so that a refused record makes the next redrive repeat no other one.
+    let delivery = Delivery { router: router.clone(), in_flight_max: 1, now: &|| request.now().0 };
+    let producer = async |topic: &str| Producer::with_router(router.clone(), topic).await;
+    let sent = request.wait(redrive.send(delivery, producer, drop)).map_err(|error| http_error(request, error))?;
     info!(topic, records = sent, user = request.viewer.user(), "dead letters sent from the console");
     Ok(sent)
 }

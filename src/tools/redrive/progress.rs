@@ -1,120 +1,25 @@
-//! The rules for sending dead letters back: their origin, their new headers, and which of them were sent already. `cli` and `admin` use it.
+//! Which dead letters were sent. The committed offsets of a consumer group store that, with their metadata.
 //!
 //! Invariants:
 //! * a run with conditions neither repeats dead letters of earlier runs, nor hides the others from later ones;
 //! * a dead letter at the offset of a lost one does not count as sent, nor does one that was left because its topic is missing.
 
-use crate::record::{BatchBuilder, RecordView};
+use crate::record::RecordView;
 use crate::tools::filter::Filter;
-use crate::types::{Offset, TimestampMs, TopicName};
 use crate::wire::dead_letter_headers as header;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// The consumer group whose committed offsets store the [`Progress`] of each dead-letter partition.
-pub const GROUP: &str = header::REDRIVE_GROUP;
-/// Why a dead letter cannot be sent: a condition could not be applied to it.
-pub const TOO_EXPENSIVE: &str = "a JSONPath takes too much work on it; select it with another condition";
-/// Why a dead letter cannot be sent: it does not fit its target.
-pub const TOO_LARGE: &str = "it exceeds max.message.bytes of its target, even compressed; raise that, then select it with a condition and send it again";
-/// Why a dead letter cannot be sent: `read_committed` consumers would get a record that they must not see.
-pub const ABORTED: &str = "the transaction of its record was aborted";
-/// Why a run cannot leave the dead letters of missing topics for later: its progress would be too large.
-pub const TOO_MANY_MISSING: &str =
-    "too many topics are missing: create them again, or send the dead letters to another topic";
 /// The default of `offset.metadata.max.bytes`, less room for offsets that grow during a run.
 const METADATA_BYTES_MAX: usize = 4000;
 /// Of the conditions of all runs. Any client of the group can write the metadata.
 const WEIGHT_MAX: usize = 2 * Filter::WEIGHT_MAX;
-/// How far the clock of a producer may be ahead of the broker's.
-const CLOCK_SKEW_MAX_MS: i64 = 60_000;
-
-/// The name and value of a header.
-pub type Header = (Vec<u8>, Option<Vec<u8>>);
-
-/// Where a record has failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
-    /// Its topic.
-    pub topic: String,
-    /// Its partition.
-    pub partition: i32,
-    /// Its offset.
-    pub offset: i64,
-}
-
-impl Origin {
-    /// `None` if the record lacks the headers of a dead letter, or if they are invalid.
-    pub fn of(letter: &RecordView<'_>) -> Option<Origin> {
-        Some(Origin {
-            topic: text(letter, header::TOPIC).filter(|name| TopicName::new(name).is_ok())?.to_owned(),
-            partition: text(letter, header::PARTITION)?.parse().ok().filter(|index| *index >= 0)?,
-            offset: text(letter, header::OFFSET)?.parse().ok().filter(|offset| *offset >= 0)?,
-        })
-    }
-}
-
-/// A dead letter without the key and value that it has only because its topic is compacted.
-pub fn without_placeholders<'a>(letter: &RecordView<'a>) -> RecordView<'a> {
-    if !letter.key.is_some_and(|key| key.starts_with(header::PLACEHOLDER.as_bytes())) {
-        return *letter;
-    }
-    RecordView { key: None, value: letter.value.filter(|value| Some(*value) != letter.key), ..*letter }
-}
-
-/// Whether a dead letter only points to its record (`errors.deadletterqueue.copy.record.enable=false`).
-pub fn lacks_content(letter: &RecordView<'_>) -> bool {
-    letter.key.is_none() && letter.value.is_none() && letter.headers.into_iter().all(|(name, _)| is_of_failure(name))
-}
-
-/// Whether the record at the origin of a dead letter without content can be the one that failed. Another one belongs to a new topic with
-/// the same name, or replaces a lost record. If the dead letter lacks the timestamp of its record, only later records are ruled out.
-pub fn can_be_origin(record_timestamp_ms: i64, letter: &RecordView<'_>, letter_timestamp_ms: i64) -> bool {
-    match text(letter, header::TIMESTAMP).and_then(|time| time.parse::<i64>().ok()) {
-        Some(original) => record_timestamp_ms == original,
-        None => record_timestamp_ms <= letter_timestamp_ms.saturating_add(CLOCK_SKEW_MAX_MS),
-    }
-}
-
-/// The headers of the new record: its own ones, the number of this round, and its first timestamp.
-///
-/// The new record itself gets the current time. With the old one, retention could delete it before it is delivered.
-pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<Header> {
-    let rounds: u64 = text(record, header::REDRIVE_COUNT).and_then(|count| count.parse().ok()).unwrap_or(0);
-    let first_timestamp =
-        text(record, header::REDRIVE_TIMESTAMP).and_then(|time| time.parse().ok()).unwrap_or(timestamp_ms);
-    let added = [
-        (header::REDRIVE_COUNT, rounds.saturating_add(1).to_string()),
-        (header::REDRIVE_TIMESTAMP, first_timestamp.to_string()),
-    ];
-    let is_added =
-        |name: &[u8]| name == header::REDRIVE_COUNT.as_bytes() || name == header::REDRIVE_TIMESTAMP.as_bytes();
-    let own = record.headers.filter(|(name, _)| !is_of_failure(name) && !is_added(name));
-    let own = own.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
-    own.chain(added.map(|(name, value)| (name.as_bytes().to_vec(), Some(value.into_bytes())))).collect()
-}
-
-/// Whether the new record, with these headers, fits a topic with this `max.message.bytes`, compressed if necessary.
-pub fn fits(record: &RecordView<'_>, headers: &[Header], bytes_max: usize) -> bool {
-    let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
-    let mut batch = BatchBuilder::new(Offset::ZERO);
-    batch.append_with_raw_headers(TimestampMs(0), record.key, record.value, &headers).compress_to_fit(bytes_max)
-}
 
 /// The conditions to store for a run that leaves the dead letters of these missing topics for a later one.
 pub fn except_topics(conditions: &[String], topics: &BTreeSet<String>) -> Vec<String> {
     let exceptions = topics.iter().map(|topic| format!("header.{}!={topic}", header::TOPIC));
     conditions.iter().cloned().chain(exceptions).collect()
-}
-
-fn is_of_failure(name: &[u8]) -> bool {
-    name.starts_with(header::PREFIX.as_bytes())
-}
-
-fn text<'a>(record: &RecordView<'a>, name: &str) -> Option<&'a str> {
-    let (_, value) = record.headers.filter(|(found, _)| *found == name.as_bytes()).last()?;
-    std::str::from_utf8(value?).ok()
 }
 
 /// The dead letters of one partition that were sent: all before an offset, and those that runs with conditions have selected.

@@ -1,0 +1,205 @@
+//! `klamm redrive`: sends dead letters back to where they failed, or to another topic.
+
+use super::connection::offline::{Offline, check_coordinator, partitions_of};
+use super::input::position::now;
+use super::input::previewed::PreviewedTopics;
+use super::output::{Output, Table, report_done};
+use super::units::counted;
+use super::{
+    Confirmation, ConnectionOptions, FAILED, Failure, printable, report_retries, report_wait, usage, with_cluster,
+};
+use crate::client::{Cluster, Error, Producer, Refused};
+use crate::tools::redrive::{self, Delivery, Entry, GROUP, Obstacle, Options, Outcome, Reason, Redrive, Selection};
+use clap::Args;
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+use std::time::Duration;
+
+const NOT_STORED: &str =
+    "could not store which dead letters were sent; this needs Read on the group, and the group must have no members";
+/// The number of dead letters that cannot be sent which the command names.
+const SKIPPED_SHOWN_MAX: usize = 10;
+
+/// Arguments of `klamm redrive`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "The new record has the key, value and headers of the one that failed, and the current time. The header
+__dlq.redrive.timestamp has its first timestamp, and __dlq.redrive.count the number of rounds. A dead
+letter without content gets it from its origin. If that record is gone, if a record is too large for
+its target, or if a JSONPath takes too much work on it, the command names the dead letter, sends the
+others, and exits with 1.
+
+It does the same if the record's transaction was aborted, unless you add
+-X isolation.level=read_uncommitted. If the transaction is open, the dead letter and those after it in
+its partition are left for a later run. The command can see this only while the record can be read.
+
+CONDITION is as in `klamm consume`, and applies to the stored bytes and to the headers of the dead
+letter, such as header.__dlq.errors.group=billing.
+
+Later runs skip what was sent, whatever their conditions. The group klamm-redrive stores that in its
+committed offsets. Klamm keeps them; on Apache Kafka they expire after offsets.retention.minutes.
+Run one redrive of a topic at a time. After an interrupted run, up to 1000 may be sent again.
+
+Dead letters that need a partition without a leader are left for a later run, with those after them in
+their partition. So are those of a topic that no longer exists. The command sends the others, and
+exits with 1.
+
+Example:
+  klamm redrive payments --to orders --where '$.total > 100' --dry-run"
+)]
+pub(super) struct Arguments {
+    /// Topic with the dead letters.
+    topic: String,
+    /// Send them to this topic [default: the topic and partition where each failed]
+    #[arg(long, value_name = "TOPIC")]
+    to: Option<String>,
+    /// Send only dead letters that match this condition [repeatable]
+    #[arg(long = "where", value_name = "CONDITION")]
+    conditions: Vec<String>,
+    /// Also send dead letters that an earlier run has sent.
+    #[arg(long)]
+    again: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// What the command has found.
+#[derive(Default)]
+struct Report<'a> {
+    topic: &'a str,
+    /// The number of dead letters for each target.
+    targets: BTreeMap<String, usize>,
+    /// The same for topics that no longer exist.
+    missing: BTreeMap<String, usize>,
+    /// The number of dead letters that cannot be sent.
+    skipped: usize,
+    /// The first of them, with their reasons.
+    skip_reasons: Vec<String>,
+    /// Whether dead letters are left for a later run.
+    is_incomplete: bool,
+}
+
+pub(super) fn run(arguments: &Arguments) -> ExitCode {
+    with_cluster(&arguments.connection, async |cluster| {
+        let topic = arguments.topic.as_str();
+        let mut selection = Selection::new(topic, arguments.conditions.clone(), arguments.to.as_deref())?;
+        selection.includes_sent = arguments.again;
+        let all = partitions_of(cluster, topic).await?;
+        let previewed = PreviewedTopics::look_up(cluster, vec![topic]).await?;
+        check_coordinator(cluster, GROUP).await?;
+        let offline = Offline::among(cluster, &all).await?;
+        offline.report("the dead letters there are left for a later run");
+        let commits = cluster.admin().committed_with_metadata(GROUP).await?;
+        let mut redrive = Redrive::new(selection, options(cluster), offline.others(&all), &commits).await?;
+        let mut report = Report { topic, is_incomplete: !offline.is_empty(), ..Report::default() };
+        redrive.preview(None, |entry| report.add(entry)).await?;
+        report.print(&arguments.output)?;
+        for target in report.targets.keys() {
+            cluster.current_topic(target).await?;
+        }
+        let total = counted(report.targets.values().sum(), "dead letter");
+        if report.targets.is_empty() && report.is_incomplete {
+            eprintln!("klamm: nothing can be sent now");
+        } else if report.targets.is_empty() {
+            eprintln!("klamm: nothing to send; --again includes dead letters that were sent before");
+        } else if arguments.confirmation.confirm(&format!("This sends {total} of {topic}."), "Send them?")? {
+            previewed.check_unchanged(cluster).await?;
+            let sent = send(cluster, &mut redrive, &mut report).await?;
+            report_done(format_args!("sent {}", counted(sent, "dead letter")));
+        }
+        Ok(if report.skipped > 0 || report.is_incomplete { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
+    })
+}
+
+fn options(cluster: &Cluster) -> Options<'static> {
+    Options {
+        router: cluster.router(),
+        isolation: cluster.settings().isolation,
+        letters_max: usize::MAX,
+        weight_max: usize::MAX,
+        quota_wait: Duration::MAX,
+        on_wait: report_wait,
+        guard: None,
+    }
+}
+
+async fn send(cluster: &Cluster, redrive: &mut Redrive<'_>, report: &mut Report<'_>) -> Result<usize, Failure> {
+    // Another run may have finished while this one waited for its confirmation.
+    redrive.load_progress(&cluster.admin().committed_with_metadata(GROUP).await?).await?;
+    let delivery = Delivery { router: cluster.router(), in_flight_max: usize::MAX, now: &now };
+    let producer = async |topic: &str| Producer::new(cluster, topic).await.map(|new| new.on_wait(report_retries));
+    Ok(redrive.send(delivery, producer, |entry| report.add(entry)).await?)
+}
+
+impl Report<'_> {
+    fn add(&mut self, Entry { partition, offset, outcome }: Entry) {
+        let topic = self.topic;
+        let mut leave_rest = |cause: &str| {
+            eprintln!(
+                "klamm: {cause}: the dead letters of {topic}-{partition} from offset {offset} on are left for a later run"
+            );
+            self.is_incomplete = true;
+        };
+        match outcome {
+            Outcome::Send(letter) => *self.targets.entry(letter.topic).or_default() += 1,
+            Outcome::MissingTopic(missing) => {
+                *self.missing.entry(missing).or_default() += 1;
+                self.is_incomplete = true;
+            }
+            Outcome::Skip(reason) => {
+                self.skipped += 1;
+                let hint = if reason == Reason::NoOrigin { "; send it with --to and --again" } else { "" };
+                if self.skip_reasons.len() < SKIPPED_SHOWN_MAX {
+                    self.skip_reasons.push(format!("{topic}-{partition} at offset {offset}: {reason}{hint}"));
+                }
+            }
+            // As for any consumer, the topic ends there.
+            Outcome::Wait(Obstacle::OwnTransaction) => {}
+            Outcome::Wait(Obstacle::OriginTransaction) => {
+                leave_rest("a transaction is open where a record has failed (see `klamm txn list`)");
+            }
+            Outcome::Wait(Obstacle::NoLeader((name, index))) => {
+                leave_rest(&format!("no leader for {name}-{index} (see `klamm cluster health`)"));
+            }
+        }
+    }
+
+    fn print(&self, output: &Output) -> Result<(), Failure> {
+        for (topic, count) in &self.missing {
+            eprintln!(
+                "klamm: topic {}: UNKNOWN_TOPIC_OR_PARTITION: leaving {} for a later run; create the topic again, or use --to",
+                printable(topic),
+                counted(*count, "dead letter")
+            );
+        }
+        let mut table = Table::new(&["to", "records"]);
+        self.targets.iter().for_each(|(topic, count)| table.row([topic.as_str().into(), (*count).into()]));
+        output.print(&table)?;
+        self.skip_reasons.iter().for_each(|reason| eprintln!("klamm: {}", printable(reason)));
+        if self.skipped > 0 {
+            eprintln!("klamm: {} cannot be sent", counted(self.skipped, "dead letter"));
+        }
+        Ok(())
+    }
+}
+
+impl From<redrive::Error> for Failure {
+    fn from(error: redrive::Error) -> Failure {
+        use redrive::Error::*;
+        match error {
+            CannotStore(Error::Refused(refused)) | NotStored(Error::Refused(refused)) => {
+                Error::from(Refused { message: Some(NOT_STORED.into()), ..refused }).into()
+            }
+            Request(cause) | Read { cause, .. } | NotSent { cause, .. } | CannotStore(cause) | NotStored(cause) => {
+                cause.into()
+            }
+            InvalidCondition(_) | OwnTopic | TooManyConditions | TooManyMissing { .. } | Denied(_) => {
+                usage(error.to_string())
+            }
+        }
+    }
+}

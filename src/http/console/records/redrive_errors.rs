@@ -1,0 +1,76 @@
+//! Turns the errors of a redrive into those of the console.
+
+use super::read::Unreadable;
+use super::send::record_error;
+use crate::client::{self, Destination, Refused};
+use crate::http::console::brokers;
+use crate::http::console::html::text::counted;
+use crate::http::console::partition::unknown_end;
+use crate::http::console::request::PageRequest;
+use crate::http::error::HttpError;
+use crate::tools::redrive::{Error, GROUP};
+use crate::wire::ErrorCode;
+use axum::http::StatusCode;
+
+/// Blocks the calling thread.
+pub(super) fn http_error(request: &PageRequest, error: Error) -> HttpError {
+    let broker = |destination| request.wait(request.services().router.find(destination)).unwrap_or(-1);
+    let not_stored = |cause: &client::Error| brokers::change_error(broker(Destination::Group(GROUP)), cause).cause();
+    match &error {
+        Error::InvalidCondition(reason) => HttpError::invalid("where", reason),
+        Error::OwnTopic => HttpError::invalid("to", "Dead letters cannot be sent to their own topic."),
+        Error::TooManyConditions => {
+            HttpError::invalid("where", "Too many different conditions are stored. Send the rest without a condition.")
+        }
+        Error::TooManyMissing { offset } => {
+            HttpError::invalid("to", format!("Stopped at offset {offset}, because {error}."))
+        }
+        Error::Denied(sentence) => HttpError::forbidden(sentence),
+        Error::Request(client::Error::Refused(refused))
+        | Error::Read { cause: client::Error::Refused(refused), .. }
+            if refused.code == ErrorCode::OffsetNotAvailable.code() =>
+        {
+            unknown_end(&refused.what)
+        }
+        Error::Request(client::Error::Damaged(batch)) | Error::Read { cause: client::Error::Damaged(batch), .. } => {
+            Unreadable {
+                partition: batch.partition.1,
+                offset: batch.offset,
+                is_damaged: true,
+                reason: batch.fault.clone(),
+            }
+            .into()
+        }
+        Error::Request(cause) => {
+            HttpError::new(StatusCode::BAD_GATEWAY, format!("A request of the redrive failed: {cause}."))
+        }
+        Error::Read { partition: (topic, index), offset, cause } => {
+            let is_damaged = cause.error_code() == Some(ErrorCode::CorruptMessage);
+            let reason = brokers::http_error(broker(Destination::Leader(topic, *index)), cause).cause();
+            Unreadable { partition: *index, offset: *offset, is_damaged, reason }.into()
+        }
+        Error::NotSent { sent, offset, cause } => {
+            let sent = counted(*sent, "dead letter");
+            HttpError::conflict(format!("Sent {sent}, but not the one at offset {offset}: {}", refusal(cause)))
+        }
+        Error::CannotStore(cause) => HttpError::conflict(format!(
+            "Sent nothing, because group {GROUP} could not store the progress: {}.",
+            not_stored(cause)
+        )),
+        Error::NotStored(cause) => HttpError::conflict(format!(
+            "Could not store which dead letters were sent, so another redrive would repeat them: {}.",
+            not_stored(cause)
+        )),
+    }
+}
+
+/// Why a record was not acknowledged.
+fn refusal(error: &client::Error) -> String {
+    match error {
+        client::Error::Refused(Refused { what, code, .. }) if *code == ErrorCode::TopicAuthorizationFailed.code() => {
+            format!("{what}: TOPIC_AUTHORIZATION_FAILED: grant the brokers' user Write on the topic")
+        }
+        client::Error::Refused(Refused { message: Some(message), .. }) => record_error(message).to_owned(),
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,169 @@
+//! Sends dead letters back to where they failed, or to another topic. The command line and the console render its results.
+//!
+//! Invariants:
+//! * a run ends where its preview ended, so it sends nothing that the preview did not count;
+//! * progress is committed after the records were acknowledged, so an interrupted run can repeat a dead letter but never loses one;
+//! * progress is an offset, so a partition is sent only up to the first dead letter that must wait for a leader or a transaction;
+//! * a failed read stops the run. It never counts as a record that is gone or committed.
+
+mod dead_letter;
+mod origins;
+mod outcome;
+mod progress;
+mod scan;
+mod select;
+mod send;
+mod targets;
+mod transactions;
+
+pub use outcome::{Entry, Error, Obstacle, Outcome, Reason};
+pub use select::Selection;
+pub use send::Delivery;
+
+use crate::client::admin::{Admin, Commits};
+use crate::client::{self, Isolation, OffsetSpec, Partition, Router};
+use crate::wire::dead_letter_headers::REDRIVE_GROUP;
+use origins::Origins;
+use progress::Progress;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+use targets::Targets;
+
+/// The consumer group whose committed offsets store the progress in each partition of dead letters.
+pub const GROUP: &str = REDRIVE_GROUP;
+
+/// How a redrive reads, and for whom.
+pub struct Options<'a> {
+    pub router: Router,
+    /// With [`Isolation::ReadUncommitted`], records of aborted and open transactions are sent, too.
+    pub isolation: Isolation,
+    /// The dead letters of one preview or run, without those of missing topics.
+    pub letters_max: usize,
+    /// Of the conditions of all partitions together.
+    pub weight_max: usize,
+    /// How long a read of dead letters waits for the client's quota.
+    pub quota_wait: Duration,
+    /// Called once for each read of dead letters that has to wait long for a leader.
+    pub on_wait: fn(&client::Error),
+    /// Checks the user's permissions, if the router has other ones. Its error is an [`Error::Denied`].
+    pub guard: Option<&'a Guard<'a>>,
+}
+
+/// Checks that the user has an access to a topic.
+pub type Guard<'a> = dyn Fn(Access, &str) -> Result<(), Error> + 'a;
+
+/// What a redrive does with a topic that a dead letter names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// It applies the selection to a record that has failed there.
+    Select,
+    Read,
+    Write,
+}
+
+/// The dead letters of a topic, up to its end at the start of the redrive.
+pub struct Redrive<'a> {
+    scanner: Scanner<'a>,
+    sources: Vec<Source>,
+}
+
+/// Reads dead letters, and finds out what becomes of each.
+struct Scanner<'a> {
+    selection: Selection,
+    options: Options<'a>,
+    admin: Admin,
+    origins: Origins,
+    targets: Targets,
+}
+
+/// A partition of dead letters.
+struct Source {
+    partition: Partition,
+    /// The offsets that can be read.
+    offsets: Range<i64>,
+    /// Whether an open transaction follows them.
+    has_open_transaction: bool,
+    /// Where the redrive ends.
+    end: i64,
+    progress: Progress,
+    /// The offsets of the dead letters whose records were found to be aborted. Their origins may be gone by the time of the run.
+    aborted: BTreeSet<i64>,
+    /// The topics that no longer exist. Their dead letters are left for a later run.
+    missing: BTreeSet<String>,
+}
+
+impl<'a> Redrive<'a> {
+    /// Finds the ends of these partitions of dead letters. `commits` are those of [`GROUP`].
+    pub async fn new(
+        selection: Selection,
+        options: Options<'a>,
+        partitions: Vec<Partition>,
+        commits: &Commits,
+    ) -> Result<Redrive<'a>, Error> {
+        let admin = Admin::new(options.router.clone());
+        let offsets = |spec, isolation| admin.offsets(partitions.iter().map(|key| (key.clone(), spec)), isolation);
+        let starts = offsets(OffsetSpec::Start, options.isolation).await?;
+        // In this order, new records do not look like an open transaction.
+        let high_watermarks = offsets(OffsetSpec::End, Isolation::ReadUncommitted).await?;
+        let ends: BTreeMap<Partition, i64> = offsets(OffsetSpec::End, options.isolation).await?.into_iter().collect();
+        let sources = ends.into_iter().map(|(partition, end)| Source {
+            offsets: starts.get(&partition).copied().unwrap_or(0)..end,
+            has_open_transaction: high_watermarks.get(&partition).is_some_and(|high_watermark| end < *high_watermark),
+            end,
+            partition,
+            progress: Progress::default(),
+            aborted: BTreeSet::new(),
+            missing: BTreeSet::new(),
+        });
+        let scanner = Scanner { selection, options, admin, origins: Origins::default(), targets: Targets::default() };
+        let mut redrive = Redrive { scanner, sources: sources.collect() };
+        redrive.load_progress(commits).await?;
+        Ok(redrive)
+    }
+
+    /// Takes the progress from the commits of [`GROUP`]. Dead letters that the logs have lost do not count.
+    pub async fn load_progress(&mut self, commits: &Commits) -> Result<(), Error> {
+        let Scanner { selection, options, admin, .. } = &self.scanner;
+        admin.clear_unreachable();
+        let mut weight = 0;
+        for source in &mut self.sources {
+            let partition = &source.partition;
+            let stored = commits.get(partition);
+            let mut progress = stored.map(|(offset, metadata)| Progress::load(*offset, metadata)).unwrap_or_default();
+            let epoch_at = async |offset| {
+                let read = admin.fetch_at(origins::at(partition, offset, Isolation::ReadUncommitted)).await;
+                read.map(|read| read.and_then(|chunk| chunk.leader_epoch())).map_err(Error::at(partition, offset))
+            };
+            progress.fit_to_log(source.offsets.clone(), epoch_at).await?;
+            // Drops runs whose dead letters were deleted.
+            progress.add(&[], source.offsets.start);
+            let mut after = progress.clone();
+            after.add(&progress::except_topics(&selection.conditions, &source.missing), source.end);
+            weight += after.weight();
+            if !after.fits() || weight > options.weight_max {
+                return Err(Error::TooManyConditions);
+            }
+            source.progress = progress;
+        }
+        Ok(())
+    }
+
+    /// For each partition, the offset at which the redrive ends.
+    pub fn ends(&self) -> Vec<i64> {
+        self.sources.iter().map(|source| source.end).collect()
+    }
+
+    /// Ends the redrive at the [`ends`](Redrive::ends) of an earlier preview.
+    pub fn end_at(&mut self, ends: &[i64]) {
+        for (at, source) in self.sources.iter_mut().enumerate() {
+            source.end = source.end.min(ends.get(at).copied().unwrap_or(0));
+        }
+    }
+}
+
+impl Options<'_> {
+    fn check(&self, access: Access, topic: &str) -> Result<(), Error> {
+        self.guard.map_or(Ok(()), |guard| guard(access, topic))
+    }
+}

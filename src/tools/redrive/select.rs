@@ -1,0 +1,98 @@
+//! Selects dead letters, and builds the records to send for them.
+
+use super::dead_letter::{self, Origin};
+use super::outcome::{Error, Letter, Outcome, Reason};
+use super::progress::Progress;
+use super::{Access, Scanner};
+use crate::record::RecordView;
+use crate::tools::filter::Filter;
+use std::ops::ControlFlow;
+
+/// Which dead letters to send, and where to.
+pub struct Selection {
+    pub(super) conditions: Vec<String>,
+    filters: Vec<Filter>,
+    /// `None` for the partition where each failed.
+    pub(super) to: Option<String>,
+    /// Whether those that an earlier run has sent are sent again.
+    pub includes_sent: bool,
+}
+
+/// The result of a selection for one dead letter.
+pub(super) enum Selected {
+    No,
+    Yes(Outcome),
+    /// It has no content, and its record must be read first.
+    Unknown(Origin),
+}
+
+impl Selection {
+    /// Selects the dead letters in `topic` that match all conditions. These apply to the stored bytes.
+    pub fn new(topic: &str, conditions: Vec<String>, to: Option<&str>) -> Result<Selection, Error> {
+        let filters = conditions.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
+        let filters = filters.map_err(Error::InvalidCondition)?;
+        if to == Some(topic) {
+            return Err(Error::OwnTopic);
+        }
+        Ok(Selection { conditions, filters, to: to.map(str::to_owned), includes_sent: false })
+    }
+
+    /// The outcome for the content of a dead letter, and its first timestamp.
+    fn outcome(&self, content: &RecordView<'_>, timestamp: i64, origin: Option<&Origin>) -> Outcome {
+        let (topic, partition) = match (&self.to, origin) {
+            (Some(topic), _) => (topic.clone(), None),
+            (None, Some(Origin { partition: (topic, index), .. })) => (topic.clone(), Some(*index)),
+            (None, None) => return Outcome::Skip(Reason::NoOrigin),
+        };
+        let key = content.key.map(<[u8]>::to_vec);
+        let value = content.value.map(<[u8]>::to_vec);
+        let headers = dead_letter::headers_to_send(content, timestamp);
+        Outcome::Send(Letter { origin: origin.cloned(), topic, partition, key, value, headers })
+    }
+}
+
+impl Scanner<'_> {
+    /// Applies the selection to the dead letter with this offset and timestamp.
+    pub(super) fn select(
+        &self,
+        progress: &Progress,
+        offset: i64,
+        letter: &RecordView<'_>,
+        timestamp: i64,
+    ) -> Result<Selected, Error> {
+        let selection = &self.selection;
+        let letter = &dead_letter::without_placeholders(letter);
+        let origin = Origin::from_headers(letter);
+        if let Some(origin) = &origin {
+            self.options.check(Access::Select, &origin.partition.0)?;
+        }
+        let with_content = |content: &RecordView<'_>, timestamp| {
+            let whole = RecordView { headers: letter.headers, ..*content };
+            if !selection.includes_sent && progress.is_sent(offset, &whole) {
+                return Selected::No;
+            }
+            match Filter::all_match(&selection.filters, &whole) {
+                Ok(true) => Selected::Yes(selection.outcome(content, timestamp, origin.as_ref())),
+                Ok(false) => Selected::No,
+                Err(_) => Selected::Yes(Outcome::Skip(Reason::TooExpensive)),
+            }
+        };
+        let Some(origin) = origin.as_ref().filter(|_| dead_letter::lacks_content(letter)) else {
+            return Ok(with_content(letter, timestamp));
+        };
+        if !selection.includes_sent && progress.is_sent_by_headers(offset, letter) {
+            return Ok(Selected::No);
+        }
+        self.options.check(Access::Read, &origin.partition.0)?;
+        let Some(read) = self.origins.get(origin) else { return Ok(Selected::Unknown(origin.clone())) };
+        let mut selected = Selected::Yes(Outcome::Skip(Reason::Gone));
+        read.each(|at, batch, record| {
+            let original = record.timestamp(batch).0;
+            if at.0 == origin.offset && dead_letter::can_be_origin(original, letter, timestamp) {
+                selected = with_content(record, original);
+            }
+            if at.0 < origin.offset { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        Ok(selected)
+    }
+}
