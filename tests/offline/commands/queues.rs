@@ -237,6 +237,35 @@ fn a_redrive_skips_an_aborted_record_between_damaged_batches() {
 }
 
 #[test]
+fn a_redrive_finds_the_outcome_of_a_transaction_in_a_damaged_batch() {
+    let mut broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    let name = &*topic.name;
+    abort_commit_and_begin(&mut client, &topic);
+    shell.output("klamm topic create dlq retry -p 1");
+    let records = [("aborted", 0), ("committed", 2)];
+    for (value, offset) in records {
+        let origin =
+            format!("-H __dlq.errors.topic={name} -H __dlq.errors.partition=0 -H __dlq.errors.offset={offset}");
+        shell.output(&format!("echo {value} | klamm produce dlq {origin}"));
+    }
+    broker.stop();
+    let segment = broker.data().join(format!("{name}-0/00000000000000000000.log"));
+    let mut bytes = std::fs::read(&segment).unwrap();
+    for (value, _) in records {
+        let at = memchr::memmem::find(&bytes, value.as_bytes()).unwrap();
+        bytes[at] = b'#';
+    }
+    std::fs::write(&segment, bytes).unwrap();
+    broker.start_again_in_place();
+
+    shell.fails("klamm redrive dlq --to retry -y", 1, "dlq-0 at offset 0: the transaction of its record was aborted");
+    assert_eq!(shell.output("klamm consume retry -e"), "committed\n");
+}
+
+#[test]
 fn a_redrive_skips_an_aborted_record_whose_origin_is_gone_after_the_preview() {
     let broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());

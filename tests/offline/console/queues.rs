@@ -103,6 +103,22 @@ fn each_dead_letter_is_sent_once_whatever_the_conditions() {
 }
 
 #[test]
+fn a_refused_record_makes_a_redrive_repeat_no_others_and_quotas_do_not_stop_local_reads() {
+    let (broker, console) = start("");
+    let mut records = ["a", "b", "keyless", "c"].map(|value| record(value, value, &[]));
+    records[2].key = None;
+    topic_with(&broker, "dlq.t", records.into());
+    console.change("/topics", "name=compacted&partitions=1&settings=cleanup.policy%3Dcompact");
+    Shell::new(broker.address()).output("klamm quota set --client-id '<default>' consumer_byte_rate=1");
+    for sent in ["2 dead letters", "0 dead letters"] {
+        let (status, page) = console.post("/topics/dlq.t/redrive", "question=to%3Dcompacted&until=4");
+        let expected = format!("Sent {sent}, but not the one at offset 2: Compacted topic cannot accept");
+        assert!(status == 409 && page.contains(&expected), "{status}: {page}");
+    }
+    assert_eq!(each(&console.json("/topics/compacted/messages?from=oldest")["records"], "payload"), json!(["a", "b"]));
+}
+
+#[test]
 fn a_redrive_does_not_reveal_masked_records() {
     let (broker, console) = start("mask = \"t: value\"");
     letters(&broker, &["secret"]);
