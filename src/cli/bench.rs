@@ -174,7 +174,7 @@ async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> R
     let batch = batch.build();
     cluster.existing_topic(topic, IfMissing::Create).await?;
     let (partitions, code) = usable_partitions(cluster, topic).await?;
-    let found = cluster.leaders(partitions.iter()).await?;
+    let found = cluster.admin().leaders(partitions.iter()).await?;
     let with_leader = |partition: &Partition| match found.get(partition) {
         Some(leader @ 0..) => Ok((partition.1, *leader)),
         Some(_) | None => Err(Error::no_leader(topic, partition.1)),

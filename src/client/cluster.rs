@@ -3,13 +3,12 @@
 //! Invariant: a topic that is being created is awaited for at most the client's timeout.
 
 use super::discovery::{Discovery, IfMissing};
-use super::{Connection, Destination, Error, Partition, Router, Settings, check};
+use super::{Connection, Destination, Error, Router, Settings, check};
 use crate::wire::ErrorCode;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::MetadataResponse;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::protocol::Request;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,20 +81,6 @@ impl Cluster {
     /// No coordinator is available, or the cluster has no brokers.
     pub async fn find(&self, destination: Destination<'_>) -> Result<i32, Error> {
         self.router().find(destination).await
-    }
-
-    /// The leaders of all partitions in the topics of `partitions`; −1 for none.
-    ///
-    /// # Errors
-    /// A topic does not exist.
-    pub async fn leaders(
-        &self,
-        partitions: impl Iterator<Item = &Partition>,
-    ) -> Result<HashMap<Partition, i32>, Error> {
-        let mut names: Vec<&str> = partitions.map(|(topic, _)| topic.as_str()).collect();
-        names.sort_unstable();
-        names.dedup();
-        self.router.leaders(&names).await
     }
 
     /// Fetches the metadata of the cluster and of these topics, or of all topics if `names` is `None`.

@@ -70,7 +70,7 @@ impl Starts {
             return Ok(BTreeMap::new());
         }
         let found = async {
-            let leaders = cluster.leaders(self.pending.iter()).await?;
+            let leaders = cluster.admin().leaders(self.pending.iter()).await?;
             let is_led = |partition: &&Partition| leaders.get(*partition).is_some_and(|leader| *leader >= 0);
             self.resolve(cluster, self.pending.iter().filter(is_led).cloned().collect()).await
         };

@@ -37,8 +37,10 @@ impl Services {
     ) -> Arc<Services> {
         Arc::new_cyclic(|services| {
             let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-            let client =
-                Client { has_quotas: false, ..Client::new(listener(&config), peer, Arc::new(Authorizer::off())) };
+            let client = Client {
+                has_quotas: false,
+                ..Client::new(config.inter_broker_listener(), peer, Arc::new(Authorizer::off()))
+            };
             let client_id = text(&format!("broker-{}", config.node_id));
             let local = InProcess { services: services.clone(), client, client_id };
             let router = router(&config, &*access.membership, local);
@@ -48,16 +50,10 @@ impl Services {
 
     /// A router whose requests to this broker have the principal, the permissions and the quotas of `client`.
     pub fn router_for(self: &Arc<Self>, client: Client, client_id: &str) -> Router {
-        let client = Client { listener: listener(&self.config).to_owned(), ..client };
+        let client = Client { listener: self.config.inter_broker_listener().to_owned(), ..client };
         let local = InProcess { services: Arc::downgrade(self), client, client_id: text(client_id) };
         router(&self.config, &*self.membership, local)
     }
-}
-
-/// The listener for which Metadata and FindCoordinator list the brokers.
-fn listener(config: &BrokerConfig) -> &str {
-    let between_brokers = config.cluster.as_ref().map(|cluster| cluster.to_brokers.listener.as_str());
-    between_brokers.or(config.listeners.first().map(|listener| listener.name.as_str())).unwrap_or_default()
 }
 
 fn router(config: &BrokerConfig, membership: &dyn Membership, local: InProcess) -> Router {
@@ -144,7 +140,7 @@ impl Topology for Routes {
     }
 
     fn is_remote(&self, destination: Destination<'_>) -> bool {
-        self.has_remote_nodes() && self.locate(destination).is_ok_and(|broker| broker != self.node_id)
+        self.network.is_some() && self.locate(destination).is_ok_and(|broker| broker != self.node_id)
     }
 }
 
