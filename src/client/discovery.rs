@@ -193,10 +193,6 @@ impl Topology for Discovery {
         })
     }
 
-    fn has_remote_nodes(&self) -> bool {
-        true
-    }
-
     fn is_remote(&self, _: Destination<'_>) -> bool {
         true
     }

@@ -55,9 +55,6 @@ pub trait Topology: fmt::Debug + Send + Sync {
     /// The leaders of the partitions of these topics.
     fn leaders<'a>(&'a self, topics: &'a [&'a str]) -> BoxFuture<'a, Result<Leaders, Error>>;
 
-    /// See [`Router::has_remote_nodes`].
-    fn has_remote_nodes(&self) -> bool;
-
     /// See [`Router::is_remote`].
     fn is_remote(&self, destination: Destination<'_>) -> bool;
 }
@@ -111,11 +108,6 @@ impl Router {
     /// No broker responds.
     pub async fn known_leaders(&self, topics: &[&str]) -> Result<HashMap<Partition, i32>, Error> {
         Ok(self.topology.leaders(topics).await?.partitions)
-    }
-
-    /// Whether any destination can be [remote](Router::is_remote). If not, a hot path need not compute its destination.
-    pub fn has_remote_nodes(&self) -> bool {
-        self.topology.has_remote_nodes()
     }
 
     /// Whether a request would leave this process now. Inside a broker, this is also false if the destination has no broker.

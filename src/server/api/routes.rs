@@ -135,10 +135,6 @@ impl Topology for Routes {
         Box::pin(ready(Ok(self.all_leaders(topics))))
     }
 
-    fn has_remote_nodes(&self) -> bool {
-        self.network.is_some()
-    }
-
     fn is_remote(&self, destination: Destination<'_>) -> bool {
         self.network.is_some() && self.locate(destination).is_ok_and(|broker| broker != self.node_id)
     }

@@ -6,7 +6,7 @@
 //! * Files of a module do not import each other in a circle ([`cycles`]).
 //! * No folder is crowded ([`folders`]).
 //! * Log lines use consistent field names ([`log_fields`]).
-//! * Only listed files outside `broker` ask for the kind of their node ([`node_kind`]).
+//! * No file outside `broker` asks for the kind of its node ([`node_kind`]).
 
 mod cycles;
 mod folders;

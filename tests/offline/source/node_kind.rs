@@ -1,7 +1,6 @@
 //! Checks that code outside `broker` does not ask whether its node is a single broker or part of a larger cluster.
 //!
-//! Such code uses `Membership` and the router, which work on every node. [`EXCEPTIONS`] lists the files that still ask. The list is exact,
-//! so a file that no longer asks must leave it.
+//! Such code uses `Membership` and the router, which work on every node.
 
 use super::{TEST_ATTRIBUTE, Token, end_of_item, is_test_attribute, rust_files, tokens};
 use std::collections::BTreeSet;
@@ -25,18 +24,8 @@ const QUESTIONS: &[&[&str]] = &[
     &["settings", "(", ")", ".", "controller"],
 ];
 
-/// The files that still ask.
-const EXCEPTIONS: &[&str] = &[
-    // Hot paths that skip the search for a remote destination.
-    "coordinator/share/store.rs",
-    "coordinator/transaction/admission.rs",
-    "coordinator/transaction/other_brokers.rs",
-    // The router's own question.
-    "server/api/routes.rs",
-];
-
 #[test]
-fn only_the_listed_files_ask_for_the_kind_of_their_node() {
+fn no_file_asks_for_the_kind_of_its_node() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut asking = BTreeSet::new();
     for path in rust_files(&source) {
@@ -45,11 +34,7 @@ fn only_the_listed_files_ask_for_the_kind_of_their_node() {
             asking.insert(file);
         }
     }
-    let listed: BTreeSet<String> = EXCEPTIONS.iter().map(|file| (*file).to_owned()).collect();
-    let new: Vec<_> = asking.difference(&listed).collect();
-    assert!(new.is_empty(), "use Membership or the router instead of asking for the kind of node: {new:?}");
-    let obsolete: Vec<_> = listed.difference(&asking).collect();
-    assert!(obsolete.is_empty(), "remove these files from EXCEPTIONS: {obsolete:?}");
+    assert!(asking.is_empty(), "use Membership or the router instead of asking for the kind of node: {asking:?}");
 }
 
 #[test]
