@@ -124,20 +124,9 @@ impl ResourceType {
     }
 }
 
-/// The `max.message.bytes` of a topic.
-pub(super) async fn message_bytes_max(cluster: &mut Cluster, topic: &str) -> Option<usize> {
-    topic_setting(cluster, topic, "max.message.bytes").await?.parse().ok()
-}
-
 /// The `retention.ms` of a topic; `None` if it is unlimited.
 pub(super) async fn retention(cluster: &mut Cluster, topic: &str) -> Option<Duration> {
-    topic_setting(cluster, topic, "retention.ms").await?.parse().ok().map(Duration::from_millis)
-}
-
-/// `None` if the topic does not exist, or the user may not see its settings.
-async fn topic_setting(cluster: &mut Cluster, topic: &str, name: &str) -> Option<String> {
-    let settings = settings_of(cluster, ResourceType::Topic, topic).await.ok()?;
-    settings.into_iter().find(|setting| setting.name == name)?.value
+    cluster.admin().topic_setting(topic, "retention.ms").await?.parse().ok().map(Duration::from_millis)
 }
 
 /// Arguments of `klamm config show`.

@@ -78,7 +78,7 @@ pub struct Services {
     pub membership: Arc<dyn Membership>,
     /// The way to the controller that decides the requests of clients.
     pub to_controller: ControllerRoute,
-    /// Sends requests to this broker, without ACLs, and to the others.
+    /// Sends requests to this broker, without ACLs and quotas, and to the others.
     pub router: Router,
     /// The groups that this broker coordinates.
     pub groups: Arc<GroupCoordinator>,

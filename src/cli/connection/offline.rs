@@ -28,16 +28,7 @@ impl FromIterator<Partition> for Offline {
 impl Offline {
     /// Those of these partitions that have no leader.
     pub(crate) async fn among(cluster: &mut Cluster, partitions: &[Partition]) -> Result<Offline, Failure> {
-        let deadline = Instant::now() + ELECTION_TIME;
-        loop {
-            let leaders = cluster.leaders(partitions.iter()).await?;
-            let is_offline = |partition: &&Partition| leaders.get(*partition).is_some_and(|leader| *leader < 0);
-            let offline = Offline(partitions.iter().filter(is_offline).cloned().collect());
-            if offline.is_empty() || Instant::now() >= deadline {
-                return Ok(offline);
-            }
-            sleep(RETRY_PAUSE).await;
-        }
+        Ok(Offline(cluster.admin().offline(partitions).await?))
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -7,7 +7,7 @@
 use super::create::{NewTopic, create};
 use crate::cli::connection::offline::{Offline, partitions_of};
 use crate::cli::input::position::starts_and_ends;
-use crate::cli::settings::{ResourceType, Setting, message_bytes_max, settings_of};
+use crate::cli::settings::{ResourceType, Setting, settings_of};
 use crate::cli::units::plural;
 use crate::cli::{FAILED, Failure, report_retries, report_wait, usage};
 use crate::client::{Cluster, Isolation, Message, Partition, Producer, Reader};

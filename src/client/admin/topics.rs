@@ -1,4 +1,4 @@
-//! The leaders of partitions, and the limit of a topic on the size of batches.
+//! The leaders of partitions, and the settings of topics.
 
 use super::{Admin, LeaderIds, topics_of};
 use crate::client::{Destination, Error, Partition, text};
@@ -14,7 +14,6 @@ const ELECTION_TIME: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// `ConfigResource.Type`.
 const TOPIC: i8 = 2;
-const MESSAGE_BYTES_MAX: &str = "max.message.bytes";
 
 impl Admin {
     /// The leaders of all partitions in the topics of these. Fails if a topic does not exist.
@@ -59,15 +58,20 @@ impl Admin {
         }
     }
 
-    /// The `max.message.bytes` of a topic; `None` if the topic does not exist, or the user may not see its settings.
+    /// The `max.message.bytes` of a topic, if it is known.
     pub async fn message_bytes_max(&self, topic: &str) -> Option<usize> {
+        self.topic_setting(topic, "max.message.bytes").await?.parse().ok()
+    }
+
+    /// The value of a topic's setting; `None` if the topic does not exist, or the user may not see its settings.
+    pub async fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
         let resource = DescribeConfigsResource::default()
             .with_resource_type(TOPIC)
             .with_resource_name(text(topic))
-            .with_configuration_keys(Some(vec![text(MESSAGE_BYTES_MAX)]));
+            .with_configuration_keys(Some(vec![text(name)]));
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
         let response = self.ask(Destination::Controller, |_| request).await.ok()?;
         let mut settings = response.results.into_iter().flat_map(|result| result.configs);
-        settings.find(|setting| setting.name.as_str() == MESSAGE_BYTES_MAX)?.value?.parse().ok()
+        settings.find(|setting| setting.name.as_str() == name)?.value.map(|value| value.to_string())
     }
 }

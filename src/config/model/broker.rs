@@ -81,6 +81,12 @@ pub struct BrokerConfig {
 }
 
 impl BrokerConfig {
+    /// The name of the listener at which brokers reach each other; the first one if none is configured for that.
+    pub(crate) fn inter_broker_listener(&self) -> &str {
+        let configured = self.cluster.as_ref().map(|cluster| cluster.to_brokers.listener.as_str());
+        configured.or(self.listeners.first().map(|listener| listener.name.as_str())).unwrap_or_default()
+    }
+
     /// The directory of the metadata log.
     pub fn metadata_folder(&self) -> PathBuf {
         self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)

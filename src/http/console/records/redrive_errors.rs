@@ -46,7 +46,7 @@ pub(super) fn http_error(request: &PageRequest, error: Error) -> HttpError {
         }
         Error::Read { partition: (topic, index), offset, cause } => {
             let is_damaged = cause.error_code() == Some(ErrorCode::CorruptMessage);
-            let reason = brokers::http_error(broker(Destination::Leader(topic, *index)), cause).cause();
+            let reason = brokers::read_error(request, broker(Destination::Leader(topic, *index)), cause).cause();
             Unreadable { partition: *index, offset: *offset, is_damaged, reason }.into()
         }
         Error::NotSent { sent, offset, cause } => {
