@@ -25,7 +25,7 @@ pub fn grace(late: Duration) -> Duration {
 }
 
 /// How late the process noticed the deadline; `None` if it was on time.
-pub fn missed_by(deadline: Instant) -> Option<Duration> {
+pub fn overdue_by(deadline: Instant) -> Option<Duration> {
     Some(deadline.elapsed()).filter(|late| *late > PUNCTUAL_WITHIN)
 }
 
@@ -39,7 +39,7 @@ pub async fn timeout_at<F: Future>(deadline: Instant, work: F) -> Result<F::Outp
         Ok(done) => return Ok(done),
         Err(elapsed) => elapsed,
     };
-    match missed_by(deadline) {
+    match overdue_by(deadline) {
         Some(late) => tokio::time::timeout(grace(late), work).await,
         None => Err(timed_out),
     }

@@ -22,7 +22,7 @@ mod task;
 
 pub use blocking::{BlockingPermit, BlockingPermits, on_blocking_pool, spawn_blocking};
 pub use clock::Clock;
-pub use deadline::{READ_WITHIN, grace, missed_by, sleep_until, timeout_at};
+pub use deadline::{READ_WITHIN, grace, overdue_by, sleep_until, timeout_at};
 pub use disk::{Change, Disk, DiskWatcher, ReadMode, Space, cannot_allocate, is_disk_full};
 pub use disk_monitor::{DiskCondition, with_awaited_syncs};
 pub use file_reader::{FileReader, evict_from_page_cache, not_in_memory};

@@ -3,7 +3,7 @@
 //! Invariant: the waiting task wakes shortly before the first deadline, at the deadline, and when an earlier one is added. Without
 //! deadlines it sleeps.
 
-use crate::runtime::{READ_WITHIN, missed_by};
+use crate::runtime::{READ_WITHIN, overdue_by};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl<Id: Ord> Timers<Id> {
     /// By how much the task woke too late. Deadlines that passed while it was working do not count.
     fn paused_since(&self, wake_at: Instant) -> Option<Duration> {
         let ran_at = std::mem::replace(&mut *self.ran_at.lock(), Instant::now());
-        missed_by(wake_at).filter(|_| wake_at > ran_at)
+        overdue_by(wake_at).filter(|_| wake_at > ran_at)
     }
 }
 

@@ -69,7 +69,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
     };
     match Quorum::find(&metadata)? {
         Found::Log(_) => {}
-        Found::Nothing | Found::ClusterLog if directory.was_of_cluster() => return as_it_is(true),
+        Found::Nothing | Found::ClusterLog if directory.was_cluster_member() => return as_it_is(true),
         Found::Nothing | Found::ClusterLog | Found::Remains => {
             return Err(Error::Quorum(format!("{} has no log", metadata.display())));
         }

@@ -114,12 +114,12 @@ impl Partition {
     pub fn followers_with(&self, from: Offset) -> Vec<BrokerId> {
         let leadership = self.leadership();
         let followers = self.followers().lock();
-        let has_it = |follower: &&Follower| {
+        let has_offset = |follower: &&Follower| {
             leadership.isr.contains(&follower.fetcher.id)
                 && follower.start <= from
                 && follower.end.is_some_and(|end| end >= from)
         };
-        let mut found: Vec<_> = followers.known.iter().filter(has_it).collect();
+        let mut found: Vec<_> = followers.known.iter().filter(has_offset).collect();
         found.sort_by_key(|follower| std::cmp::Reverse((follower.end, follower.caught_up, follower.fetcher.id)));
         found.into_iter().map(|follower| follower.fetcher.id).collect()
     }

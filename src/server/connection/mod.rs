@@ -21,7 +21,7 @@ use super::Server;
 use super::requests::{Answered, Requests};
 use crate::net::{Budget, Expects, FrameError, Input, Sent, Stream, send, send_at_once};
 use crate::quota::QuotaKind;
-use crate::runtime::{Outgoing, missed_by, polled, sleep_until, timeout_at};
+use crate::runtime::{Outgoing, overdue_by, polled, sleep_until, timeout_at};
 use crate::security::sasl;
 use crate::server::api::finish::finish_sending;
 use crate::server::api::records::fetch;
@@ -301,7 +301,7 @@ impl Connection {
             () = more_due => if self.budget.is_contended() { Err(CloseReason::TooSlow) } else { Ok(()) },
             () = &mut self.idle => self.check_idle(),
         };
-        if more_due_at.and_then(missed_by).is_none() {
+        if more_due_at.and_then(overdue_by).is_none() {
             return waited;
         }
         // After a pause of the whole process, the missing bytes may have arrived already.

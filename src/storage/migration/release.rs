@@ -74,7 +74,7 @@ impl StoppedDirectory {
     }
 
     /// Whether the last process belonged to a cluster whose metadata is on the controllers.
-    pub fn was_of_cluster(&self) -> bool {
+    pub fn was_cluster_member(&self) -> bool {
         clean_shutdown::broker_epoch(&self.path).is_some()
     }
 
