@@ -3,6 +3,7 @@
 pub(super) mod follower;
 pub(super) mod follower_state;
 pub(super) mod full_copy;
+mod isr_changes;
 pub(super) mod isr_queue;
 mod leader;
 mod matching;
