@@ -87,6 +87,14 @@ pub(super) fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Reads a file; a missing one counts as empty.
+pub(super) fn read_or_empty(path: &Path) -> Result<Vec<u8>, Error> {
+    match read_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        other => other.map_err(Error::io("read", path)),
+    }
+}
+
 /// Reads a text file; `None` if it does not exist.
 ///
 /// # Errors

@@ -138,7 +138,7 @@ impl Verifier {
             missing.sort_unstable();
             for topic_partition in missing {
                 // The lines of a deleted topic stay until the checkpoints are written again.
-                let severity = self.severity_of_stale_lines();
+                let severity = Severity::after_stop(self.last_stop);
                 reporter.report(Finding::new(severity, Path::new(name), format!("{topic_partition} has no folder")));
             }
         }
@@ -173,13 +173,6 @@ impl Verifier {
         let mut reporter = Reporter::new(&self.path, on_event);
         let tally = partition::verify(&context, &mut reporter);
         VerifierSummary { problems: reporter.finish(), ..tally }
-    }
-
-    fn severity_of_stale_lines(&self) -> Severity {
-        match self.last_stop {
-            LastStop::Clean => Severity::Problem,
-            LastStop::Killed | LastStop::Lost => Severity::Note,
-        }
     }
 
     /// Checks that all partitions of a topic have the same topic id.

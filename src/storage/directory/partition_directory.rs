@@ -65,17 +65,23 @@ pub(in crate::storage) fn directories(directory: &Path) -> Result<Vec<String>, E
     Ok(names)
 }
 
-/// The names of all files in a directory; `None` if there is no directory.
+/// The names of all files in a directory, in no order; `None` if there is no directory.
 pub(in crate::storage) fn names(directory: &Path) -> Result<Option<Vec<String>>, Error> {
-    let entries = match fs::read_dir(directory) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        other => other.map_err(Error::io("list", directory))?,
-    };
-    let mut names = Vec::new();
-    for entry in entries {
-        names.extend(entry.map_err(Error::io("list", directory))?.file_name().into_string());
+    match fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        entries => entry_names(entries).map(Some).map_err(Error::io("list", directory)),
     }
-    Ok(Some(names))
+}
+
+/// The names of all files in a directory that must exist, sorted.
+pub(in crate::storage) fn sorted_names(directory: &Path) -> Result<Vec<String>, Error> {
+    let mut names = entry_names(fs::read_dir(directory)).map_err(Error::io("list", directory))?;
+    names.sort_unstable();
+    Ok(names)
+}
+
+fn entry_names(entries: io::Result<fs::ReadDir>) -> io::Result<Vec<String>> {
+    entries?.filter_map(|entry| entry.map(|entry| entry.file_name().into_string().ok()).transpose()).collect()
 }
 
 /// The partition whose directory has this name.

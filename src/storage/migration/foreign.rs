@@ -15,7 +15,7 @@ use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperti
 use crate::storage::directory::{clean_shutdown, lock};
 use crate::storage::{Error, QuorumStateFile, StoredMetadata, checkpoint, segment};
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, TopicId};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -117,7 +117,7 @@ impl KafkaDirectory {
     /// # Errors
     /// The files cannot be read.
     pub fn unreadable(&self, partition: &FoundPartition) -> Result<Option<String>, Error> {
-        let names = file_names(&partition.path)?;
+        let names = partition_directory::sorted_names(&partition.path)?;
         let mut bases: Vec<_> = names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).collect();
         bases.sort_unstable();
         for base in bases {
@@ -197,12 +197,4 @@ impl KafkaDirectory {
         let kept = self.path.join(KEPT_METADATA_DIRECTORY);
         if kept.exists() { kept } else { self.path.join(CLUSTER_METADATA) }
     }
-}
-
-fn file_names(directory: &Path) -> Result<Vec<String>, Error> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(directory).map_err(Error::io("list", directory))? {
-        names.extend(entry.map_err(Error::io("list", directory))?.file_name().into_string());
-    }
-    Ok(names)
 }

@@ -11,8 +11,6 @@ use crate::storage::directory::partition_directory::CLUSTER_METADATA;
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerId, ClusterId};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 /// The file with the first records, in Kafka releases before 4.4.
@@ -49,13 +47,9 @@ impl NewController {
             ));
         }
         let (before, first) = (path.join(BOOTSTRAP), log.join(FIRST_SNAPSHOT));
-        let read = |path: &Path| match fs::read(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            other => other.map_err(Error::io("read", path)),
-        };
-        let quorum = read(&first)?;
+        let quorum = checkpoint::read_or_empty(&first)?;
         let path = if before.exists() { before } else { first };
-        let beginning = read(&path)?;
+        let beginning = checkpoint::read_or_empty(&path)?;
         Ok(NewController { disk: Disk::system(), meta, quorum, path, beginning, _lock: lock })
     }
 

@@ -67,7 +67,7 @@ impl IndexFiles {
     /// As [`Index::read`].
     pub(in crate::storage) fn read(offsets: &Path, times: &Path, size: u64) -> Result<IndexFiles, Error> {
         let mut index = Index::default();
-        let (offsets, times) = (read_or_nothing(offsets)?, read_or_nothing(times)?);
+        let (offsets, times) = (checkpoint::read_or_empty(offsets)?, checkpoint::read_or_empty(times)?);
         for entry in offsets.chunks_exact(OFFSET_ENTRY_BYTES as usize) {
             let entry = offset_entry(entry);
             let rises = (index.offsets.last())
@@ -184,13 +184,6 @@ fn cut(disk: &Disk, path: &Path, length: u64) -> Result<(), Error> {
             let file = File::options().write(true).open(path);
             file.and_then(|file| disk.set_length(&file, length)).map_err(Error::io("cut", path))
         }
-    }
-}
-
-fn read_or_nothing(path: &Path) -> Result<Vec<u8>, Error> {
-    match checkpoint::read_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        other => other.map_err(Error::io("read", path)),
     }
 }
 

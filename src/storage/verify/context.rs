@@ -27,12 +27,4 @@ impl PartitionContext<'_> {
     pub(super) fn severity_at(&self, offset: Offset) -> Severity {
         if self.is_recovered(offset) { Severity::Note } else { Severity::Problem }
     }
-
-    /// The severity of files that an unclean stop may leave behind or lose.
-    pub(super) fn severity_of_leftovers(&self) -> Severity {
-        match self.last_stop {
-            LastStop::Clean => Severity::Problem,
-            LastStop::Killed | LastStop::Lost => Severity::Note,
-        }
-    }
 }

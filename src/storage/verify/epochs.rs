@@ -2,6 +2,8 @@
 //!
 //! Invariants: a batch has the epoch of the last entry that begins at or below it. Each entry but the first begins at the start of a batch,
 //! at the log end, or in a gap that compaction left.
+//!
+//! The file is replaced without a sync, so a power cut may lose the latest lines, or more.
 
 use super::findings::{Finding, Severity, reason};
 use crate::record::BatchInfo;
@@ -37,7 +39,7 @@ impl Epochs {
         let entries = match epochs::read_entries(&path) {
             Ok(entries) => Some(entries).filter(|entries| !entries.is_empty()),
             Err(error) => {
-                findings.push(Finding::new(repaired_after(last_stop), &path, reason(&error)));
+                findings.push(Finding::new(Severity::after_stop(last_stop), &path, reason(&error)));
                 None
             }
         };
@@ -87,7 +89,9 @@ impl Epochs {
                     return None;
                 }
                 let what = format!("leader epoch {epoch} is missing");
-                return Some(Finding::new(repaired_after(self.last_stop), &self.path, what).offset(batch.base_offset));
+                return Some(
+                    Finding::new(Severity::after_stop(self.last_stop), &self.path, what).offset(batch.base_offset),
+                );
             }
         }
         if epoch < self.last {
@@ -127,7 +131,7 @@ impl Epochs {
     pub(super) fn end(&self, log_end: Offset) -> Option<Finding> {
         let last = self.entries.as_ref()?.last()?;
         let what = format!("epoch {} begins above the log end, {log_end}", last.epoch);
-        let finding = Finding::new(repaired_after(self.last_stop), &self.path, what).offset(last.start);
+        let finding = Finding::new(Severity::after_stop(self.last_stop), &self.path, what).offset(last.start);
         (last.start > log_end).then_some(finding)
     }
 }
@@ -138,12 +142,4 @@ enum Expected {
     Missing,
     /// The batch lies below the log start.
     Anything,
-}
-
-/// The severity of missing or damaged entries. The file is replaced without a sync, so a power cut may lose the latest lines, or more.
-fn repaired_after(last_stop: LastStop) -> Severity {
-    match last_stop {
-        LastStop::Clean => Severity::Problem,
-        LastStop::Killed | LastStop::Lost => Severity::Note,
-    }
 }

@@ -1,6 +1,7 @@
 //! What the verification of a data directory reports.
 
 use crate::storage::Error;
+use crate::storage::directory::last_stop::LastStop;
 use crate::types::Offset;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,6 +18,16 @@ pub enum Severity {
     Problem,
     /// An unclean stop is the cause, and the next start repairs it.
     Note,
+}
+
+impl Severity {
+    /// The severity of files and lines that an unclean stop may leave behind or lose.
+    pub(super) fn after_stop(last_stop: LastStop) -> Severity {
+        match last_stop {
+            LastStop::Clean => Severity::Problem,
+            LastStop::Killed | LastStop::Lost => Severity::Note,
+        }
+    }
 }
 
 /// Something that is not as expected.

@@ -4,19 +4,17 @@ use super::context::PartitionContext;
 use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary, reason};
 use super::segment::{self as one_segment, LogState, OffsetSequence};
-use crate::storage::Error;
 use crate::storage::cleaner::swap;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::{checkpoint_files, partition_directory};
 use crate::storage::producer::snapshot;
 use crate::storage::segment::{self, DELETED, LOST};
 use crate::types::Offset;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Verifies all files in the directory.
 pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>) -> VerifierSummary {
-    let names = match names_in(context.directory) {
+    let names = match partition_directory::sorted_names(context.directory) {
         Ok(names) => names,
         Err(error) => {
             reporter.report(Finding::problem(context.directory, reason(&error)));
@@ -29,7 +27,7 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     check_stray_files(context, &names, &bases, reporter);
     let Some(first) = bases.first() else {
         reporter.report(Finding::new(
-            context.severity_of_leftovers(),
+            Severity::after_stop(context.last_stop),
             context.directory,
             "the partition has no segments",
         ));
@@ -53,15 +51,6 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     state.tally
 }
 
-fn names_in(directory: &Path) -> Result<Vec<String>, Error> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(directory).map_err(Error::io("list", directory))? {
-        names.extend(entry.map_err(Error::io("list", directory))?.file_name().into_string());
-    }
-    names.sort_unstable();
-    Ok(names)
-}
-
 fn offsets_of(names: &[String], ending: &str) -> Vec<Offset> {
     names.iter().filter_map(|name| segment::parse_file_name(name, ending)).collect()
 }
@@ -70,7 +59,9 @@ fn check_topic_id(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>) {
     let path = context.directory.join(partition_directory::METADATA);
     match partition_directory::read_topic_id(context.directory) {
         Ok(Some(_)) => {}
-        Ok(None) => reporter.report(Finding::new(context.severity_of_leftovers(), &path, "the topic id is missing")),
+        Ok(None) => {
+            reporter.report(Finding::new(Severity::after_stop(context.last_stop), &path, "the topic id is missing"))
+        }
         Err(error) => reporter.report(Finding::problem(&path, reason(&error))),
     }
 }
@@ -94,7 +85,7 @@ fn check_stray_files(context: &PartitionContext<'_>, names: &[String], bases: &[
             .find_map(|ending| segment::parse_file_name(name, ending));
         if base.is_some_and(|base| bases.binary_search(&base).is_err()) {
             let what = "the log file of this segment is missing";
-            reporter.report(Finding::new(context.severity_of_leftovers(), &path, what));
+            reporter.report(Finding::new(Severity::after_stop(context.last_stop), &path, what));
         }
     }
 }
