@@ -30,7 +30,7 @@ fn from_file(text: &str) -> Result<BrokerConfig, String> {
     BrokerConfig::parse("klamm.toml", text, &Flags::default()).map_err(|error| error.to_string())
 }
 
-fn from_overrides(overrides: &[&str]) -> Result<BrokerConfig, String> {
+pub(super) fn from_overrides(overrides: &[&str]) -> Result<BrokerConfig, String> {
     let overrides = overrides.iter().map(|text| text.to_string()).collect();
     BrokerConfig::parse("", "", &Flags { overrides, ..Flags::default() }).map_err(|error| error.to_string())
 }

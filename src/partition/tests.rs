@@ -15,17 +15,22 @@ const LOCAL: BrokerId = BrokerId(1);
 const NOW: TimestampMs = TimestampMs(1_795_500_000_000);
 const NEXT_YEAR: TimestampMs = TimestampMs(NOW.0 + 365 * 24 * 60 * 60_000);
 
-/// All replicas are in sync, and the first one leads.
-fn state(epoch: i32, replicas: &[i32]) -> PartitionRegistration {
-    let ids = || replicas.iter().copied().map(BrokerId);
+/// The first member of the ISR leads.
+pub(super) fn registration(epoch: i32, replicas: &[i32], isr: &[i32]) -> PartitionRegistration {
+    let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect();
     PartitionRegistration {
-        replicas: ids().collect(),
-        isr: ids().collect(),
-        leader: ids().next(),
+        replicas: ids(replicas),
+        isr: ids(isr),
+        leader: isr.first().copied().map(BrokerId),
         leader_epoch: LeaderEpoch(epoch),
         partition_epoch: PartitionEpoch(epoch),
         placement: Arc::default(),
     }
+}
+
+/// All replicas are in sync, and the first one leads.
+fn state(epoch: i32, replicas: &[i32]) -> PartitionRegistration {
+    registration(epoch, replicas, replicas)
 }
 
 /// A batch of one record for each epoch, from offset 0 on.

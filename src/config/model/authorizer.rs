@@ -58,19 +58,15 @@ impl AuthorizerConfig {
 #[cfg(test)]
 mod tests {
     use crate::config::sources::import::import_properties;
+    use crate::config::tests::from_overrides;
     use crate::config::{BrokerConfig, Flags};
-
-    fn configured(overrides: &[&str]) -> Result<BrokerConfig, String> {
-        let overrides = overrides.iter().map(|text| text.to_string()).collect();
-        BrokerConfig::parse("", "", &Flags { overrides, ..Flags::default() }).map_err(|error| error.to_string())
-    }
 
     #[test]
     fn kafkas_authorizers_enable_acls() {
-        assert_eq!(configured(&[]).unwrap().authorizer, None);
+        assert_eq!(from_overrides(&[]).unwrap().authorizer, None);
         for class in super::CLASSES {
             let class = format!("authorizer.class.name={class}");
-            let config = configured(&[&class, "super.users=User:CN=a,O=b; User:c;"]).unwrap();
+            let config = from_overrides(&[&class, "super.users=User:CN=a,O=b; User:c;"]).unwrap();
             assert!(config.warnings.is_empty(), "{:?}", config.warnings);
             let authorizer = config.authorizer.unwrap();
             assert_eq!(
@@ -79,15 +75,15 @@ mod tests {
             );
         }
         let class = format!("authorizer.class.name={}", super::CLASSES[0]);
-        let open = configured(&[&class, "allow.everyone.if.no.acl.found=true"]).unwrap().authorizer.unwrap();
+        let open = from_overrides(&[&class, "allow.everyone.if.no.acl.found=true"]).unwrap().authorizer.unwrap();
         assert!(open.allows_unprotected && open.super_users.is_empty());
-        assert!(configured(&[&class, "super.users=alice"]).unwrap_err().contains("'alice' in super.users"));
+        assert!(from_overrides(&[&class, "super.users=alice"]).unwrap_err().contains("'alice' in super.users"));
     }
 
     #[test]
     fn acls_without_super_users_or_authorizer_cause_a_warning() {
         let class = format!("authorizer.class.name={}", super::CLASSES[0]);
-        let message = |overrides: &[&str]| configured(overrides).unwrap().warnings[0].to_string();
+        let message = |overrides: &[&str]| from_overrides(overrides).unwrap().warnings[0].to_string();
         assert!(message(&[&class]).contains("set super.users"));
         assert!(message(&["super.users=User:a"]).contains("every client may do everything"));
     }
@@ -95,7 +91,7 @@ mod tests {
     #[test]
     fn super_users_separated_by_commas_cause_a_warning() {
         let class = format!("authorizer.class.name={}", super::CLASSES[0]);
-        let warnings = |users: &str| configured(&[&class, &format!("super.users={users}")]).unwrap().warnings;
+        let warnings = |users: &str| from_overrides(&[&class, &format!("super.users={users}")]).unwrap().warnings;
         for users in ["User:alice,User:bob", "User:alice,bob", "User:CN=a,O=b,User:CN=c,O=d"] {
             assert!(warnings(users)[0].to_string().contains("separate super users with semicolons"), "{users}");
         }
@@ -106,7 +102,7 @@ mod tests {
     fn a_super_user_as_openssl_prints_it_causes_a_warning() {
         let class = format!("authorizer.class.name={}", super::CLASSES[0]);
         for user in ["CN=a, OU=b", "CN = a", "/OU=b/CN=a"] {
-            let warnings = configured(&[&class, &format!("super.users=User:{user}")]).unwrap().warnings;
+            let warnings = from_overrides(&[&class, &format!("super.users=User:{user}")]).unwrap().warnings;
             assert!(warnings[0].to_string().contains("RFC2253"), "{user}");
         }
     }

@@ -1,12 +1,12 @@
 //! Checks that the tables contain all of Kafka's settings, and how Klamm treats their values.
 
-use super::AFTER_KAFKA_4_3;
+use super::{AFTER_KAFKA_4_3, from_overrides};
 use crate::config::sources::import::import_properties;
 use crate::config::*;
 
 const KAFKA_SETTINGS: &str = include_str!("../../../tests/golden/kafka-4.3-settings.tsv");
 
-/// Defaults that differ from Kafka's. `document.rs` has the reasons.
+/// Defaults that differ from Kafka's. `docs/reference/configuration.md` has the reasons.
 const OTHER_DEFAULTS: &[&str] = &[
     "broker.id",
     "controller.listener.names",
@@ -28,11 +28,6 @@ const OTHER_CHECKS: &[&str] = &[
     "log.roll.jitter.ms",
     "log.roll.ms",
 ];
-
-fn from_overrides(overrides: &[&str]) -> Result<BrokerConfig, String> {
-    let overrides = overrides.iter().map(|text| text.to_string()).collect();
-    BrokerConfig::parse("", "", &Flags { overrides, ..Flags::default() }).map_err(|error| error.to_string())
-}
 
 fn warnings(config: &BrokerConfig) -> Vec<String> {
     config.warnings.iter().map(Warning::to_string).collect()

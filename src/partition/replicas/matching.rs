@@ -86,26 +86,14 @@ mod tests {
     use super::*;
     use crate::config::BrokerConfig;
     use crate::metadata::Placement;
+    use crate::partition::tests::registration;
     use crate::partition::{FetchedRecords, PartitionManager, Truncation};
     use crate::runtime::Clock;
     use crate::storage::DataDirectory;
-    use crate::types::{PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
+    use crate::types::{PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
     use std::sync::Arc;
 
     const LOCAL: BrokerId = BrokerId(1);
-
-    /// The first member of the ISR leads.
-    fn state(epoch: i32, replicas: &[i32], isr: &[i32]) -> PartitionRegistration {
-        let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect();
-        PartitionRegistration {
-            replicas: ids(replicas),
-            isr: ids(isr),
-            leader: isr.first().copied().map(BrokerId),
-            leader_epoch: LeaderEpoch(epoch),
-            partition_epoch: PartitionEpoch(epoch),
-            placement: Arc::default(),
-        }
-    }
 
     /// A replica whose empty log has started again at offset 100.
     fn replica(metadata: &PartitionRegistration) -> (tempfile::TempDir, Arc<Partition>) {
@@ -122,48 +110,51 @@ mod tests {
 
     #[test]
     fn an_empty_log_without_an_epoch_is_compared_with_the_start_of_each_unknown_leader() {
-        let (_root, partition) = replica(&state(4, &[1, 2, 3], &[2, 3]));
+        let (_root, partition) = replica(&registration(4, &[1, 2, 3], &[2, 3]));
         assert_eq!(partition.fetch_state(LOCAL).unwrap().last_epoch, None);
         assert!(!partition.accept_leader_start(LeaderEpoch(4), Offset(0)));
         assert!(partition.needs_leader_start());
         assert!(partition.accept_leader_start(LeaderEpoch(4), Offset(100)));
         assert!(!partition.needs_leader_start());
-        partition.apply_metadata(&state(5, &[1, 2, 3], &[3]), LOCAL).unwrap();
+        partition.apply_metadata(&registration(5, &[1, 2, 3], &[3]), LOCAL).unwrap();
         assert!(!partition.needs_leader_start(), "the election was clean");
-        partition.apply_metadata(&state(7, &[1, 2, 3], &[2]), LOCAL).unwrap();
+        partition.apply_metadata(&registration(7, &[1, 2, 3], &[2]), LOCAL).unwrap();
         assert!(partition.needs_leader_start());
-        assert!(!replica(&state(4, &[1, 2], &[2, 1])).1.needs_leader_start(), "a member of the ISR keeps its end");
+        assert!(
+            !replica(&registration(4, &[1, 2], &[2, 1])).1.needs_leader_start(),
+            "a member of the ISR keeps its end"
+        );
     }
 
     #[test]
     fn a_replica_matches_after_a_move_unless_it_has_missed_elections() {
-        let (_root, partition) = replica(&state(4, &[1, 2, 3], &[2, 1]));
-        assert!(partition.matches_after(&state(5, &[3], &[3])));
-        assert!(partition.matches_after(&state(6, &[3, 2], &[3, 2])));
-        assert!(!partition.matches_after(&state(6, &[3], &[3])));
-        assert!(!partition.matches_after(&state(7, &[3, 2], &[3, 2])));
-        assert!(!partition.matches_after(&state(5, &[3], &[])));
+        let (_root, partition) = replica(&registration(4, &[1, 2, 3], &[2, 1]));
+        assert!(partition.matches_after(&registration(5, &[3], &[3])));
+        assert!(partition.matches_after(&registration(6, &[3, 2], &[3, 2])));
+        assert!(!partition.matches_after(&registration(6, &[3], &[3])));
+        assert!(!partition.matches_after(&registration(7, &[3, 2], &[3, 2])));
+        assert!(!partition.matches_after(&registration(5, &[3], &[])));
         let placement = Arc::new(Placement { is_recovering: true, ..Placement::default() });
-        assert!(!partition.matches_after(&PartitionRegistration { placement, ..state(5, &[3], &[3]) }));
+        assert!(!partition.matches_after(&PartitionRegistration { placement, ..registration(5, &[3], &[3]) }));
     }
 
     #[test]
     fn a_new_replica_matches_after_a_cancelled_move_only_if_the_leader_was_in_the_isr() {
         let placement = Arc::new(Placement { adding: vec![LOCAL, BrokerId(2)], ..Placement::default() });
-        let moving = |isr| PartitionRegistration { placement: placement.clone(), ..state(4, &[1, 2, 3], isr) };
-        let cancelled = state(5, &[3], &[3]);
+        let moving = |isr| PartitionRegistration { placement: placement.clone(), ..registration(4, &[1, 2, 3], isr) };
+        let cancelled = registration(5, &[3], &[3]);
         assert!(replica(&moving(&[1, 3])).1.matches_after(&cancelled));
         assert!(!replica(&moving(&[1])).1.matches_after(&cancelled));
     }
 
     #[test]
     fn after_a_time_without_a_leader_a_replica_matches_only_when_it_has_fetched() {
-        let (_root, partition) = replica(&state(4, &[1, 2], &[1]));
-        partition.apply_metadata(&state(5, &[1, 2], &[]), LOCAL).unwrap();
-        partition.apply_metadata(&state(6, &[1, 2], &[2]), LOCAL).unwrap();
-        assert!(!partition.matches_after(&state(7, &[2], &[2])));
+        let (_root, partition) = replica(&registration(4, &[1, 2], &[1]));
+        partition.apply_metadata(&registration(5, &[1, 2], &[]), LOCAL).unwrap();
+        partition.apply_metadata(&registration(6, &[1, 2], &[2]), LOCAL).unwrap();
+        assert!(!partition.matches_after(&registration(7, &[2], &[2])));
         let fetched = FetchedRecords { records: &[], high_watermark: Offset(100), log_start: Offset(100) };
         partition.append_as_follower(LeaderEpoch(6), fetched, TimestampMs(1)).unwrap();
-        assert!(partition.matches_after(&state(7, &[2], &[2])));
+        assert!(partition.matches_after(&registration(7, &[2], &[2])));
     }
 }

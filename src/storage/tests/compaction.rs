@@ -1,26 +1,20 @@
 //! Compacted logs: random operations, compared with a model of the records that must remain, and single cases.
 
 use super::*;
-use crate::config::{CleanerLimits, Compaction};
+use crate::config::CleanerLimits;
 use crate::record::{BatchView, Compression};
 use crate::storage::cleaner::CompactionResult;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-const LIMITS: CleanerLimits =
+pub(super) const LIMITS: CleanerLimits =
     CleanerLimits { key_memory_bytes: 1 << 20, key_load_percent_max: 90, bytes_per_second_max: None };
+/// The retention of tombstones in [`Disk::compacted`].
 const RETENTION_MS: i64 = 1000;
 
 fn compacted(segment_bytes: u32) -> Disk {
-    let mut disk = Disk::new(segment_bytes);
+    let mut disk = Disk::compacted(segment_bytes);
     disk.config.index_interval_bytes = 200;
-    disk.config.retention = None;
-    disk.config.compaction = Some(Compaction {
-        dirty_millionths_min: 0,
-        lag_min: Duration::ZERO,
-        lag_max: None,
-        tombstone_retention: Duration::from_millis(RETENTION_MS as u64),
-    });
     disk
 }
 
@@ -66,7 +60,12 @@ fn table<'a>(records: impl Iterator<Item = &'a Found>) -> BTreeMap<Vec<u8>, Vec<
     table
 }
 
-fn clean(disk: &Disk, directory: &DataDirectory, log: &Arc<Log>, limits: &CleanerLimits) -> Option<CompactionResult> {
+pub(super) fn clean(
+    disk: &Disk,
+    directory: &DataDirectory,
+    log: &Arc<Log>,
+    limits: &CleanerLimits,
+) -> Option<CompactionResult> {
     log.flush_and_move_recovery_point().unwrap();
     let durable = log.prepare_compaction();
     directory.checkpoint(std::slice::from_ref(log)).unwrap();

@@ -1,7 +1,7 @@
 //! A full disk, simulated: which operations are refused, which continue, and that the log works again when there is space.
 
 use super::*;
-use crate::runtime::{Change, Disk as Seam, DiskWatcher, Space};
+use crate::runtime::{Change, DiskWatcher, Space};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -62,7 +62,7 @@ impl Filling {
 }
 
 fn open_directory(disk: &Disk, filling: &Arc<Filling>) -> Result<DataDirectory, Error> {
-    DataDirectory::open_on(Seam::watched(filling.clone()), disk.root.path(), BrokerId(1), disk.tuning)
+    disk.open_watched(filling.clone())
 }
 
 fn append_now(log: &Log, disk: &Disk, bytes: &Bytes) -> Result<Offset, AppendError> {
@@ -277,8 +277,7 @@ fn a_log_that_cannot_be_compacted_on_a_full_disk_accepts_records_and_is_compacte
     let (filling, mut disk) = (Filling::new(), Disk::new(20_000));
     let (lag_min, tombstone_retention) = (Duration::ZERO, Duration::ZERO);
     disk.config.compaction = Some(Compaction { dirty_millionths_min: 0, lag_min, lag_max: None, tombstone_retention });
-    let directory =
-        DataDirectory::open_on(Seam::watched(filling.clone()), disk.root.path(), BrokerId(1), disk.tuning).unwrap();
+    let directory = disk.open_watched(filling.clone()).unwrap();
     let log = disk.open_log(&directory).unwrap();
     let mut builder = BatchBuilder::new(Offset(0));
     builder.append(NOW, Some(b"k"), Some(&[7; 9000]), &[]);

@@ -1,7 +1,7 @@
 //! Which reads check whether data is in memory, which need that, and how often the disk is read.
 
 use super::*;
-use crate::runtime::{Disk as Seam, DiskWatcher, ReadMode, not_in_memory};
+use crate::runtime::{DiskWatcher, ReadMode, not_in_memory};
 use std::fs::File;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -36,8 +36,7 @@ impl DiskWatcher for Cached {
 
 fn open<W: DiskWatcher + Default + 'static>(disk: &Disk) -> (DataDirectory, Log, Arc<W>) {
     let watcher = Arc::new(W::default());
-    let seam = Seam::watched(watcher.clone());
-    let directory = DataDirectory::open_on(seam, disk.root.path(), BrokerId(1), disk.tuning).unwrap();
+    let directory = disk.open_watched(watcher.clone()).unwrap();
     let log = disk.open_log(&directory).unwrap();
     (directory, log, watcher)
 }

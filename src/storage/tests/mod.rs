@@ -21,9 +21,9 @@ mod times;
 mod transactions;
 mod truncations;
 
-use crate::config::LogConfig;
+use crate::config::{Compaction, LogConfig};
 use crate::record::{BatchBuilder, BatchInfo};
-use crate::runtime::Clock;
+use crate::runtime::{self, Clock, DiskWatcher};
 use crate::storage::{
     Allocation, AppendError, Appender, Bound, DataDirectory, Error, LeaderBatch, Log, Minimum, Outcome, Slice,
     Truncated, Truncation, Tuning,
@@ -71,6 +71,23 @@ impl Disk {
         let mut disk = Disk::new(segment_bytes);
         disk.tuning.allocation = Allocation::Never;
         disk
+    }
+
+    /// Compacts as early as possible, and keeps tombstones for a second.
+    pub(super) fn compacted(segment_bytes: u32) -> Disk {
+        let mut disk = Disk::new(segment_bytes);
+        disk.config.retention = None;
+        disk.config.compaction = Some(Compaction {
+            dirty_millionths_min: 0,
+            lag_min: Duration::ZERO,
+            lag_max: None,
+            tombstone_retention: Duration::from_secs(1),
+        });
+        disk
+    }
+
+    pub(super) fn open_watched(&self, watcher: Arc<dyn DiskWatcher>) -> Result<DataDirectory, Error> {
+        DataDirectory::open_on(runtime::Disk::watched(watcher), self.root.path(), BrokerId(1), self.tuning)
     }
 
     pub(super) fn open_directory(&self) -> DataDirectory {

@@ -1,7 +1,7 @@
 //! When the recovery point moves, and what is on disk then.
 
 use super::*;
-use crate::runtime::{Change, Disk as Seam, DiskWatcher};
+use crate::runtime::{Change, DiskWatcher};
 use crate::storage::producer::snapshot;
 use crate::storage::segment;
 use std::fs;
@@ -21,8 +21,7 @@ impl DiskWatcher for Refusing {
 }
 
 fn open_on(disk: &Disk, watcher: Refusing) -> (DataDirectory, Log) {
-    let seam = Seam::watched(Arc::new(watcher));
-    let directory = DataDirectory::open_on(seam, disk.root.path(), BrokerId(1), disk.tuning).unwrap();
+    let directory = disk.open_watched(Arc::new(watcher)).unwrap();
     let log = disk.open_log(&directory).unwrap();
     (directory, log)
 }
@@ -212,8 +211,7 @@ impl DiskWatcher for Slow {
 #[test]
 fn the_time_of_a_sync_is_before_the_files_of_the_recovery_point_are_written() {
     let disk = Disk::new(1 << 20);
-    let seam = Seam::watched(Arc::new(Slow(disk.clock.clone())));
-    let directory = DataDirectory::open_on(seam, disk.root.path(), BrokerId(1), disk.tuning).unwrap();
+    let directory = disk.open_watched(Arc::new(Slow(disk.clock.clone()))).unwrap();
     let log = disk.open_log(&directory).unwrap();
     append(&log, &[batch(1, 10)]);
     log.flush_and_move_recovery_point().unwrap();

@@ -1,7 +1,7 @@
 //! What a sync covers, which files it closes, and what happens when it fails.
 
 use super::*;
-use crate::runtime::{Change, Disk as Seam, DiskWatcher};
+use crate::runtime::{Change, DiskWatcher};
 
 /// For each segment, whether it has its own file descriptor.
 fn held(log: &Log) -> Vec<bool> {
@@ -67,8 +67,7 @@ impl DiskWatcher for Synced {
 fn a_new_partition_has_its_topic_id_and_all_names_on_disk_before_its_first_records_count_as_synced() {
     let disk = Disk::new(1 << 20);
     let synced = Arc::new(Synced::default());
-    let seam = Seam::watched(synced.clone());
-    let directory = DataDirectory::open_on(seam, disk.root.path(), BrokerId(1), disk.tuning).unwrap();
+    let directory = disk.open_watched(synced.clone()).unwrap();
     let log = disk.open_log(&directory).unwrap();
     append(&log, &[batch(1, 10)]);
     synced.0.lock().clear();

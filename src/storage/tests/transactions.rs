@@ -1,7 +1,7 @@
 //! Random transactions, compared with what a `read_committed` consumer gets, whatever happens to the log meanwhile.
 
+use super::compaction::{LIMITS, clean};
 use super::*;
-use crate::config::{CleanerLimits, Compaction};
 use crate::record::{BatchView, EndMarker, TransactionEnd, emptied};
 use crate::storage::TransactionRole;
 use proptest::prelude::*;
@@ -160,27 +160,6 @@ fn end(log: &Log, producer: i64, end: TransactionEnd) {
     put(log, &marker.build(NOW), TransactionRole::Marker(marker));
 }
 
-fn compacted_disk() -> Disk {
-    let mut disk = Disk::new(600);
-    disk.config.retention = None;
-    disk.config.compaction = Some(Compaction {
-        dirty_millionths_min: 0,
-        lag_min: Duration::ZERO,
-        lag_max: None,
-        tombstone_retention: Duration::from_secs(1),
-    });
-    disk
-}
-
-fn clean(disk: &Disk, directory: &DataDirectory, log: &Arc<Log>) {
-    let limits = CleanerLimits { key_memory_bytes: 1 << 20, key_load_percent_max: 90, bytes_per_second_max: None };
-    log.flush_and_move_recovery_point().unwrap();
-    let durable = log.prepare_compaction();
-    directory.checkpoint(std::slice::from_ref(log)).unwrap();
-    log.clean(durable, &limits, disk.clock.now()).unwrap();
-    directory.checkpoint(std::slice::from_ref(log)).unwrap();
-}
-
 fn run(disk: &Disk, steps: &[Step]) {
     let is_compacted = disk.config.compaction.is_some();
     let mut model = Model::default();
@@ -195,7 +174,9 @@ fn run(disk: &Disk, steps: &[Step]) {
                 let ended = model.open.remove(producer).unwrap_or_default();
                 model.committed.extend(ended.into_iter().filter(|_| *how == TransactionEnd::Commit));
             }
-            Step::Clean => clean(disk, directory, log),
+            Step::Clean => {
+                clean(disk, directory, log, &LIMITS);
+            }
             Step::Trim(share) => {
                 let positions = log.positions();
                 let kept = positions.high_watermark.offset.0 - positions.log_start.0;
@@ -243,14 +224,14 @@ fn a_follower_indexes_each_aborted_transaction_of_one_fetch() {
 #[test]
 fn the_emptied_last_batch_of_a_producer_keeps_its_marker() {
     for how in [TransactionEnd::Commit, TransactionEnd::Abort] {
-        let (disk, mut model) = (compacted_disk(), Model::default());
+        let (disk, mut model) = (Disk::compacted(600), Model::default());
         let (directory, log) = open_and_lead(&disk);
         append_records(&log, &mut model, Some(1), &[0]);
         end(&log, 1, how);
         model.open.clear();
         for _ in 0..3 {
             (0..20).for_each(|_| append_records(&log, &mut model, None, &[0]));
-            clean(&disk, &directory, &log);
+            clean(&disk, &directory, &log, &LIMITS);
             disk.clock.advance(Duration::from_secs(2));
         }
         let read = log.read(Offset(0), 1 << 20, Bound::LogEnd, Minimum::OneBatch).unwrap();
@@ -288,6 +269,6 @@ proptest! {
 
     #[test]
     fn compaction_removes_aborted_records_and_no_others(steps in steps()) {
-        run(&compacted_disk(), &steps);
+        run(&Disk::compacted(600), &steps);
     }
 }

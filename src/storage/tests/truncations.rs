@@ -1,7 +1,7 @@
 //! What a truncation sets aside, and how often it writes the checkpoint files.
 
 use super::*;
-use crate::runtime::{self, Change, DiskWatcher};
+use crate::runtime::{Change, DiskWatcher};
 use crate::storage::StrayFiles;
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -209,8 +209,8 @@ impl DiskWatcher for Watcher {
 
 fn open_watched(disk: &Disk) -> (Arc<Watcher>, DataDirectory) {
     let watcher = Arc::new(Watcher::default());
-    let watched = runtime::Disk::watched(watcher.clone());
-    (watcher, DataDirectory::open_on(watched, disk.root.path(), BrokerId(1), disk.tuning).unwrap())
+    let directory = disk.open_watched(watcher.clone()).unwrap();
+    (watcher, directory)
 }
 
 #[test]

@@ -6,6 +6,7 @@ use crate::metadata;
 use crate::partition::hosted::Background;
 use crate::partition::maintenance::flushes::FlushQueue;
 use crate::partition::replicas::follower_state::{IsrChange, IsrChangeResult};
+use crate::partition::tests::registration;
 use crate::partition::{Acks, IsrCriteria, Minimum, Replica};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::{Clock, ReadMode};
@@ -16,14 +17,11 @@ const EPOCH: BrokerEpoch = BrokerEpoch(70);
 
 /// A partition with replicas on brokers 1 to 3, led by broker 1.
 fn metadata(isr: &[i32], partition_epoch: i32) -> metadata::PartitionRegistration {
-    let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect();
+    let registration = registration(4, &[1, 2, 3], isr);
     metadata::PartitionRegistration {
-        replicas: ids(&[1, 2, 3]),
-        isr: ids(isr),
         leader: Some(BrokerId(1)),
-        leader_epoch: LeaderEpoch(4),
         partition_epoch: PartitionEpoch(partition_epoch),
-        placement: Arc::default(),
+        ..registration
     }
 }
 
