@@ -168,9 +168,10 @@ impl Partition {
             if leadership.is_local {
                 let (offsets, now) = (log.positions().log_start..log.positions().log_end.offset, Instant::now());
                 let mut followers = self.followers.lock();
-                match is_new_leader {
-                    true => followers.start_epoch(&leadership, offsets, now),
-                    false => followers.update(&leadership, now),
+                if is_new_leader {
+                    followers.start_epoch(&leadership, offsets, now);
+                } else {
+                    followers.update(&leadership, now);
                 }
                 followers.reset_departed(&before.isr, &leadership.isr);
             }

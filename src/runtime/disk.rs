@@ -383,9 +383,10 @@ impl Disk {
     pub fn remove_folder(&self, path: &Path) -> io::Result<()> {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            match entry.file_type()?.is_dir() {
-                true => self.remove_folder(&entry.path())?,
-                false => self.remove_file(&entry.path())?,
+            if entry.file_type()?.is_dir() {
+                self.remove_folder(&entry.path())?;
+            } else {
+                self.remove_file(&entry.path())?;
             }
         }
         self.change(Change::RemoveFolder(path), || fs::remove_dir(path))

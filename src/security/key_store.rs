@@ -85,9 +85,10 @@ pub(super) fn read_trusted(store: &Store) -> Result<TrustedCertificates, StoreEr
             (certificates, labels.filter(is_unused).collect())
         }
     };
-    match certificates.is_empty() {
-        true => Err(source.error("no PEM or PKCS#12 certificate found")),
-        false => Ok(TrustedCertificates { place: source.place, certificates, unused }),
+    if certificates.is_empty() {
+        Err(source.error("no PEM or PKCS#12 certificate found"))
+    } else {
+        Ok(TrustedCertificates { place: source.place, certificates, unused })
     }
 }
 
@@ -248,12 +249,13 @@ impl<'a> StoreContent<'a> {
                 second.keys(second.pem()?.1)?
             }
         };
-        match keys.is_empty() {
-            true => Err(self.error(format!(
+        if keys.is_empty() {
+            Err(self.error(format!(
                 "no private key found, and none in {}: put the key into one of these files",
                 files[1].display()
-            ))),
-            false => Ok(keys),
+            )))
+        } else {
+            Ok(keys)
         }
     }
 

@@ -41,9 +41,10 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Block>, String> {
         }
         let damaged = |reason: &str| format!("PEM block {} ({label}) {reason}: copy the file again", index + 1);
         let (body, _) = rest.split_once("-----END ").ok_or_else(|| damaged("has no END line"))?;
-        let content = match body.contains("Proc-Type:") && body.contains("ENCRYPTED") {
-            true => Content::Encrypted,
-            false => Content::Der(decode(body).ok_or_else(|| damaged("is not valid base64"))?),
+        let content = if body.contains("Proc-Type:") && body.contains("ENCRYPTED") {
+            Content::Encrypted
+        } else {
+            Content::Der(decode(body).ok_or_else(|| damaged("is not valid base64"))?)
         };
         blocks.push(Block { label: label.to_owned(), content });
     }

@@ -189,9 +189,10 @@ pub fn verify_tls12_signature(
     let key = &parsed.public_key().subject_public_key.data;
     let mapping = algorithms().mapping.iter().find(|(scheme, _)| *scheme == signature.scheme);
     let candidates = mapping.map_or(&[][..], |(_, candidates)| candidates);
-    match candidates.iter().any(|algorithm| algorithm.verify_signature(key, message, signature.signature()).is_ok()) {
-        true => Ok(HandshakeSignatureValid::assertion()),
-        false => Err(CertificateError::BadSignature.into()),
+    if candidates.iter().any(|algorithm| algorithm.verify_signature(key, message, signature.signature()).is_ok()) {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
     }
 }
 
@@ -226,12 +227,11 @@ pub(super) struct ClientVerifier {
 
 impl ClientVerifier {
     pub(super) fn new(trusted: TrustStore, client_auth: ClientAuth) -> Result<ClientVerifier, VerifierBuilderError> {
-        let chains = match trusted.roots.is_empty() {
-            true => None,
-            false => {
-                let provider = Arc::new(aws_lc_rs::default_provider());
-                Some(WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider).build()?)
-            }
+        let chains = if trusted.roots.is_empty() {
+            None
+        } else {
+            let provider = Arc::new(aws_lc_rs::default_provider());
+            Some(WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider).build()?)
         };
         // Java clients select a certificate by its issuer, even if the certificate itself is in the trust store.
         let certificates = trusted.certificates.iter().filter_map(|der| X509Certificate::from_der(der).ok());

@@ -241,12 +241,13 @@ fn check_names(changed: &BTreeMap<String, String>) -> Result<(), DynamicConfigEr
 }
 
 fn unknown(name: &str) -> String {
-    match has_listener_prefix(name) {
-        true => format!(
+    if has_listener_prefix(name) {
+        format!(
             "'{name}' applies to a single listener and only changes with a restart: change the file and restart. New certificates \
              in the same files are loaded without one"
-        ),
-        false => format!("Unknown config name: {name}"),
+        )
+    } else {
+        format!("Unknown config name: {name}")
     }
 }
 
@@ -257,9 +258,10 @@ fn refuse_all(
 ) -> Result<(), DynamicConfigError> {
     let refused: Vec<&str> =
         changed.keys().filter_map(|name| find(name)).filter(|s| is_refused(s)).map(|s| s.name).collect();
-    match refused.is_empty() {
-        true => Ok(()),
-        false => Err(DynamicConfigError::InvalidRequest(format!("{text}: [{}]", refused.join(", ")))),
+    if refused.is_empty() {
+        Ok(())
+    } else {
+        Err(DynamicConfigError::InvalidRequest(format!("{text}: [{}]", refused.join(", "))))
     }
 }
 

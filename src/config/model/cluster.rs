@@ -64,8 +64,8 @@ pub(in crate::config) fn from_settings(
         return Ok(None);
     }
     let roles = settings.list("process.roles");
-    let (bootstrap, voters) =
-        (settings.list("controller.quorum.bootstrap.servers"), settings.list("controller.quorum.voters"));
+    let bootstrap = settings.list("controller.quorum.bootstrap.servers");
+    let voters = settings.list("controller.quorum.voters");
     let is_member = match settings.assigned("process.roles") {
         Some(_) => roles == ["broker"],
         None => {

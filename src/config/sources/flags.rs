@@ -47,9 +47,8 @@ impl Flags {
             typed("node.id", id.clone(), format!("--node-id {id}"));
         }
         if !self.listen.is_empty() {
-            let named = self.listen.iter().map(|address| match address.contains("://") {
-                true => address.clone(),
-                false => format!("PLAINTEXT://{address}"),
+            let named = self.listen.iter().map(|address| {
+                if address.contains("://") { address.clone() } else { format!("PLAINTEXT://{address}") }
             });
             let text = named.collect::<Vec<_>>().join(",");
             typed("listeners", text, format!("--listen {}", self.listen.join(" --listen ")));

@@ -231,7 +231,8 @@ impl Quorum {
         retention: Retention,
         peers: PeerSettings,
     ) -> Result<Quorum, Error> {
-        let ((started, start), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
+        let (started, start) = oneshot::channel();
+        let (stop, stopped) = oneshot::channel();
         let node = Start { path: path.into(), config, retention, peers };
         let thread = std::thread::Builder::new().name("quorum".into()).spawn(|| node.run_thread(started, stopped));
         let thread = thread.map_err(|error| Error::Engine(error.to_string()))?;
@@ -247,7 +248,8 @@ impl Quorum {
         peers: PeerSettings,
         snapshot_every: u64,
     ) -> Result<Quorum, Error> {
-        let ((started, start), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
+        let (started, start) = oneshot::channel();
+        let (stop, stopped) = oneshot::channel();
         let retention = Retention { snapshot_every, is_in_background: false, ..Retention::default() };
         let task = tokio::spawn(Start { path: path.into(), config, retention, peers }.run(started, stopped));
         Quorum::when_started(start, (stop, task.map(|ended| ended.is_ok()).boxed())).await

@@ -99,8 +99,9 @@ impl Start {
             contacts: Default::default(),
             namesakes: Namesakes::new(peers.timeout),
         });
-        let (published, committed, snapshots) =
-            (machine.published.clone(), machine.committed.clone(), machine.snapshots.clone());
+        let published = machine.published.clone();
+        let committed = machine.committed.clone();
+        let snapshots = machine.snapshots.clone();
         let ending = machine.ending.clone();
         let raft = Raft::new(id, Arc::new(engine::settings(*retention)), peers.clone(), log, machine).await;
         let raft = raft.map_err(|error| Error::Engine(error.to_string()))?;

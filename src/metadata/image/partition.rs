@@ -39,9 +39,10 @@ fn check_partition(
 ) -> Result<(), Inconsistent> {
     let in_sync = partition.isr.iter().all(|id| partition.replicas.contains(id));
     let led = partition.leader.is_none_or(|leader| partition.isr.contains(&leader));
-    match !partition.replicas.is_empty() && in_sync && led {
-        true => Ok(()),
-        false => Err(Inconsistent::PartitionReplicas(topic.name.clone(), index)),
+    if !partition.replicas.is_empty() && in_sync && led {
+        Ok(())
+    } else {
+        Err(Inconsistent::PartitionReplicas(topic.name.clone(), index))
     }
 }
 

@@ -122,9 +122,10 @@ impl PartitionRegistration {
             leader_epoch: self.leader_epoch,
             partition_epoch: self.partition_epoch,
             directories: placement.directories.clone(),
-            leader_recovery_state: match placement.is_recovering {
-                true => LeaderRecoveryState::Recovering,
-                false => LeaderRecoveryState::Recovered,
+            leader_recovery_state: if placement.is_recovering {
+                LeaderRecoveryState::Recovering
+            } else {
+                LeaderRecoveryState::Recovered
             },
             eligible_leader_replicas: unless_empty(&placement.eligible),
             last_known_elr: unless_empty(&placement.last_eligible),

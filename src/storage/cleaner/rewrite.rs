@@ -125,9 +125,10 @@ impl Log {
         throttle: &mut Throttle,
     ) -> Result<u64, Error> {
         let written = self.write_cleaned(group, rules, scratch, throttle);
-        let replaced = written.and_then(|output| match output.is_changed || group.len() > 1 {
-            true => self.replace(group, output.into_segment()),
-            false => {
+        let replaced = written.and_then(|output| {
+            if output.is_changed || group.len() > 1 {
+                self.replace(group, output.into_segment())
+            } else {
                 let bytes = output.end();
                 swap::remove_cleaned(self, group[0].base_offset)?;
                 Ok(bytes)

@@ -77,8 +77,8 @@ impl Log {
         };
         let (disk, directory) = (&self.shared.disk, self.directory());
         let rename = |ending, from, to| {
-            let (from, to) =
-                (path(&directory, new.base_offset, ending, from), path(&directory, new.base_offset, ending, to));
+            let from = path(&directory, new.base_offset, ending, from);
+            let to = path(&directory, new.base_offset, ending, to);
             disk.rename(&from, &to).map_err(Error::io("rename", &from))
         };
         for segment in old {

@@ -69,10 +69,7 @@ impl LeaderEpochs {
     /// Begins `epoch` at `start`, unless it is already the latest (`LeaderEpochFileCache.assign`).
     pub(in crate::storage) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), Error> {
         // After the start, the first leader of an empty log has the epoch that is already in the file.
-        match self.assign_in_memory(epoch, start) && self.entries != self.saved {
-            true => self.save(),
-            false => Ok(()),
-        }
+        if self.assign_in_memory(epoch, start) && self.entries != self.saved { self.save() } else { Ok(()) }
     }
 
     /// Whether a follower can append a batch of `epoch` at `log_end` without a change here or in the file.

@@ -236,8 +236,9 @@ impl Log {
 
 fn check_range(offset: Offset, positions: &Positions) -> Result<(), LogReadError> {
     let (log_start, log_end) = (positions.log_start, positions.log_end.offset);
-    match offset < log_start || offset > log_end {
-        true => Err(LogReadError::OutOfRange { offset, log_start, log_end }),
-        false => Ok(()),
+    if offset < log_start || offset > log_end {
+        Err(LogReadError::OutOfRange { offset, log_start, log_end })
+    } else {
+        Ok(())
     }
 }

@@ -49,12 +49,11 @@ impl KafkaDirectory {
         if !clean_shutdown::exists(path) && !belongs_to_controller {
             // A broker that uses the directory has removed the marker. It is reported as in use.
             lock::shared(path)?;
-            return Err(cannot_adopt(match path.join(KEPT_METADATA_DIRECTORY).exists() {
-                true => {
-                    "an earlier attempt was interrupted, and something else was started there since. Remove __cluster_metadata-0, \
+            return Err(cannot_adopt(if path.join(KEPT_METADATA_DIRECTORY).exists() {
+                "an earlier attempt was interrupted, and something else was started there since. Remove __cluster_metadata-0, \
                      rename __cluster_metadata-0.kafka to that name, then start and stop Apache Kafka there once more"
-                }
-                false => "its broker was not stopped cleanly. Start and stop Apache Kafka there once more",
+            } else {
+                "its broker was not stopped cleanly. Start and stop Apache Kafka there once more"
             }));
         }
         let directory = KafkaDirectory { disk: Disk::system(), path: path.to_owned(), meta, _lock: None };

@@ -28,7 +28,8 @@ fn leader(disk: &Disk) -> (DataDirectory, Arc<Log>) {
 #[test]
 fn a_follower_has_the_same_bytes_epochs_and_producers_as_its_leader() {
     let (leaders, followers) = (Disk::new(1 << 20), Disk::new(1 << 20));
-    let ((_first, leader), (second, log)) = (leader(&leaders), followers.open());
+    let (_first, leader) = leader(&leaders);
+    let (second, log) = followers.open();
     let records = sent(&leader);
     let half = records.len() - 10;
     follow(&log, &records[..half]).unwrap();

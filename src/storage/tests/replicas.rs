@@ -95,9 +95,10 @@ impl Replica {
 
     fn restart(&mut self, is_clean: bool) {
         let (directory, log) = self.opened.take().expect("it is open");
-        match is_clean {
-            true => directory.close(&[log]).unwrap(),
-            false => drop((directory, log)),
+        if is_clean {
+            directory.close(&[log]).unwrap();
+        } else {
+            drop((directory, log));
         }
         self.opened = Some(self.disk.open());
     }

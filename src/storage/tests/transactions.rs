@@ -103,15 +103,14 @@ impl Model {
         expected.sort_unstable();
         for bytes_max in [150, 400, 1 << 20] {
             let found = read_committed(log, bytes_max, is_compacted);
-            match is_compacted {
-                false => assert_eq!(found, expected),
-                true => {
-                    let table = |records: &[Found]| -> BTreeMap<u8, i64> {
-                        records.iter().map(|(_, key, value)| (*key, *value)).collect()
-                    };
-                    assert_eq!(table(&found), table(&expected));
-                    assert!(found.iter().all(|record| expected.contains(record)), "an aborted record was returned");
-                }
+            if is_compacted {
+                let table = |records: &[Found]| -> BTreeMap<u8, i64> {
+                    records.iter().map(|(_, key, value)| (*key, *value)).collect()
+                };
+                assert_eq!(table(&found), table(&expected));
+                assert!(found.iter().all(|record| expected.contains(record)), "an aborted record was returned");
+            } else {
+                assert_eq!(found, expected);
             }
         }
     }
@@ -200,7 +199,8 @@ fn run(disk: &Disk, steps: &[Step]) {
 #[test]
 fn a_follower_indexes_each_aborted_transaction_of_one_fetch() {
     let (leaders, followers, mut model) = (Disk::new(1 << 20), Disk::new(1 << 20), Model::default());
-    let ((_first, leader), (directory, follower)) = (open_and_lead(&leaders), followers.open());
+    let (_first, leader) = open_and_lead(&leaders);
+    let (directory, follower) = followers.open();
     for how in [TransactionEnd::Commit, TransactionEnd::Abort, TransactionEnd::Abort] {
         append_records(&leader, &mut model, Some(1), &[0]);
         end(&leader, 1, how);
@@ -245,7 +245,8 @@ fn the_emptied_last_batch_of_a_producer_keeps_its_marker() {
 #[test]
 fn an_emptied_batch_without_a_marker_begins_no_transaction_on_a_follower() {
     let (leaders, followers, mut model) = (Disk::new(1 << 20), Disk::new(1 << 20), Model::default());
-    let ((_first, leader), (directory, follower)) = (open_and_lead(&leaders), followers.open());
+    let (_first, leader) = open_and_lead(&leaders);
+    let (directory, follower) = followers.open();
     append_records(&leader, &mut model, Some(1), &[0]);
     let fetched = leader.read(Offset(0), 1 << 20, Bound::LogEnd, Minimum::OneBatch).unwrap();
     let (header, _) = emptied(&whole_batches(&bytes_of(&fetched.slice.unwrap()))[0]);

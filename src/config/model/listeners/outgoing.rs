@@ -60,9 +60,10 @@ pub(in crate::config) fn to(
     mechanism: &'static str,
 ) -> Result<OutgoingConfig, Error> {
     let own = settings.for_listener(listener, None);
-    let (identity, trusted) = match protocol.has_tls() {
-        true => (security::store(&own, "keystore")?, security::store(&own, "truststore")?),
-        false => (None, None),
+    let (identity, trusted) = if protocol.has_tls() {
+        (security::store(&own, "keystore")?, security::store(&own, "truststore")?)
+    } else {
+        (None, None)
     };
     Ok(OutgoingConfig {
         listener: listener.to_owned(),

@@ -167,9 +167,10 @@ fn check_handler(settings: &Settings, mechanism: SaslMechanism) -> Result<(), Er
         SaslMechanism::Plain => &["", "PlainServerCallbackHandler"],
         SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => &["", "ScramServerCallbackHandler"],
     };
-    match known.contains(&class) {
-        true => Ok(()),
-        false => Err(settings.invalid(HANDLER, "Klamm cannot load Java classes, and this is not one of Kafka's own")),
+    if known.contains(&class) {
+        Ok(())
+    } else {
+        Err(settings.invalid(HANDLER, "Klamm cannot load Java classes, and this is not one of Kafka's own"))
     }
 }
 

@@ -103,15 +103,13 @@ pub(super) fn is_decision(entry: &Entry) -> bool {
 pub(in crate::kraft::quorum) fn to_entry(batch: &BatchView<'_>, index: u64) -> Option<Entry> {
     let info = batch.info();
     let term = u64::try_from(info.leader_epoch.0).ok()?;
-    let payload = match info.attributes.is_control() && last_leader(batch.bytes()).is_none() {
-        false => EntryPayload::Normal(Proposal {
-            decided_on: info.base_offset,
-            batch: Bytes::copy_from_slice(batch.bytes()),
-        }),
-        true => match voters(batch)? {
+    let payload = if info.attributes.is_control() && last_leader(batch.bytes()).is_none() {
+        match voters(batch)? {
             None => EntryPayload::Blank,
             Some(record) => EntryPayload::Membership(to_membership(&record)?),
-        },
+        }
+    } else {
+        EntryPayload::Normal(Proposal { decided_on: info.base_offset, batch: Bytes::copy_from_slice(batch.bytes()) })
     };
     Some(Entry { log_id: log_id(index, term), payload })
 }

@@ -233,9 +233,10 @@ impl RaftSnapshotBuilder<Engine> for SnapshotBuilder {
                 snapshots.save(state.replay.image().position, &snapshot)?;
                 Ok(Snapshot { meta, snapshot: Box::new(snapshot) })
             };
-            let built = match self.is_in_background {
-                true => tokio::task::spawn_blocking(build).await.expect("the build neither panicked nor was cancelled"),
-                false => build(),
+            let built = if self.is_in_background {
+                tokio::task::spawn_blocking(build).await.expect("the build neither panicked nor was cancelled")
+            } else {
+                build()
             };
             match built {
                 Ok(snapshot) => {

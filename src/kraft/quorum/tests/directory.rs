@@ -34,8 +34,9 @@ async fn a_few_large_entries_trigger_a_snapshot_too() {
     let retention = Retention { snapshot_every: 1_000_000, snapshot_bytes: 10_000, entries_kept: 0, ..SMALL };
     let quorum = Quorum::open_retaining(directory.path(), config(), retention, PeerSettings::default()).await.unwrap();
     let large = |round: u32| {
-        let (resource_name, name, value) =
-            (String::new(), "large".into(), Some(format!("{round}{}", "x".repeat(6_000))));
+        let resource_name = String::new();
+        let name = "large".into();
+        let value = Some(format!("{round}{}", "x".repeat(6_000)));
         vec![ConfigRecord { resource_type: resource_type::BROKER, resource_name, name, value }.into()]
     };
     let mut metrics = quorum.0.node.raft.metrics();
