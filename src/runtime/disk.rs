@@ -176,7 +176,7 @@ impl Disk {
         self.monitor.as_ref().map_or_else(|| watch::channel(DiskCondition::Responsive).1, |monitor| monitor.subscribe())
     }
 
-    /// Whether the condition is [`DiskCondition::Stuck`]. Takes no lock.
+    /// Whether the [condition](Disk::condition) is `Stuck`. Takes no lock.
     #[inline]
     pub fn is_stuck(&self) -> bool {
         self.monitor.as_ref().is_some_and(|monitor| monitor.is_stuck())

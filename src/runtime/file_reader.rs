@@ -20,7 +20,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Once, OnceLock};
 use tracing::debug;
 
-/// Reads files, as far as its [`ReadMode`]. Cheap to clone. The default reads from the system's disk.
+/// Reads files in a [`ReadMode`]. Cheap to clone. The default reads from the system's disk.
 #[derive(Clone, Debug, Default)]
 pub struct FileReader {
     disk: Disk,
