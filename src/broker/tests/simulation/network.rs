@@ -120,7 +120,7 @@ async fn carry(
     loop {
         packet.clear();
         let is_end = source.read_buf(&mut packet).await.unwrap_or(0) == 0 || sender_killed.is_cancelled();
-        debug!(?route, bytes = packet.len(), start = ?packet.get(4..8), "sent");
+        debug!(bytes = packet.len(), "sent a packet on {route:?}");
         travel(world, route).await?;
         if is_end {
             return Some(());
