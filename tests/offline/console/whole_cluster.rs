@@ -82,7 +82,11 @@ fn three_consoles_show_the_same_figures_and_name_a_broker_that_is_down() {
     common(&consoles, "/topics/t", "/topic/records", |records| *records == 300);
     let sizes = each(&common(&consoles, "/topics/t", "/partitions", |_| true), "size_bytes");
     common(&consoles, "/topics", "/topics/1/size_bytes", |size| size.as_f64() == Some(sum(&sizes)));
-    common(&consoles, "/topics/t", "/clients", |clients| each(clients, "role") == json!(vec!["producer"; 3]));
+    for console in &consoles {
+        // The consoles themselves read from the topic, for the lag in time.
+        let roles = each(&console.json("/topics/t")["clients"], "role");
+        assert_eq!(roles.as_array().unwrap().iter().filter(|role| *role == "producer").count(), 3, "{roles}");
+    }
     common(&consoles, "/clients", "/clients", |clients| sum(&each(clients, "connections")) >= 4.0);
     // In ten seconds, the records of two brokers make at most 20 a second.
     common(&consoles, "/topics/t", "/charts/0/values", |rates| sum(rates) > 21.0);
@@ -138,9 +142,7 @@ fn a_broker_without_reports_is_named_and_its_sizes_still_count() {
 
 #[test]
 fn a_report_needs_cluster_action() {
-    let (broker, console) =
-        start(&format!("password = \"sesame\"\n[kafka]\n{AUTHORIZER}\n\"super.users\" = \"User:root\""));
-    let operator = console.log_in(":sesame");
+    let (broker, operator) = start(&format!("[kafka]\n{AUTHORIZER}\n\"allow.everyone.if.no.acl.found\" = \"true\""));
     let mut client = Client::connect(broker.address());
     let mut has_report = |query: &'static str| {
         let request = DescribeLogDirsRequest::default().with_unknown_tagged_field(REPORT_TAG, query.into());
@@ -148,7 +150,8 @@ fn a_report_needs_cluster_action() {
         assert_eq!(response.error_code, 0);
         response.unknown_tagged_fields.contains_key(&REPORT_TAG)
     };
-    allow(&operator, "ANONYMOUS", "Describe", "Cluster", "");
+    // Alter includes Describe, which DescribeLogDirs needs.
+    allow(&operator, "ANONYMOUS", "Alter", "Cluster", "");
     assert!(!has_report(r#"{"clients": ""}"#));
     allow(&operator, "ANONYMOUS", "ClusterAction", "Cluster", "");
     assert!(has_report(r#"{"clients": "", "from_a_later_version": 1}"#));
