@@ -44,7 +44,7 @@ impl Broker {
             controller,
             own_controller,
             maintenance: Arc::new(Maintenance::new(partitions.clone())),
-            server: Server::new(services.clone(), partitions.subscribe_config(), supervisor.stop.clone()),
+            server: Server::new(services.handlers(), partitions.subscribe_config(), supervisor.stop.clone()),
             partitions,
             services,
             listener_security,

@@ -1,4 +1,4 @@
-//! The parts of the broker that handlers use.
+//! The parts of a node that handlers use: those of every role, and those of a broker.
 
 use super::api::cluster::observers::Observers;
 use super::api::failures::Failures;
@@ -24,6 +24,7 @@ use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -66,8 +67,19 @@ pub trait Reporter: Send + Sync {
     fn report(&self, query: &[u8]) -> Option<Vec<u8>>;
 }
 
-/// The parts of the broker that handlers call.
-pub struct Services {
+/// The recipient of the requests on some listeners.
+#[derive(Clone)]
+pub struct Handlers {
+    /// What the handlers of every role use.
+    pub context: Arc<NodeContext>,
+    /// `None` on the listeners of a controller.
+    pub broker: Option<Arc<Services>>,
+}
+
+/// What the handlers of every role use. A controller needs no more.
+pub struct NodeContext {
+    /// The role in which this node receives these requests.
+    pub role: NodeRole,
     /// The settings at startup. The partition manager has those that were changed at run time.
     pub config: Arc<BrokerConfig>,
     /// The clock.
@@ -78,6 +90,22 @@ pub struct Services {
     pub membership: Arc<dyn Membership>,
     /// The way to the controller that decides the requests of clients.
     pub to_controller: ControllerRoute,
+    /// Permits to read from the disk on blocking threads.
+    pub cold_reads: BlockingPermits,
+    /// The quotas of clients, and what they have used.
+    pub quotas: Arc<ClientQuotas>,
+    /// Authorizes clients.
+    pub authorizer: Arc<Authorizer>,
+    /// Counts the errors in responses.
+    pub failures: Failures,
+    /// Errors and delays that tests of clients have injected.
+    pub faults: Faults,
+    pub(super) observers: Observers,
+}
+
+/// The parts of a broker that its handlers use besides the [`NodeContext`].
+pub struct Services {
+    context: Arc<NodeContext>,
     /// Sends requests to this broker, without ACLs and quotas, and to the others.
     pub router: Router,
     /// The groups that this broker coordinates.
@@ -88,29 +116,16 @@ pub struct Services {
     pub shares: Arc<SharePartitions>,
     /// Permits to recompress batches on blocking threads.
     pub recompression: BlockingPermits,
-    /// Permits to read from the disk on blocking threads.
-    pub cold_reads: BlockingPermits,
     /// Whether appends are slow.
     pub append_speed: AppendSpeed,
-    /// The quotas of clients, and what they have used.
-    pub quotas: Arc<ClientQuotas>,
     /// The traffic of throttled replicas.
     pub replication: Arc<ReplicationTraffic>,
-    /// Authorizes clients.
-    pub authorizer: Arc<Authorizer>,
-    /// Counts the errors in responses.
-    pub failures: Failures,
-    /// Errors and delays that tests of clients have injected.
-    pub faults: Faults,
     /// The topics that [`reset`](Services::reset) creates again; set only for an ephemeral broker.
     pub first_topics: OnceLock<Vec<NewTopic>>,
     /// Builds the reports for other brokers; set only if this broker has a console.
     pub reporter: OnceLock<Weak<dyn Reporter>>,
-    /// The role in which this node receives these requests.
-    pub role: NodeRole,
     pub(super) sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
-    pub(super) observers: Observers,
 }
 
 impl Services {
@@ -122,7 +137,8 @@ impl Services {
         access: ClusterAccess,
         router: Router,
     ) -> Services {
-        let ClusterAccess { role, membership, to_controller } = access;
+        let context = NodeContext::new(config, clock, partitions, access);
+        let NodeContext { config, clock, partitions, membership, .. } = &*context;
         let images = membership.published().images();
         let sessions = FetchSessions::new(config.answers.fetch_sessions_max as usize);
         let groups = GroupCoordinator::new(config.groups.clone(), clock.clone(), partitions.clone(), images.clone());
@@ -134,8 +150,7 @@ impl Services {
             groups.clone(),
             router.clone(),
         );
-        let states =
-            ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), images.clone());
+        let states = ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), images);
         let states = StateStore::new(Arc::new(states), &router);
         let shares = Arc::new(SharePartitions::new(
             clock.clone(),
@@ -144,32 +159,25 @@ impl Services {
             router.clone(),
             states,
         ));
-        let authorizer = Authorizer::new(config.authorizer.as_ref(), images);
         Services {
-            clock,
-            partitions,
-            membership,
-            to_controller,
             router,
             groups,
             transactions: Arc::new(transactions),
             shares,
             recompression: recompression_permits(),
-            cold_reads: BlockingPermits::new(COLD_READS_AT_ONCE_MAX),
             append_speed: AppendSpeed::new(),
-            quotas: Arc::new(client_quotas(&config.quotas)),
-            replication: Arc::new(ReplicationTraffic::new(replication_windows(&config))),
-            authorizer: Arc::new(authorizer),
-            failures: Failures::default(),
-            faults: Faults::default(),
+            replication: Arc::new(ReplicationTraffic::new(replication_windows(config))),
             first_topics: OnceLock::new(),
             reporter: OnceLock::new(),
-            role,
             sessions,
             producer_ids: ProducerIds::default(),
-            observers: Observers::default(),
-            config,
+            context,
         }
+    }
+
+    /// The handlers for the role in which this node receives requests.
+    pub fn handlers(self: &Arc<Self>) -> Handlers {
+        Handlers { context: self.context.clone(), broker: (self.role == NodeRole::Broker).then(|| self.clone()) }
     }
 
     /// Creates a topic on behalf of the broker itself. Returns once the topic accepts records.
@@ -203,6 +211,58 @@ impl Services {
         self.groups.wait_followed(replaced.end).await;
         replaced.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
     }
+}
+
+impl Deref for Services {
+    type Target = NodeContext;
+
+    #[inline]
+    fn deref(&self) -> &NodeContext {
+        &self.context
+    }
+}
+
+impl Handlers {
+    /// The broker's parts, for an API that only brokers accept.
+    #[inline]
+    pub(super) fn services(&self) -> &Arc<Services> {
+        self.broker.as_ref().expect("a controller rejects the APIs of brokers by their header")
+    }
+}
+
+impl Deref for Handlers {
+    type Target = NodeContext;
+
+    #[inline]
+    fn deref(&self) -> &NodeContext {
+        &self.context
+    }
+}
+
+impl NodeContext {
+    /// Creates the quotas, the authorizer and the counters of some listeners.
+    pub fn new(
+        config: Arc<BrokerConfig>,
+        clock: Clock,
+        partitions: Arc<PartitionManager>,
+        access: ClusterAccess,
+    ) -> Arc<NodeContext> {
+        let ClusterAccess { role, membership, to_controller } = access;
+        Arc::new(NodeContext {
+            cold_reads: BlockingPermits::new(COLD_READS_AT_ONCE_MAX),
+            quotas: Arc::new(client_quotas(&config.quotas)),
+            authorizer: Arc::new(Authorizer::new(config.authorizer.as_ref(), membership.published().images())),
+            failures: Failures::default(),
+            faults: Faults::default(),
+            observers: Observers::default(),
+            role,
+            config,
+            clock,
+            partitions,
+            membership,
+            to_controller,
+        })
+    }
 
     /// The controller that decides the requests of clients.
     ///
@@ -215,7 +275,7 @@ impl Services {
         }
     }
 
-    /// The metadata quorum of the [controller](Services::controller).
+    /// The metadata quorum of the [controller](NodeContext::controller).
     pub(super) fn quorum(&self) -> Option<&Quorum> {
         self.controller().ok().map(Controller::quorum)
     }
@@ -240,7 +300,7 @@ impl Services {
         self.partitions.config()
     }
 
-    /// The elections that the [image](Services::image) lacks; `None` if it is up to date, as far as this broker can tell.
+    /// The elections that the [image](NodeContext::image) lacks; `None` if it is up to date, as far as this broker can tell.
     pub fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
         self.membership.newer_leaders()
     }
@@ -265,9 +325,9 @@ pub(super) enum NotThisBroker {
 }
 
 /// Parses the name of a broker resource, which must be the id of this broker. Each API has its own message for the error.
-pub(super) fn this_broker(services: &Services, name: &str) -> Result<BrokerId, NotThisBroker> {
+pub(super) fn this_broker(context: &NodeContext, name: &str) -> Result<BrokerId, NotThisBroker> {
     match name.parse::<i32>() {
-        Ok(id) if id == services.config.node_id.0 => Ok(services.config.node_id),
+        Ok(id) if id == context.config.node_id.0 => Ok(context.config.node_id),
         Ok(_) => Err(NotThisBroker::Other),
         Err(_) => Err(NotThisBroker::NoNumber),
     }

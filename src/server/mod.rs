@@ -20,7 +20,7 @@ use crate::config::BrokerConfig;
 use crate::net::{Budget, Listener, Stream, connected_pair};
 use crate::runtime::DiskCondition;
 use crate::security::{Authorizer, ListenerSecurity};
-use crate::server::api::{Client, Services};
+use crate::server::api::{Client, Handlers};
 use clients::Clients;
 use connection::Connection;
 use connection::authentication::authenticate;
@@ -45,7 +45,7 @@ pub use requests::RequestStatistics;
 /// A server that accepts connections on any number of listeners.
 #[derive(Clone)]
 pub struct Server {
-    services: Arc<Services>,
+    handlers: Handlers,
     limits: Arc<Limits>,
     budget: Budget,
     requests: Arc<Requests>,
@@ -56,9 +56,9 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server that handles requests with `services` until `stop` is cancelled. The connection limits follow changes of `config`.
-    pub fn new(services: Arc<Services>, config: watch::Receiver<Arc<BrokerConfig>>, stop: CancellationToken) -> Server {
-        let network = &services.config.network;
+    /// A server that handles requests with `handlers` until `stop` is cancelled. The connection limits follow changes of `config`.
+    pub fn new(handlers: Handlers, config: watch::Receiver<Arc<BrokerConfig>>, stop: CancellationToken) -> Server {
+        let network = &handlers.config.network;
         let memory = usize::try_from(network.request_memory_bytes).unwrap_or(usize::MAX);
         Server {
             limits: Arc::new(Limits::new(config)),
@@ -67,7 +67,7 @@ impl Server {
             clients: Clients::default(),
             login_warnings: Arc::default(),
             tasks: TaskTracker::new(),
-            services,
+            handlers,
             stop,
         }
     }
@@ -89,7 +89,7 @@ impl Server {
     /// The process has no free file descriptors.
     pub fn connect(&self) -> io::Result<TcpStream> {
         let (near, far) = connected_pair()?;
-        let everything = Authorizer::new(None, self.services.membership.published().images());
+        let everything = Authorizer::new(None, self.handlers.membership.published().images());
         let client = Client::new("", (Ipv4Addr::LOCALHOST, 0).into(), Arc::new(everything));
         self.spawn(Stream::plain(far), client, None, ());
         Ok(near)
@@ -104,7 +104,7 @@ impl Server {
                 continue;
             };
             let address = peer.ip().to_canonical();
-            if let Some(pause) = self.services.quotas.record_connection(address, self.services.clock.now()) {
+            if let Some(pause) = self.handlers.quotas.record_connection(address, self.handlers.clock.now()) {
                 debug!(%peer, "delayed connection: its address connects too fast (connection_creation_rate)");
                 let stop = self.stop.clone();
                 // Like Kafka, close the connection only after a delay, so that the client does not reconnect at once.
@@ -117,7 +117,7 @@ impl Server {
                 });
                 continue;
             }
-            let client = Client::new(&security.name, peer, self.services.authorizer.clone());
+            let client = Client::new(&security.name, peer, self.handlers.authorizer.clone());
             if security.is_open() {
                 self.spawn(Stream::plain(stream), client, None, admission);
             } else {
@@ -130,7 +130,7 @@ impl Server {
     /// Whenever the disk gets stuck, disconnects the producers whose appends hang, so that they look for the new leaders. Their tasks
     /// cannot respond, and the producers would wait for their own timeouts. Ends at once if the disk has no monitor.
     pub async fn disconnect_stuck_producers(self) {
-        let mut conditions = self.services.partitions.disk().subscribe_condition();
+        let mut conditions = self.handlers.partitions.disk().subscribe_condition();
         while conditions.changed().await.is_ok() {
             if *conditions.borrow_and_update() == DiskCondition::Stuck {
                 self.clients.disconnect_appending();

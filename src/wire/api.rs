@@ -148,7 +148,8 @@ impl Api {
 /// * which node handles the API in a cluster: every `broker`, the active `controller`, `each` of them in its own way, or `only_controller`
 ///   if brokers do not accept it;
 /// * the function in `server::api`: `sync`, `async`, or `fallible` if it is async and may close the connection. A function with `body`
-///   decodes the request itself. For `server`, the module of `server` that handles the API.
+///   decodes the request itself. For `server`, the module of `server` that handles the API. Only functions of `broker` rows
+///   get the `Services` with the coordinators.
 macro_rules! each_api {
     ($expand:ident) => {
         $expand! {

@@ -5,7 +5,7 @@
 //!
 //! Source: `EnvelopeUtils.handleEnvelopeRequest`.
 
-use super::{Call, Client, RequestError, Services, respond};
+use super::{Call, Client, Handlers, RequestError, respond};
 use crate::kraft::controller::Controller;
 use crate::runtime::Outgoing;
 use crate::security::{Operation, Principal, Resource};
@@ -20,21 +20,21 @@ use std::net::{IpAddr, SocketAddr};
 ///
 /// # Errors
 /// [`RequestError`]: the connection must be closed.
-pub async fn open(services: &Services, call: &Call<'_>, body: &[u8], out: &mut Outgoing) -> Result<(), RequestError> {
+pub async fn open(handlers: &Handlers, call: &Call<'_>, body: &[u8], out: &mut Outgoing) -> Result<(), RequestError> {
     let request: EnvelopeRequest = wire::decode(call.version, body)?;
-    let response = match answer(services, call, &request).await {
+    let response = match answer(handlers, call, &request).await {
         Ok(response) => EnvelopeResponse::default().with_response_data(Some(response)),
         Err(code) => {
-            services.failures.note(ApiKey::Envelope, code.code());
+            handlers.failures.note(ApiKey::Envelope, code.code());
             EnvelopeResponse::default().with_response_data(None).with_error_code(code.code())
         }
     };
     Ok(wire::encode_response(&mut out.bytes, call.correlation_id, call.version, &response)?)
 }
 
-async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest) -> Result<Bytes, ErrorCode> {
+async fn answer(handlers: &Handlers, call: &Call<'_>, request: &EnvelopeRequest) -> Result<Bytes, ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
-    let controller = services.controller().map_err(|_| ErrorCode::NotController)?;
+    let controller = handlers.controller().map_err(|_| ErrorCode::NotController)?;
     if let Some(response) = Box::pin(between_controllers(controller, &request.request_data)).await {
         return response.ok_or(ErrorCode::NotController);
     }
@@ -53,12 +53,12 @@ async fn answer(services: &Services, call: &Call<'_>, request: &EnvelopeRequest)
         return Err(ErrorCode::NotController);
     }
     let Call { client: broker, received_at, .. } = *call;
-    let client = Client::new(&broker.listener, SocketAddr::new(host, 0), services.authorizer.clone());
+    let client = Client::new(&broker.listener, SocketAddr::new(host, 0), handlers.authorizer.clone());
     let client = Client { principal, ..client };
     let forwarded = Call::new(&client, &header, received_at, request.request_data.len());
     let mut out = Outgoing::default();
     // The broker mutes the client, which finds the same time in its response.
-    let _pause = respond(services, &forwarded, body, &mut out).await.map_err(|error| {
+    let _pause = respond(handlers, &forwarded, body, &mut out).await.map_err(|error| {
         tracing::debug!(api = %forwarded.api, %error, "could not handle a forwarded request");
         ErrorCode::UnsupportedVersion
     })?;

@@ -8,7 +8,7 @@
 //!
 //! Source: `RequestHandlerHelper`, `ClientRequestQuotaManager`, `KafkaApis.sendResponseMaybeThrottle`.
 
-use super::{Call, Services};
+use super::{Call, NodeContext};
 use crate::quota::{ClientIdentity, QuotaKind};
 use std::time::Duration;
 
@@ -29,21 +29,21 @@ pub enum Used {
 
 /// Whether the request counts against a quota of the client. If so, its processor time must be measured.
 #[inline(always)]
-pub fn is_limited(services: &Services, call: &Call<'_>, kind: QuotaKind) -> bool {
-    let limits = |kind| services.quotas.has(kind) && services.quotas.limits(kind, call.identity());
-    services.quotas.are_any() && (limits(kind) || limits(QuotaKind::Request))
+pub fn is_limited(context: &NodeContext, call: &Call<'_>, kind: QuotaKind) -> bool {
+    let limits = |kind| context.quotas.has(kind) && context.quotas.limits(kind, call.identity());
+    context.quotas.are_any() && (limits(kind) || limits(QuotaKind::Request))
 }
 
 /// Charges a request that used its thread for `spent` to its client. Returns how long the client must pause, if it exceeds a quota.
 ///
 /// A Fetch response that exceeds the quota is sent without records, so its bytes do not count.
 #[inline]
-pub fn finish(services: &Services, call: &Call<'_>, used: Used, spent: Duration) -> Option<Duration> {
-    if services.quotas.are_any() && call.client.has_quotas { charge(services, call, used, spent) } else { None }
+pub fn finish(context: &NodeContext, call: &Call<'_>, used: Used, spent: Duration) -> Option<Duration> {
+    if context.quotas.are_any() && call.client.has_quotas { charge(context, call, used, spent) } else { None }
 }
 
-fn charge(services: &Services, call: &Call<'_>, used: Used, spent: Duration) -> Option<Duration> {
-    let (quotas, identity, now) = (&services.quotas, call.identity(), services.clock.now());
+fn charge(context: &NodeContext, call: &Call<'_>, used: Used, spent: Duration) -> Option<Duration> {
+    let (quotas, identity, now) = (&context.quotas, call.identity(), context.clock.now());
     match used {
         Used::Nothing => quotas.record_time(identity, spent, now),
         Used::Produced(bytes) => {
@@ -67,6 +67,6 @@ fn charge(services: &Services, call: &Call<'_>, used: Used, spent: Duration) -> 
 }
 
 /// Charges the time that it took to encode or send responses to the client.
-pub fn finish_sending(services: &Services, identity: ClientIdentity<'_>, spent: Duration) {
-    services.quotas.record_sending(identity, spent, services.clock.now());
+pub fn finish_sending(context: &NodeContext, identity: ClientIdentity<'_>, spent: Duration) {
+    context.quotas.record_sending(identity, spent, context.clock.now());
 }

@@ -7,7 +7,7 @@
 use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group};
 use super::finish::{Used, finish};
 use super::response::AnyResponse;
-use super::{Call, ControllerRoute, RequestError, Services, respond};
+use super::{Call, ControllerRoute, Handlers, NodeContext, RequestError, respond};
 use crate::kraft::membership::Requester;
 use crate::runtime::Outgoing;
 use crate::wire::api::HandledBy;
@@ -17,9 +17,9 @@ use kafka_protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsReque
 use std::time::Duration;
 
 /// Whether the active controller handles this request.
-pub fn is_forwarded(services: &Services, call: &Call<'_>, body: &[u8]) -> bool {
+pub fn is_forwarded(context: &NodeContext, call: &Call<'_>, body: &[u8]) -> bool {
     call.api.api().handled_by == HandledBy::Controller
-        && matches!(services.to_controller, ControllerRoute::Forwarded(_))
+        && matches!(context.to_controller, ControllerRoute::Forwarded(_))
         && !has_loggers(call, body)
 }
 
@@ -45,20 +45,20 @@ pub(super) fn requester<'a>(call: &Call<'a>) -> Requester<'a> {
 /// # Errors
 /// [`RequestError`]: the connection must be closed.
 pub async fn forward(
-    services: &Services,
+    handlers: &Handlers,
     call: &Call<'_>,
     frame: Bytes,
     out: &mut Outgoing,
 ) -> Result<Option<Duration>, RequestError> {
     let (_, body) = parse_header(&frame).expect("the header was parsed before");
     let mut call = *call;
-    if let ControllerRoute::Forwarded(forwarder) = &services.to_controller
-        && !Box::pin(has_invalid_group(services, &call, body)).await
+    if let ControllerRoute::Forwarded(forwarder) = &handlers.to_controller
+        && !Box::pin(has_invalid_group(handlers, &call, body)).await
     {
         let forwarded = forwarder.forward(frame.clone(), &requester(&call)).await;
         match forwarded {
             Ok(response) => {
-                let pause = finish(services, &call, Used::Nothing, Duration::ZERO);
+                let pause = finish(handlers, &call, Used::Nothing, Duration::ZERO);
                 return relay(&call, response, pause, out).map(|()| pause);
             }
             Err(error) => {
@@ -68,7 +68,7 @@ pub async fn forward(
         }
     }
     // Only the handler can give an error the shape of the response. It has no controller, so it changes no metadata.
-    Box::pin(respond(services, &call, body, out)).await
+    Box::pin(respond(handlers, &call, body, out)).await
 }
 
 /// Appends the controller's response. If this broker pauses the client, the response has the longer of both throttle times.

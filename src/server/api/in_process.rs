@@ -19,7 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -55,10 +55,11 @@ impl InProcess {
         Ok(RawResponse { address: StrBytes::from_static_str(ADDRESS), version, correlation_id, frame })
     }
 
-    async fn handle(&self, services: &Services, frame: Bytes) -> Result<Bytes, Error> {
+    async fn handle(&self, services: &Arc<Services>, frame: Bytes) -> Result<Bytes, Error> {
         let invalid = |error: &dyn Display| Error::Usage(error.to_string());
         let (header, body) = parse_header(&frame).map_err(|error| invalid(&error))?;
         let call = Call::new(&self.client, &header, Instant::now(), frame.len());
+        let handlers = services.handlers();
         let mut out = Outgoing::default();
         let handled = if call.api == ApiKey::Produce {
             Box::pin(append(services, call, body, &mut out.bytes)).await
@@ -67,9 +68,9 @@ impl InProcess {
             Box::pin(fetch::handle(services, &call, request, &mut out)).await;
             Ok(())
         } else if is_forwarded(services, &call, body) {
-            Box::pin(forward(services, &call, frame.clone(), &mut out)).await.map(drop)
+            Box::pin(forward(&handlers, &call, frame.clone(), &mut out)).await.map(drop)
         } else {
-            Box::pin(respond(services, &call, body, &mut out)).await.map(drop)
+            Box::pin(respond(&handlers, &call, body, &mut out)).await.map(drop)
         };
         handled.map_err(|error| invalid(&error))?;
         if out.is_empty() {

@@ -39,7 +39,7 @@ use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-pub use super::context::{ClusterAccess, ControllerRoute, Forwarder, Reporter, Services};
+pub use super::context::{ClusterAccess, ControllerRoute, Forwarder, Handlers, NodeContext, Reporter, Services};
 pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};
 pub use cluster::describe_quorum::describe_active_quorum;
@@ -75,18 +75,18 @@ pub fn waits_for_others(api: ApiKey) -> bool {
 /// # Errors
 /// [`RequestError`]: the connection must be closed.
 pub async fn respond(
-    services: &Services,
+    handlers: &Handlers,
     call: &Call<'_>,
     body: &[u8],
     out: &mut Outgoing,
 ) -> Result<Option<Duration>, RequestError> {
-    let is_timed = services.quotas.has(QuotaKind::Request);
-    let (answer, spent) = polled(is_timed, pin!(handle(services, call, body))).await;
+    let is_timed = handlers.quotas.has(QuotaKind::Request);
+    let (answer, spent) = polled(is_timed, pin!(handle(handlers, call, body))).await;
     // As in Kafka, quotas do not apply to the nodes of the cluster.
-    let is_for_nodes = services.role == NodeRole::Controller
+    let is_for_nodes = handlers.role == NodeRole::Controller
         && (call.api == ApiKey::Fetch || call.api.api().handled_by == HandledBy::OnlyController);
     let used = if is_for_nodes { Used::Replicated } else { Used::Nothing };
-    let pause = finish(services, call, used, spent).unwrap_or_default();
+    let pause = finish(handlers, call, used, spent).unwrap_or_default();
     let mut answer = answer?;
     // A handler sets a throttle time for the quota on metadata changes. The longer pause applies.
     let pause = pause.max(answer.throttle_time());
@@ -94,36 +94,38 @@ pub async fn respond(
     if let Some(error) = call.fault {
         answer.refuse(error);
     }
-    answer.each_code(|code| services.failures.note(call.api, *code));
+    answer.each_code(|code| handlers.failures.note(call.api, *code));
     let since = is_timed.then(Instant::now);
     answer.encode(out, call)?;
     if let Some(since) = since {
-        finish_sending(services, call.identity(), since.elapsed());
+        finish_sending(handlers, call.identity(), since.elapsed());
     }
     Ok((!pause.is_zero()).then_some(pause))
 }
 
-async fn handle<'a>(services: &Services, call: &Call<'_>, body: &'a [u8]) -> Result<AnyResponse<'a>, RequestError> {
+async fn handle<'a>(handlers: &Handlers, call: &Call<'_>, body: &'a [u8]) -> Result<AnyResponse<'a>, RequestError> {
     macro_rules! dispatch {
         ($($name:ident = $code:literal, $request:ident: $min:literal..=$max:literal $(advertised from $advertised:literal)?,
             $handled_by:ident, $kind:ident $($path:ident)::+;)*) => {
-            match call.api { $(ApiKey::$name => dispatch!(@$kind $name $($path)::+),)* }
+            match call.api { $(ApiKey::$name => dispatch!(@$kind $name $handled_by $($path)::+),)* }
         };
-        (@sync $name:ident $($path:ident)::+) => {
-            AnyResponse::$name($($path)::+(services, call, wire::decode(call.version, body)?))
+        (@for broker) => { handlers.services() };
+        (@for $by:ident) => { handlers };
+        (@sync $name:ident $by:ident $($path:ident)::+) => {
+            AnyResponse::$name($($path)::+(dispatch!(@for $by), call, wire::decode(call.version, body)?))
         };
-        (@async $name:ident $($path:ident)::+) => {
-            AnyResponse::$name($($path)::+(services, call, wire::decode(call.version, body)?).await)
+        (@async $name:ident $by:ident $($path:ident)::+) => {
+            AnyResponse::$name($($path)::+(dispatch!(@for $by), call, wire::decode(call.version, body)?).await)
         };
-        (@fallible $name:ident $($path:ident)::+) => {
-            AnyResponse::$name($($path)::+(services, call, wire::decode(call.version, body)?).await?)
+        (@fallible $name:ident $by:ident $($path:ident)::+) => {
+            AnyResponse::$name($($path)::+(dispatch!(@for $by), call, wire::decode(call.version, body)?).await?)
         };
-        (@body $name:ident $($path:ident)::+) => { $($path)::+(services, call, body).await? };
-        (@server $name:ident $part:ident) => { unreachable!(concat!("the server's ", stringify!($part), " handles it")) };
+        (@body $name:ident $by:ident $($path:ident)::+) => { $($path)::+(dispatch!(@for $by), call, body).await? };
+        (@server $name:ident $by:ident $part:ident) => { unreachable!(concat!("the server's ", stringify!($part), " handles it")) };
     }
-    if call.api == ApiKey::Fetch && services.role == NodeRole::Controller {
+    if call.api == ApiKey::Fetch && handlers.role == NodeRole::Controller {
         return Ok(AnyResponse::Fetch(
-            cluster::metadata_log::fetch(services, call, wire::decode(call.version, body)?).await,
+            cluster::metadata_log::fetch(handlers, call, wire::decode(call.version, body)?).await,
         ));
     }
     Ok(each_api!(dispatch))
@@ -134,16 +136,16 @@ async fn handle<'a>(services: &Services, call: &Call<'_>, body: &'a [u8]) -> Res
 /// # Errors
 /// The client is not authorized, or this broker forwards such requests.
 fn authorized_controller<'a>(
-    services: &'a Services,
+    context: &'a NodeContext,
     call: &Call<'_>,
     operation: Operation,
 ) -> Result<&'a Controller, ErrorCode> {
     call.authorize(operation, Resource::Cluster)?;
-    services.controller().map_err(|_| ErrorCode::NotController)
+    context.controller().map_err(|_| ErrorCode::NotController)
 }
 
 /// The client's quota on metadata changes. From version `strict_from` on, clients understand THROTTLING_QUOTA_EXCEEDED.
-fn mutation_quota<'a>(services: &'a Services, call: &Call<'_>, strict_from: i16) -> MutationQuota<'a> {
+fn mutation_quota<'a>(context: &'a NodeContext, call: &Call<'_>, strict_from: i16) -> MutationQuota<'a> {
     let strictness = if call.version >= strict_from { QuotaStrictness::Strict } else { QuotaStrictness::Permissive };
-    services.quotas.mutations(call.identity(), strictness, services.clock.now())
+    context.quotas.mutations(call.identity(), strictness, context.clock.now())
 }

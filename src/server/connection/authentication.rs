@@ -115,7 +115,7 @@ async fn authenticate_untimed(
         Err(reason) => {
             if !reason.is_expected() && !matches!(reason, AuthenticationError::Refused(_)) {
                 // The delay prevents many clients from reconnecting at once.
-                tokio::time::sleep(server.services.config.network.failed_login_delay).await;
+                tokio::time::sleep(server.handlers.config.network.failed_login_delay).await;
             }
             stream.close();
             Err(reason)
@@ -149,7 +149,7 @@ impl UnauthenticatedClient<'_> {
             let frame = self.read_frame().await?;
             let received_at = Instant::now();
             if form == TokenFormat::Raw {
-                match self.session.authenticate(&frame, &self.server.services).await {
+                match self.session.authenticate(&frame, &self.server.handlers).await {
                     Ok(Progress::Challenge(token)) => self.send_raw(&token).await?,
                     Ok(Progress::Done { principal, answer, .. }) => {
                         self.send_raw(&answer).await?;
@@ -176,7 +176,7 @@ impl UnauthenticatedClient<'_> {
             let end = match api {
                 ApiKey::ApiVersions => {
                     let call = Call::new(&self.client, &header, received_at, frame.len());
-                    let answered = respond(&self.server.services, &call, body, &mut self.out).await;
+                    let answered = respond(&self.server.handlers, &call, body, &mut self.out).await;
                     answered.map_err(|_| AuthenticationError::Malformed(api))?;
                     None
                 }
@@ -189,7 +189,7 @@ impl UnauthenticatedClient<'_> {
                 }
                 ApiKey::SaslAuthenticate => {
                     let request: SaslAuthenticateRequest = wire::decode(version, body).map_err(malformed)?;
-                    let progress = self.session.authenticate(&request.auth_bytes, &self.server.services).await;
+                    let progress = self.session.authenticate(&request.auth_bytes, &self.server.handlers).await;
                     self.answer(&header, &session::response(&progress))?;
                     match progress {
                         Ok(Progress::Challenge(_)) => None,
@@ -213,7 +213,7 @@ impl UnauthenticatedClient<'_> {
 
     /// Slows down password guessing.
     async fn pause(&self) {
-        tokio::time::sleep(self.server.services.config.network.failed_login_delay).await;
+        tokio::time::sleep(self.server.handlers.config.network.failed_login_delay).await;
     }
 
     fn answer<T: Encodable + HeaderVersion + Message>(
@@ -234,7 +234,7 @@ impl UnauthenticatedClient<'_> {
     }
 
     async fn flush(&mut self) -> Result<(), AuthenticationError> {
-        Ok(send(&mut self.stream, &mut self.out, None, &self.server.services.cold_reads).await?)
+        Ok(send(&mut self.stream, &mut self.out, None, &self.server.handlers.cold_reads).await?)
     }
 
     /// Reads exactly one request and no byte beyond it.

@@ -12,7 +12,10 @@ impl Connection {
     pub(super) async fn inject_fault(&mut self) -> Result<bool, CloseReason> {
         let Some(range) = self.input.frame(0)? else { return Ok(false) };
         let Ok((header, _)) = parse_header(&self.input.bytes()[range]) else { return Ok(false) };
-        match self.services.faults.take(header.api_key) {
+        if !header.api_key.api().is_served_by(self.handlers.role) {
+            return Ok(false);
+        }
+        match self.handlers.faults.take(header.api_key) {
             None => Ok(false),
             Some(Fault::Disconnect) => Err(CloseReason::Closed),
             Some(Fault::Delay(time)) => {
@@ -42,13 +45,13 @@ impl Connection {
         match api {
             ApiKey::Produce => {
                 let (out, waiting) = (&mut self.out.bytes, &mut self.waiting);
-                produce::handle_blocking(&self.services, call, body, out, waiting).map_err(refused)?;
+                produce::handle_blocking(self.handlers.services(), call, body, out, waiting).map_err(refused)?;
             }
-            ApiKey::Fetch => {
+            ApiKey::Fetch if self.handlers.broker.is_some() => {
                 let request = fetch::parse(version, body).map_err(refused)?;
-                fetch::handle(&self.services, &call, request, &mut self.out).await;
+                fetch::handle(self.handlers.services(), &call, request, &mut self.out).await;
             }
-            _ => drop(respond(&self.services, &call, body, &mut self.out).await.map_err(refused)?),
+            _ => drop(respond(&self.handlers, &call, body, &mut self.out).await.map_err(refused)?),
         }
         Ok(())
     }

@@ -35,20 +35,20 @@ impl Connection {
                     answer
                 }
             };
-            self.services.failures.note(api, answer.error_code);
+            self.handlers.failures.note(api, answer.error_code);
             wire::encode_response(&mut self.out.bytes, id, version, &answer)
         } else {
             let request: SaslAuthenticateRequest = wire::decode(version, body).map_err(malformed)?;
             let answer = match &mut self.session {
                 None => refuse_message(),
                 Some(session) => {
-                    let progress = session.authenticate(&request.auth_bytes, &self.services).await;
+                    let progress = session.authenticate(&request.auth_bytes, &self.handlers).await;
                     let answer = response(&progress);
                     failed = progress.err();
                     answer
                 }
             };
-            self.services.failures.note(api, answer.error_code);
+            self.handlers.failures.note(api, answer.error_code);
             wire::encode_response(&mut self.out.bytes, id, version, &answer)
         };
         encoded.map_err(|error| refused(RequestError::Encoding(error)))?;
@@ -56,7 +56,7 @@ impl Connection {
         match failed {
             None => Ok(()),
             Some(refusal) => {
-                tokio::time::sleep(self.services.config.network.failed_login_delay).await;
+                tokio::time::sleep(self.handlers.config.network.failed_login_delay).await;
                 Err(CloseReason::Login(refusal))
             }
         }

@@ -27,7 +27,7 @@ use crate::server::api::finish::finish_sending;
 use crate::server::api::records::fetch;
 use crate::server::api::records::produce::DelayedProduce;
 use crate::server::api::{
-    Call, Client, RequestError, Services, envelope, forward, is_forwarded, respond, waits_for_others,
+    Call, Client, Handlers, RequestError, envelope, forward, is_forwarded, respond, waits_for_others,
 };
 use crate::wire::api::NodeRole;
 use crate::wire::{ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
@@ -64,7 +64,7 @@ pub(super) struct Connection {
     client: Arc<Client>,
     /// The SASL session, on listeners with SASL.
     session: Option<Box<Session>>,
-    services: Arc<Services>,
+    handlers: Handlers,
     budget: Budget,
     input: Input,
     out: Outgoing,
@@ -125,8 +125,8 @@ impl Connection {
         session: Option<Box<Session>>,
         server: &Server,
     ) -> Connection {
-        let Server { services, budget, requests, stop, .. } = server;
-        let network = &services.config.network;
+        let Server { handlers, budget, requests, stop, .. } = server;
+        let network = &handlers.config.network;
         let idle_time_max = network.idle_time_max.unwrap_or(FOREVER);
         Connection {
             input: Input::new(network.request_bytes_max as usize),
@@ -144,7 +144,7 @@ impl Connection {
             stream,
             client,
             session,
-            services: services.clone(),
+            handlers: handlers.clone(),
             budget: budget.clone(),
         }
     }
@@ -157,11 +157,13 @@ impl Connection {
             }
         };
         // A stop of the broker is not the fault of the records, so it does not count as a failed delivery.
-        if !matches!(end, CloseReason::Stopped) {
-            self.services.shares.disconnect(self.client.peer);
+        if let Some(services) = &self.handlers.broker
+            && !matches!(end, CloseReason::Stopped)
+        {
+            services.shares.disconnect(self.client.peer);
         }
         // Responses to earlier requests are still sent, if the client reads them.
-        let cold_reads = &self.services.cold_reads;
+        let cold_reads = &self.handlers.cold_reads;
         let _ =
             tokio::time::timeout(Duration::from_secs(1), send(&mut self.stream, &mut self.out, None, cold_reads)).await;
         let peer = self.client.peer;
@@ -286,7 +288,7 @@ impl Connection {
         };
         let waited = tokio::select! {
             biased;
-            answer = front_answer(&mut self.waiting, &self.services) => {
+            answer = front_answer(&mut self.waiting, &self.handlers) => {
                 self.take_answer(answer);
                 Ok(())
             }
@@ -343,7 +345,7 @@ impl Connection {
         tokio::select! {
             biased;
             () = self.input.park(expects, &self.budget) => Ok(Prepared::Yes),
-            answer = front_answer(&mut self.waiting, &self.services) => {
+            answer = front_answer(&mut self.waiting, &self.handlers) => {
                 self.take_answer(answer);
                 Ok(Prepared::NotYet)
             }
@@ -360,10 +362,10 @@ impl Connection {
             }
             return Ok(());
         }
-        let is_timed = self.services.quotas.has(QuotaKind::Request);
+        let is_timed = self.handlers.quotas.has(QuotaKind::Request);
         let (sent, spent) = polled(is_timed, pin!(self.send())).await;
         if is_timed {
-            finish_sending(&self.services, self.client.identity(self.client_id.as_deref()), spent);
+            finish_sending(&self.handlers, self.client.identity(self.client_id.as_deref()), spent);
         }
         sent
     }
@@ -372,7 +374,7 @@ impl Connection {
         if send_at_once(&mut self.stream, &mut self.out)? != Sent::All {
             tokio::select! {
                 biased;
-                sent = send(&mut self.stream, &mut self.out, Some(self.idle_time_max), &self.services.cold_reads) => sent?,
+                sent = send(&mut self.stream, &mut self.out, Some(self.idle_time_max), &self.handlers.cold_reads) => sent?,
                 () = &mut self.stop => return Err(CloseReason::Stopped),
                 never = keep_parked(&mut self.input, &self.budget) => match never {},
             }
@@ -388,10 +390,10 @@ impl Connection {
         if self.is_session_over() {
             return Err(CloseReason::SessionOver);
         }
-        if self.services.faults.are_any() && self.inject_fault().await? {
+        if self.handlers.faults.are_any() && self.inject_fault().await? {
             return Ok(true);
         }
-        let role = self.services.role;
+        let role = self.handlers.role;
         if role == NodeRole::Broker && self.next_api() == Some(ApiKey::Produce.code()) && self.handle_produce().await? {
             return Ok(true);
         }
@@ -422,7 +424,7 @@ impl Connection {
             let request = fetch::parse(version, body).map_err(refused)?;
             self.input.consume(consumed);
             self.fetch(&call, request).await?;
-        } else if is_forwarded(&self.services, &call, body) {
+        } else if is_forwarded(&self.handlers, &call, body) {
             let frame = Bytes::copy_from_slice(&self.input.bytes()[range]);
             self.input.consume(consumed);
             self.forward(&call, frame).await?;
@@ -433,7 +435,7 @@ impl Connection {
         } else if api == ApiKey::Envelope {
             let opened = tokio::select! {
                 biased;
-                opened = envelope::open(&self.services, &call, body, &mut self.out) => opened,
+                opened = envelope::open(&self.handlers, &call, body, &mut self.out) => opened,
                 () = &mut self.stop => return Err(CloseReason::Stopped),
             };
             opened.map_err(refused)?;
@@ -446,7 +448,7 @@ impl Connection {
         } else {
             let handled = tokio::select! {
                 biased;
-                handled = respond(&self.services, &call, body, &mut self.out) => handled,
+                handled = respond(&self.handlers, &call, body, &mut self.out) => handled,
                 // A change that the controller has started is completed without this connection.
                 () = &mut self.stop => return Err(CloseReason::Stopped),
             };
@@ -464,7 +466,7 @@ impl Connection {
         let patience = self.last_activity + self.idle_time_max;
         let handled = tokio::select! {
             biased;
-            handled = fetch::handle(&self.services, call, request, &mut self.out) => handled,
+            handled = fetch::handle(self.handlers.services(), call, request, &mut self.out) => handled,
             () = self.stream.hung_up(patience) => return Err(CloseReason::Closed),
             () = &mut self.stop => return Err(CloseReason::Stopped),
             never = keep_parked(&mut self.input, &self.budget) => match never {},
@@ -480,7 +482,7 @@ impl Connection {
         let since = Instant::now();
         let handled = tokio::select! {
             biased;
-            handled = respond(&self.services, call, body, &mut self.out) => handled,
+            handled = respond(&self.handlers, call, body, &mut self.out) => handled,
             () = self.stream.hung_up(Instant::now() + FOREVER) => return Err(CloseReason::Closed),
             () = &mut self.stop => return Err(CloseReason::Stopped),
             never = keep_parked(&mut self.input, &self.budget) => match never {},
@@ -494,7 +496,7 @@ impl Connection {
         let since = Instant::now();
         let handled = tokio::select! {
             biased;
-            handled = forward(&self.services, call, frame, &mut self.out) => handled,
+            handled = forward(&self.handlers, call, frame, &mut self.out) => handled,
             () = &mut self.stop => return Err(CloseReason::Stopped),
             never = keep_parked(&mut self.input, &self.budget) => match never {},
         };
@@ -531,7 +533,7 @@ impl Connection {
         while !self.waiting.is_empty() {
             let answer = tokio::select! {
                 biased;
-                answer = front_answer(&mut self.waiting, &self.services) => answer,
+                answer = front_answer(&mut self.waiting, &self.handlers) => answer,
                 () = &mut self.stop => return Err(CloseReason::Stopped),
             };
             self.take_answer(answer);
@@ -567,9 +569,9 @@ fn update_client_id(known: &mut Option<Arc<str>>, client_id: Option<&str>) {
 }
 
 /// Waits for the response to the first unanswered Produce request. Never returns if there is none.
-async fn front_answer(waiting: &mut VecDeque<DelayedProduce>, services: &Services) -> (Vec<u8>, Answered) {
+async fn front_answer(waiting: &mut VecDeque<DelayedProduce>, handlers: &Handlers) -> (Vec<u8>, Answered) {
     let Some(front) = waiting.front_mut() else { return std::future::pending().await };
-    let answer = front.complete(services).await;
+    let answer = front.complete(handlers.services()).await;
     let DelayedProduce { version, received_at, since, .. } = waiting.pop_front().expect("the queue has a front");
     (answer, Answered { api: ApiKey::Produce, version, received_at, waited: since.elapsed(), count: 1 })
 }

@@ -35,7 +35,7 @@ impl Connection {
 
     /// Waits until the request at the front can be handled, and handles it with those behind it.
     async fn handle_blocked_produce(&mut self, mut blocked: Blocked) -> Result<bool, CloseReason> {
-        let services = self.services.clone();
+        let services = self.handlers.services().clone();
         let mut clearance = Clearance::default();
         loop {
             self.wait_until_cleared(&mut blocked, &services, &mut clearance).await?;
@@ -63,7 +63,7 @@ impl Connection {
                 biased;
                 () = &mut self.stop => return Err(CloseReason::Stopped),
                 () = blocked.wait(services, clearance) => return Ok(()),
-                answer = front_answer(&mut self.waiting, &self.services) => self.take_answer(answer),
+                answer = front_answer(&mut self.waiting, &self.handlers) => self.take_answer(answer),
                 never = keep_parked(&mut self.input, &self.budget) => match never {},
             }
         }
@@ -84,7 +84,7 @@ impl Connection {
                 break;
             }
             let call = Call::new(&self.client, &header, self.last_activity, frame_bytes);
-            is_last = is_limited(&self.services, &call, QuotaKind::Produce);
+            is_last = is_limited(&self.handlers, &call, QuotaKind::Produce);
             if is_last && !frames.is_empty() {
                 break;
             }
@@ -101,7 +101,7 @@ impl Connection {
         let (answered, waiting) = (Answered::new(first, Duration::ZERO), self.waiting.len());
         let (out, unanswered) = (&mut self.out.bytes, &mut self.waiting);
         self.client.is_appending.store(true, Ordering::Relaxed);
-        let handled = produce::handle(&self.services, &frames, clearance, out, unanswered);
+        let handled = produce::handle(self.handlers.services(), &frames, clearance, out, unanswered);
         self.client.is_appending.store(false, Ordering::Relaxed);
         let handled = handled.map_err(|refusal| CloseReason::Refused { api, version, refusal })?;
         if handled.count < frames.len() {

@@ -9,7 +9,7 @@
 use crate::config::SaslMechanism;
 use crate::security::sasl::{Login, LoginError, LoginStep};
 use crate::security::{ListenerSecurity, Principal, Sasl};
-use crate::server::api::Services;
+use crate::server::api::NodeContext;
 use crate::wire::ErrorCode;
 use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse};
@@ -99,13 +99,13 @@ impl Session {
     pub(in crate::server) async fn authenticate(
         &mut self,
         message: &[u8],
-        services: &Services,
+        context: &NodeContext,
     ) -> Result<Progress, LoginError> {
         let Some(mut login) = self.login.take() else {
             let reason = "received a SASL token without a preceding SaslHandshake".to_owned();
             return Err(LoginError { user: None, client_message: reason.clone(), reason });
         };
-        let (user, answer, valid_for) = match login.step(message, self.sasl(), &services.image()).await? {
+        let (user, answer, valid_for) = match login.step(message, self.sasl(), &context.image()).await? {
             LoginStep::Challenge(challenge) => {
                 self.login = Some(login);
                 return Ok(Progress::Challenge(challenge));

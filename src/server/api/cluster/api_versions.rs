@@ -15,7 +15,7 @@
 //! Source: `KafkaApis.handleApiVersionsRequest`, `ApiVersionsResponse`, `SimpleApiVersionManager`.
 
 use crate::metadata::{ClusterImage, Feature, KRAFT_VERSION};
-use crate::server::api::{Call, Services, Software};
+use crate::server::api::{Call, NodeContext, Software};
 use crate::wire::api::NodeRole;
 use crate::wire::messages::ApiVersionsRequest;
 use crate::wire::{ErrorCode, api_versions};
@@ -24,29 +24,29 @@ use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, Suppo
 use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: ApiVersionsRequest,
 ) -> ApiVersionsResponse {
-    let response = api_versions::respond(services.role, call.version, &request);
+    let response = api_versions::respond(context.role, call.version, &request);
     if call.version < 3 || response.error_code != 0 {
         return response;
     }
-    let image = services.image();
+    let image = context.image();
     if let Some(cluster) = &request.cluster_id
-        && (**cluster != *image.cluster_id.0 || request.node_id != services.config.node_id.0)
+        && (**cluster != *image.cluster_id.0 || request.node_id != context.config.node_id.0)
     {
         return ApiVersionsResponse::default().with_error_code(ErrorCode::RebootstrapRequired.code());
     }
     let (name, version) = (&request.client_software_name, &request.client_software_version);
     *call.client.software.lock() = Some(Software { name: name.to_string(), version: version.to_string() });
     let mut finalized = finalized(&image);
-    if services.role == NodeRole::Controller {
+    if context.role == NodeRole::Controller {
         // This feature is in a control record instead of the metadata.
         finalized.push(finalized_at(KRAFT_VERSION.0, KRAFT_VERSION.1));
     }
     response
-        .with_supported_features(supported(call.version, services.membership.features()))
+        .with_supported_features(supported(call.version, context.membership.features()))
         .with_finalized_features_epoch(image.position.offset.0)
         .with_finalized_features(finalized)
 }

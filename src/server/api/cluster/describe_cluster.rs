@@ -10,7 +10,7 @@
 use crate::metadata::Broker;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
@@ -22,16 +22,16 @@ const ENDPOINT_CONTROLLER: i8 = 2;
 const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
 
 pub(in crate::server) fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
-    let image = services.image();
+    let image = context.image();
     let operations = match request.include_cluster_authorized_operations {
         true => call.operations_on_cluster(),
         false => OPERATIONS_NOT_REQUESTED,
     };
-    let (own_type, own_name, other_name) = match services.role {
+    let (own_type, own_name, other_name) = match context.role {
         NodeRole::Broker => (ENDPOINT_BROKER, "BROKER", "CONTROLLER"),
         NodeRole::Controller => (ENDPOINT_CONTROLLER, "CONTROLLER", "BROKER"),
     };
@@ -45,7 +45,7 @@ pub(in crate::server) fn handle(
             .with_error_message(Some(StrBytes::from_string(message)))
             .with_controller_id(BrokerId(-1))
     };
-    if services.role == NodeRole::Controller
+    if context.role == NodeRole::Controller
         && let Err(code) = call.authorize(Operation::Alter, Resource::Cluster)
     {
         return error_response(code, CLUSTER_AUTHORIZATION_FAILED.into());
@@ -62,8 +62,8 @@ pub(in crate::server) fn handle(
             return error_response(ErrorCode::UnsupportedEndpointType, format!("Unsupported endpoint type {other}"));
         }
     }
-    if services.role == NodeRole::Controller {
-        let members = services.quorum().map(|quorum| quorum.members()).unwrap_or_default();
+    if context.role == NodeRole::Controller {
+        let members = context.quorum().map(|quorum| quorum.members()).unwrap_or_default();
         let nodes = members.iter().filter_map(|controller| {
             let endpoint = controller.voter.endpoints.iter().find(|endpoint| endpoint.name == call.client.listener)?;
             Some(
@@ -73,7 +73,7 @@ pub(in crate::server) fn handle(
                     .with_port(i32::from(endpoint.port)),
             )
         });
-        let active = services.membership.quorum_state().leader;
+        let active = context.membership.quorum_state().leader;
         return answer
             .with_cluster_id(StrBytes::from_string(image.cluster_id.to_string()))
             .with_controller_id(BrokerId(active.map_or(-1, |active| active.0)))
@@ -93,6 +93,6 @@ pub(in crate::server) fn handle(
     });
     answer
         .with_cluster_id(StrBytes::from_string(image.cluster_id.to_string()))
-        .with_controller_id(BrokerId(services.config.node_id.0))
+        .with_controller_id(BrokerId(context.config.node_id.0))
         .with_brokers(brokers.collect())
 }

@@ -14,7 +14,7 @@ use crate::kraft::controller::{Quorum, QuorumMember, QuorumState};
 use crate::metadata::Endpoint;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::types::TimestampMs;
 use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::describe_quorum_request;
@@ -28,7 +28,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_PARTITION: i32 = 0;
 
 pub(in crate::server) fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
@@ -39,19 +39,19 @@ pub(in crate::server) fn handle(
         let topics = request.topics.into_iter().map(unknown).collect();
         return DescribeQuorumResponse::default().with_topics(topics);
     }
-    let quorum_state = services.membership.quorum_state();
-    let Some(quorum) = services.quorum().filter(|_| quorum_state.leader == Some(services.config.node_id)) else {
+    let quorum_state = context.membership.quorum_state();
+    let Some(quorum) = context.quorum().filter(|_| quorum_state.leader == Some(context.config.node_id)) else {
         let text = "For requests intended only for the leader, this error indicates that the broker is not the current \
                     leader. For requests intended for any replica, this error indicates that the broker is not a replica \
                     of the topic partition.";
         return error_response(ErrorCode::NotLeaderOrFollower, text);
     };
     let members = quorum.members();
-    let image = services.image();
-    let client_endpoint = image.brokers.get(&services.config.node_id).and_then(|broker| call.endpoint(broker));
+    let image = context.image();
+    let client_endpoint = image.brokers.get(&context.config.node_id).and_then(|broker| call.endpoint(broker));
     let topic = request.topics.into_iter().map(|topic| {
-        let mut partition = described(quorum, &quorum_state, &members, services.clock.now());
-        partition.observers.extend(observers(services));
+        let mut partition = described(quorum, &quorum_state, &members, context.clock.now());
+        partition.observers.extend(observers(context));
         if call.version < 2 || client_endpoint.is_some() {
             for replica in partition.current_voters.iter_mut().chain(&mut partition.observers) {
                 replica.replica_directory_id = Uuid::nil();
@@ -114,8 +114,8 @@ fn described(quorum: &Quorum, state: &QuorumState, members: &[QuorumMember], now
 }
 
 /// The nodes that fetch the metadata log without being members of the quorum.
-fn observers(services: &Services) -> Vec<ReplicaState> {
-    let observers = services.observers.list(services.clock.now()).into_iter().map(|((id, directory_id), observer)| {
+fn observers(context: &NodeContext) -> Vec<ReplicaState> {
+    let observers = context.observers.list(context.clock.now()).into_iter().map(|((id, directory_id), observer)| {
         ReplicaState::default()
             .with_replica_id(BrokerId(id.0))
             .with_replica_directory_id(directory_id)

@@ -5,7 +5,7 @@
 
 use crate::kraft::controller::{ProposeError, Quorum, QuorumMember, Voter, VoterEndpoint};
 use crate::metadata::ClusterImage;
-use crate::server::api::Services;
+use crate::server::api::NodeContext;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,27 +17,27 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// `ids` has four bytes for each successor.
-pub(in crate::server) async fn hand_over(services: &Services, quorum: &Quorum, ids: &[u8]) -> Result<(), String> {
+pub(in crate::server) async fn hand_over(context: &NodeContext, quorum: &Quorum, ids: &[u8]) -> Result<(), String> {
     let ids: Vec<BrokerId> = match ids.as_chunks() {
         (ids @ [_, ..], []) => ids.iter().map(|id| BrokerId(i32::from_be_bytes(*id))).collect(),
         _ => return Err("the list of controllers is empty or malformed".into()),
     };
-    if let Some(both) = quorum.members().iter().find(|member| is_combined(&services.image(), member)) {
+    if let Some(both) = quorum.members().iter().find(|member| is_combined(&context.image(), member)) {
         return Err(format!(
             "node {} is also a broker; separate the controllers first (docs/operations/migration.md)",
             both.id
         ));
     }
-    let (deadline, since) = (Instant::now() + CATCH_UP_TIME, services.clock.now().0);
+    let (deadline, since) = (Instant::now() + CATCH_UP_TIME, context.clock.now().0);
     loop {
-        let image = services.image();
+        let image = context.image();
         let successors: Result<BTreeMap<_, _>, String> =
-            ids.iter().map(|id| Ok((*id, successor(services, &image, *id, since)?))).collect();
+            ids.iter().map(|id| Ok((*id, successor(context, &image, *id, since)?))).collect();
         let error = match successors {
             Err(error) => error,
             Ok(successors) => {
                 // If this writes records, the image is stale, and the successors must fetch them first.
-                let controller = services.controller().map_err(|error| error.to_string())?;
+                let controller = context.controller().map_err(|error| error.to_string())?;
                 controller.retire_controllers(&ids).await.map_err(|error| error.to_string())?;
                 match quorum.end_with(image.position.offset, successors).await {
                     Ok(()) => break,
@@ -61,10 +61,10 @@ fn is_combined(image: &ClusterImage, member: &QuorumMember) -> bool {
 }
 
 /// A controller that has fetched from the end of the log since this time.
-fn successor(services: &Services, image: &ClusterImage, id: BrokerId, since: i64) -> Result<Voter, String> {
+fn successor(context: &NodeContext, image: &ClusterImage, id: BrokerId, since: i64) -> Result<Voter, String> {
     let registered =
         image.controllers.get(&id).ok_or_else(|| format!("node {id} is not registered as a controller"))?;
-    let mut observers = services.observers.list(services.clock.now()).into_iter();
+    let mut observers = context.observers.list(context.clock.now()).into_iter();
     let found = observers.find(|((node, _), observer)| {
         *node == id && observer.end == image.position.offset && observer.fetched_at.0 > since
     });

@@ -10,7 +10,7 @@
 //! The senders need ClusterAction on the cluster. Source: `ControllerApis`.
 
 use crate::security::Operation;
-use crate::server::api::{Call, Services, authorized_controller};
+use crate::server::api::{Call, NodeContext, authorized_controller};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse,
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
@@ -20,8 +20,8 @@ use kafka_protocol::messages::{
 
 macro_rules! decided_by_the_controller {
     ($($handler:ident, $request:ident -> $response:ident: $decide:ident;)*) => {$(
-        pub(in crate::server) async fn $handler(services: &Services, call: &Call<'_>, request: $request) -> $response {
-            match authorized_controller(services, call, Operation::ClusterAction) {
+        pub(in crate::server) async fn $handler(context: &NodeContext, call: &Call<'_>, request: $request) -> $response {
+            match authorized_controller(context, call, Operation::ClusterAction) {
                 Ok(controller) => controller.$decide(request).await,
                 Err(code) => $response::default().with_error_code(code.code()),
             }

@@ -17,7 +17,7 @@
 
 use crate::kraft::controller::{Fetched, Leader, Quorum, VoterEndpoint};
 use crate::security::{Operation, Resource};
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
 use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::fetch_request::FetchPartition;
@@ -37,9 +37,9 @@ const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 /// The most that one response contains, whatever the sender allows.
 const PART_BYTES_MAX: i32 = 8 << 20;
 
-pub(in crate::server) async fn fetch(services: &Services, call: &Call<'_>, request: FetchRequest) -> FetchResponse {
+pub(in crate::server) async fn fetch(context: &NodeContext, call: &Call<'_>, request: FetchRequest) -> FetchResponse {
     let refused = |code: ErrorCode| FetchResponse::default().with_error_code(code.code());
-    if let Err(code) = check_sender(services, call, request.cluster_id.as_deref()) {
+    if let Err(code) = check_sender(context, call, request.cluster_id.as_deref()) {
         return refused(code);
     }
     let [topic] = &request.topics[..] else { return refused(ErrorCode::InvalidRequest) };
@@ -56,14 +56,14 @@ pub(in crate::server) async fn fetch(services: &Services, call: &Call<'_>, reque
     let bytes_max = wanted.partition_max_bytes.min(request.max_bytes).clamp(0, PART_BYTES_MAX);
     let replica = if call.version < 15 { request.replica_id } else { request.replica_state.replica_id };
     let node = (BrokerId(replica.0), wanted.replica_directory_id);
-    let (mut images, mut leaders) = (quorum(services).subscribe(), quorum(services).subscribe_leader());
+    let (mut images, mut leaders) = (quorum(context).subscribe(), quorum(context).subscribe_leader());
     let (partition, view) = loop {
         images.mark_unchanged();
-        let view = LogView::new(services, Offset(wanted.fetch_offset));
-        let partition = read(services, &view, wanted, bytes_max);
+        let view = LogView::new(context, Offset(wanted.fetch_offset));
+        let partition = read(context, &view, wanted, bytes_max);
         if partition.error_code == 0 {
-            let log_end = services.image().position.offset;
-            services.observers.update(node, Offset(wanted.fetch_offset), log_end, services.clock.now());
+            let log_end = context.image().position.offset;
+            context.observers.update(node, Offset(wanted.fetch_offset), log_end, context.clock.now());
         }
         let is_complete = partition.error_code != 0
             || partition.records.as_ref().is_some_and(|records| !records.is_empty())
@@ -91,27 +91,27 @@ pub(in crate::server) async fn fetch(services: &Services, call: &Call<'_>, reque
         .with_topic_id(topic.topic_id)
         .with_partitions(vec![partition]);
     FetchResponse::default()
-        .with_unknown_tagged_fields(founding::encode_founded_at(quorum(services).founded_at()))
+        .with_unknown_tagged_fields(founding::encode_founded_at(quorum(context).founded_at()))
         .with_responses(vec![topic])
         .with_node_endpoints(endpoints.into_iter().collect())
 }
 
-fn quorum(services: &Services) -> &Quorum {
-    services.quorum().expect("only a controller serves the metadata log")
+fn quorum(context: &NodeContext) -> &Quorum {
+    context.quorum().expect("only a controller serves the metadata log")
 }
 
 /// Checks the permissions and the cluster of another node.
-pub(super) fn check_sender(services: &Services, call: &Call<'_>, cluster_id: Option<&str>) -> Result<(), ErrorCode> {
+pub(super) fn check_sender(context: &NodeContext, call: &Call<'_>, cluster_id: Option<&str>) -> Result<(), ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
     match cluster_id {
-        Some(other) if *other != *services.image().cluster_id.0 => Err(ErrorCode::InconsistentClusterId),
+        Some(other) if *other != *context.image().cluster_id.0 => Err(ErrorCode::InconsistentClusterId),
         _ => Ok(()),
     }
 }
 
 /// The part of the log after the sender's, or why there is none.
-fn read(services: &Services, view: &LogView, wanted: &FetchPartition, bytes_max: i32) -> PartitionData {
-    let quorum = quorum(services);
+fn read(context: &NodeContext, view: &LogView, wanted: &FetchPartition, bytes_max: i32) -> PartitionData {
+    let quorum = quorum(context);
     let leader = LeaderIdAndEpoch::default().with_leader_id(view.leader_id()).with_leader_epoch(view.epoch.0);
     let partition = PartitionData::default()
         .with_high_watermark(-1)
@@ -152,9 +152,9 @@ struct LogView {
 }
 
 impl LogView {
-    fn new(services: &Services, from: Offset) -> LogView {
-        let (leader, position) = (quorum(services).leader(), services.image().position);
-        if let Some((end, last)) = quorum(services).ending() {
+    fn new(context: &NodeContext, from: Offset) -> LogView {
+        let (leader, position) = (quorum(context).leader(), context.image().position);
+        if let Some((end, last)) = quorum(context).ending() {
             return LogView {
                 epoch: last.epoch,
                 leader: (from < end).then_some(last),
@@ -163,7 +163,7 @@ impl LogView {
             };
         }
         let leader = leader.filter(|leader| leader.epoch == position.epoch);
-        let is_served_here = leader.as_ref().is_some_and(|leader| leader.id == services.config.node_id);
+        let is_served_here = leader.as_ref().is_some_and(|leader| leader.id == context.config.node_id);
         LogView { leader, epoch: position.epoch, end: position.offset, is_served_here }
     }
 
@@ -189,17 +189,17 @@ impl LogView {
 }
 
 pub(in crate::server) async fn fetch_snapshot(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: FetchSnapshotRequest,
 ) -> FetchSnapshotResponse {
     let refused = |code: ErrorCode| FetchSnapshotResponse::default().with_error_code(code.code());
-    if let Err(code) = check_sender(services, call, request.cluster_id.as_deref()) {
+    if let Err(code) = check_sender(context, call, request.cluster_id.as_deref()) {
         return refused(code);
     }
     let [topic] = &request.topics[..] else { return refused(ErrorCode::InvalidRequest) };
     let [wanted] = &topic.partitions[..] else { return refused(ErrorCode::InvalidRequest) };
-    let view = LogView::new(services, Offset::ZERO);
+    let view = LogView::new(context, Offset::ZERO);
     let leader = fetch_snapshot_response::LeaderIdAndEpoch::default()
         .with_leader_id(view.leader_id())
         .with_leader_epoch(view.epoch.0);
@@ -208,7 +208,7 @@ pub(in crate::server) async fn fetch_snapshot(
         .with_epoch(wanted.snapshot_id.epoch);
     let answer =
         PartitionSnapshot::default().with_index(wanted.partition).with_snapshot_id(id).with_current_leader(leader);
-    let answer = match read_snapshot(services, topic.name.as_str(), wanted, &view, request.max_bytes).await {
+    let answer = match read_snapshot(context, topic.name.as_str(), wanted, &view, request.max_bytes).await {
         Ok((part, size)) => answer
             .with_size(i64::try_from(size).unwrap_or(i64::MAX))
             .with_position(wanted.position)
@@ -227,7 +227,7 @@ pub(in crate::server) async fn fetch_snapshot(
 
 /// Reads a part of the newest snapshot, and its size.
 async fn read_snapshot(
-    services: &Services,
+    context: &NodeContext,
     topic: &str,
     wanted: &messages::fetch_snapshot_request::PartitionSnapshot,
     view: &LogView,
@@ -239,9 +239,9 @@ async fn read_snapshot(
     view.check_leader(wanted.current_leader_epoch)?;
     let position = u64::try_from(wanted.position).map_err(|_| ErrorCode::PositionOutOfRange)?;
     let bytes_max = usize::try_from(bytes_max.clamp(1, PART_BYTES_MAX)).expect("it is positive");
-    let quorum = quorum(services);
+    let quorum = quorum(context);
     let (offset, epoch) = (Offset(wanted.snapshot_id.end_offset), LeaderEpoch(wanted.snapshot_id.epoch));
-    let permit = services.cold_reads.take().await;
+    let permit = context.cold_reads.take().await;
     let read = permit.run_blocking(|| quorum.read_snapshot(OffsetAndEpoch { offset, epoch }, position, bytes_max));
     match read {
         Ok(Some((_, size))) if position >= size => Err(ErrorCode::PositionOutOfRange),

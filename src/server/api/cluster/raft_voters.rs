@@ -9,7 +9,7 @@ use super::hand_over::hand_over;
 use crate::kraft::controller::{Quorum, VoterError};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::api::SUCCESSORS_TAG;
@@ -22,15 +22,15 @@ use uuid::Uuid;
 type Refusal = (ErrorCode, String);
 
 pub(in crate::server) async fn add(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: AddRaftVoterRequest,
 ) -> AddRaftVoterResponse {
     let (id, directory) = (BrokerId(request.voter_id), request.voter_directory_id);
     let added = async {
-        let quorum = check(services, call, request.cluster_id.as_deref())?;
+        let quorum = check(context, call, request.cluster_id.as_deref())?;
         if let Some(successors) = request.unknown_tagged_fields.get(&SUCCESSORS_TAG) {
-            return hand_over(services, quorum, successors).await.map_err(|reason| (ErrorCode::InvalidRequest, reason));
+            return hand_over(context, quorum, successors).await.map_err(|reason| (ErrorCode::InvalidRequest, reason));
         }
         check_voter(id, directory)?;
         quorum.add_voter(id, directory).await.map_err(refusal)
@@ -40,13 +40,13 @@ pub(in crate::server) async fn add(
 }
 
 pub(in crate::server) async fn remove(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: RemoveRaftVoterRequest,
 ) -> RemoveRaftVoterResponse {
     let (id, directory) = (BrokerId(request.voter_id), request.voter_directory_id);
     let removed = async {
-        let quorum = check(services, call, request.cluster_id.as_deref())?;
+        let quorum = check(context, call, request.cluster_id.as_deref())?;
         check_voter(id, directory)?;
         quorum.remove_voter(id, directory).await.map_err(refusal)
     };
@@ -54,16 +54,16 @@ pub(in crate::server) async fn remove(
     RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(message)
 }
 
-fn check<'a>(services: &'a Services, call: &Call<'_>, cluster_id: Option<&str>) -> Result<&'a Quorum, Refusal> {
+fn check<'a>(context: &'a NodeContext, call: &Call<'_>, cluster_id: Option<&str>) -> Result<&'a Quorum, Refusal> {
     call.authorize(Operation::Alter, Resource::Cluster).map_err(|code| (code, CLUSTER_AUTHORIZATION_FAILED.into()))?;
-    let own = &services.image().cluster_id;
+    let own = &context.image().cluster_id;
     if let Some(other) = cluster_id.filter(|given| **given != *own.0) {
         return Err((
             ErrorCode::InconsistentClusterId,
             format!("the request is for cluster {other}, but this is {own}"),
         ));
     }
-    services.quorum().filter(|quorum| quorum.is_active()).ok_or_else(|| refusal(VoterError::NotLeader))
+    context.quorum().filter(|quorum| quorum.is_active()).ok_or_else(|| refusal(VoterError::NotLeader))
 }
 
 fn check_voter(id: BrokerId, directory: Uuid) -> Result<(), Refusal> {

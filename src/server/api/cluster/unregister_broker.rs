@@ -7,16 +7,16 @@
 
 use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services, authorized_controller};
+use crate::server::api::{Call, NodeContext, authorized_controller};
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: UnregisterBrokerRequest,
 ) -> UnregisterBrokerResponse {
-    match authorized_controller(services, call, Operation::Alter) {
+    match authorized_controller(context, call, Operation::Alter) {
         Ok(controller) => controller.unregister_broker(request).await,
         Err(code) => UnregisterBrokerResponse::default()
             .with_error_code(code.code())

@@ -12,7 +12,7 @@
 use crate::kraft::controller::{Direction, FeatureUpdate, Mode};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
@@ -20,7 +20,7 @@ use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
@@ -29,7 +29,7 @@ pub(in crate::server) async fn handle(
     }
     let mode = if request.validate_only { Mode::Validate } else { Mode::Apply };
     let updates = request.feature_updates.iter().map(wanted).collect();
-    let decision = async { services.controller()?.update_features(updates, services.config.node_id, mode).await };
+    let decision = async { context.controller()?.update_features(updates, context.config.node_id, mode).await };
     match decision.await {
         Ok(decided) => match decided.reply {
             Ok(()) if call.version < 2 => {

@@ -15,10 +15,9 @@ use crate::server::api::errors::{
     topic_error,
 };
 use crate::server::api::share::check_dead_letter_topic;
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, Handlers};
 use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::BrokerId;
-use crate::wire::api::NodeRole;
 use crate::wire::{self, ApiKey, ErrorCode};
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse as FullResult;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse as IncrementalResult;
@@ -55,12 +54,12 @@ type Changes = Vec<(Named, Result<Operations, ApiError>)>;
 type Outcome = Result<(), ApiError>;
 
 pub(in crate::server) async fn handle_full(
-    services: &Services,
+    handlers: &Handlers,
     call: &Call<'_>,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
     let mode = mode(request.validate_only);
-    let outcomes = alter(services, call, full_changes(request), OtherOverrides::Remove, mode).await;
+    let outcomes = alter(handlers, call, full_changes(request), OtherOverrides::Remove, mode).await;
     let results = outcomes.into_iter().map(|(named, outcome)| {
         let (code, message) = coded(outcome);
         FullResult::default()
@@ -73,12 +72,12 @@ pub(in crate::server) async fn handle_full(
 }
 
 pub(in crate::server) async fn handle_incremental(
-    services: &Services,
+    handlers: &Handlers,
     call: &Call<'_>,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
     let mode = mode(request.validate_only);
-    let outcomes = alter(services, call, incremental_changes(request), OtherOverrides::Keep, mode).await;
+    let outcomes = alter(handlers, call, incremental_changes(request), OtherOverrides::Keep, mode).await;
     let results = outcomes.into_iter().map(|(named, outcome)| {
         let (code, message) = coded(outcome);
         IncrementalResult::default()
@@ -135,7 +134,7 @@ fn coded(outcome: Outcome) -> (i16, Option<StrBytes>) {
 
 /// Changes the resources that the client may change. Returns one outcome for each, in the order of the request.
 async fn alter(
-    services: &Services,
+    handlers: &Handlers,
     call: &Call<'_>,
     resources: Changes,
     others: OtherOverrides,
@@ -146,14 +145,14 @@ async fn alter(
     let (mut changes, mut settings) = (Vec::new(), Vec::new());
     let mut outcomes = Vec::with_capacity(resources.len());
     for (named, operations) in resources {
-        let mut may = may_change(services, call, &named, counts[&named], others);
+        let mut may = may_change(handlers, call, &named, counts[&named], others);
         if let (Ok(_), Ok(operations)) = (&may, &operations) {
-            may = check_group(services, &named, operations).await.and(may);
+            may = check_group(handlers, &named, operations).await.and(may);
         }
         let settled = match (may, operations) {
             (Err(refusal), _) | (Ok(_), Err(refusal)) => Some(Err(refusal)),
             (Ok(Changeable::Loggers), Ok(operations)) => {
-                let altered = loggers::alter(services, &named.name, &operations, mode);
+                let altered = loggers::alter(handlers, &named.name, &operations, mode);
                 if altered.is_ok() && mode == Mode::Apply {
                     log_change(call, &named, &names(&operations));
                 }
@@ -169,7 +168,7 @@ async fn alter(
     }
     let is_refused = outcomes.iter().any(|(named, outcome)| named.kind == GROUP && outcome.is_some());
     let count = changes.len();
-    let decided = match decide(services, changes, mode).await {
+    let decided = match decide(handlers, changes, mode).await {
         Ok(outcomes) => outcomes,
         // A broker can forward only a whole request.
         Err(controller::Error::OnlyControllers) if is_refused => {
@@ -196,17 +195,19 @@ async fn alter(
 }
 
 async fn decide(
-    services: &Services,
+    handlers: &Handlers,
     changes: Vec<ConfigChanges>,
     mode: Mode,
 ) -> Result<Vec<Outcome>, controller::Error> {
-    let changed = services.controller()?.alter_configs(changes, mode).await?;
-    services.wait_for_effect(changed.end).await;
+    let changed = handlers.controller()?.alter_configs(changes, mode).await?;
+    handlers.wait_for_effect(changed.end).await;
     Ok(changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect())
 }
 
 /// Checks the settings of a group that depend on its state.
-async fn check_group(services: &Services, named: &Named, operations: &Operations) -> Outcome {
+async fn check_group(handlers: &Handlers, named: &Named, operations: &Operations) -> Outcome {
+    // A controller has no way to the groups. The broker that forwards a request has checked it.
+    let Some(services) = &handlers.broker else { return Ok(()) };
     for (name, operation) in operations.iter().filter(|_| named.kind == GROUP) {
         if let ConfigOperation::Set(Some(value)) = operation {
             let checked = Box::pin(check_dead_letter_topic(services, &named.name, (name, value))).await;
@@ -217,14 +218,14 @@ async fn check_group(services: &Services, named: &Named, operations: &Operations
 }
 
 /// Whether a request has a change of a group that this broker refuses, and so must not forward.
-pub(in crate::server) async fn has_invalid_group(services: &Services, call: &Call<'_>, body: &[u8]) -> bool {
+pub(in crate::server) async fn has_invalid_group(handlers: &Handlers, call: &Call<'_>, body: &[u8]) -> bool {
     let changes = match call.api {
         ApiKey::AlterConfigs => wire::decode(call.version, body).map(full_changes),
         ApiKey::IncrementalAlterConfigs => wire::decode(call.version, body).map(incremental_changes),
         _ => return false,
     };
     for (named, operations) in changes.unwrap_or_default() {
-        if check_group(services, &named, &operations.unwrap_or_default()).await.is_err() {
+        if check_group(handlers, &named, &operations.unwrap_or_default()).await.is_err() {
             return true;
         }
     }
@@ -258,7 +259,7 @@ enum Changeable {
 
 /// Checks the name of a resource, and authorizes the client to change it.
 fn may_change(
-    services: &Services,
+    handlers: &Handlers,
     call: &Call<'_>,
     named: &Named,
     times: usize,
@@ -284,10 +285,10 @@ fn may_change(
         }
         BROKER_LOGGER if others == OtherOverrides::Keep => Ok(Changeable::Loggers),
         BROKER if name.is_empty() => Ok(Changeable::Settings(ConfiguredResource::Brokers)),
-        BROKER if services.role == NodeRole::Controller => any_node(&services.image(), name),
-        BROKER => this_broker(services, name).map(|id| Changeable::Settings(ConfiguredResource::Broker(id))).map_err(
+        BROKER if handlers.broker.is_none() => any_node(&handlers.image(), name),
+        BROKER => this_broker(handlers, name).map(|id| Changeable::Settings(ConfiguredResource::Broker(id))).map_err(
             |reason| {
-                let local = services.config.node_id;
+                let local = handlers.config.node_id;
                 let text = match reason {
                     NotThisBroker::Other => format!("Unexpected broker id, expected {local}, but received {name}"),
                     NotThisBroker::NoNumber => format!("Node id must be an integer, but it is: {name}"),

@@ -8,7 +8,7 @@ use crate::kraft::controller::{Mode, QuotaChanges};
 use crate::metadata::{EntityName, QuotaEntity, Quotas};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_client_quotas_request::EntryData as Wanted;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData as AlteredEntity, EntryData as Altered};
@@ -32,7 +32,7 @@ enum Match {
 }
 
 pub(in crate::server) fn describe(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
@@ -43,7 +43,7 @@ pub(in crate::server) fn describe(
         Ok(filter) => filter,
         Err((code, text)) => return error_response(code, text),
     };
-    let image = services.image();
+    let image = context.image();
     let entries =
         image.client_quotas.iter().filter(|(entity, _)| matches(entity, &filter, request.strict)).map(described);
     // Without an error, Kafka's message is empty, not null.
@@ -129,12 +129,12 @@ fn described((entity, quotas): (&QuotaEntity, &Quotas)) -> EntryData {
 }
 
 pub(in crate::server) async fn alter(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
     let entities: Vec<_> = request.entries.iter().map(|entry| entry.entity.clone()).collect();
-    let outcomes = outcomes(services, call, &request).await;
+    let outcomes = outcomes(context, call, &request).await;
     let entries = entities.into_iter().zip(outcomes).map(|(entity, outcome)| {
         // If an entity has the same type twice, the last one counts, and Kafka's response contains only that one.
         let mut types = HashSet::new();
@@ -158,7 +158,7 @@ pub(in crate::server) async fn alter(
 
 /// Changes the quotas. Returns one outcome for each entity, in the order of the request.
 async fn outcomes(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: &AlterClientQuotasRequest,
 ) -> Vec<Result<(), ApiError>> {
@@ -168,10 +168,10 @@ async fn outcomes(
     }
     let changes = request.entries.iter().map(changes).collect();
     let mode = if request.validate_only { Mode::Validate } else { Mode::Apply };
-    let decision = async { services.controller()?.alter_client_quotas(changes, mode).await };
+    let decision = async { context.controller()?.alter_client_quotas(changes, mode).await };
     match decision.await {
         Ok(altered) => {
-            services.wait_for_effect(altered.end).await;
+            context.wait_for_effect(altered.end).await;
             let decided = altered.reply.into_iter();
             decided.map(|done| done.map_err(|text| (ErrorCode::InvalidRequest, text))).collect()
         }

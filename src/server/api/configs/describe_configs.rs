@@ -14,7 +14,7 @@ use crate::security::{Operation, Resource};
 use crate::server::api::errors::{
     CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED,
 };
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::TopicName;
 use crate::wire::ErrorCode;
@@ -30,7 +30,7 @@ use std::collections::BTreeMap;
 const DYNAMIC_BROKER_LOGGER: i8 = 6;
 
 pub(in crate::server) fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
@@ -44,9 +44,9 @@ pub(in crate::server) fn handle(
         let keys = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
         let is_wanted = |name: &str| keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == name));
         let configs = match resource.resource_type {
-            BROKER_LOGGER => levels(services, call, resource)
+            BROKER_LOGGER => levels(context, call, resource)
                 .map(|levels| levels.into_iter().filter(|(name, _)| is_wanted(name)).map(level).collect()),
-            _ => entries(services, call, resource).map(|entries| {
+            _ => entries(context, call, resource).map(|entries| {
                 let entries = entries.into_iter().filter(|entry| is_wanted(entry.name));
                 entries.map(|entry| described(entry, &request)).collect()
             }),
@@ -62,12 +62,12 @@ pub(in crate::server) fn handle(
 }
 
 fn levels(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<(&'static str, String)>, (ErrorCode, String)> {
     call.authorize(Operation::DescribeConfigs, Resource::Cluster).map_err(coded)?;
-    loggers::levels(services, &resource.resource_name)
+    loggers::levels(context, &resource.resource_name)
 }
 
 fn level((logger, level): (&'static str, String)) -> DescribeConfigsResourceResult {
@@ -79,7 +79,7 @@ fn level((logger, level): (&'static str, String)) -> DescribeConfigsResourceResu
 }
 
 fn entries(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<ConfigEntry>, (ErrorCode, String)> {
@@ -87,8 +87,8 @@ fn entries(
     let allowed = |resource| call.authorize(Operation::DescribeConfigs, resource).is_ok();
     match resource.resource_type {
         TOPIC if !allowed(Resource::Topic(name)) => Err(coded(ErrorCode::TopicAuthorizationFailed)),
-        TOPIC => match services.image().topic(name) {
-            Some(topic) => Ok(topic_entries(&topic.configs, &services.settings())),
+        TOPIC => match context.image().topic(name) {
+            Some(topic) => Ok(topic_entries(&topic.configs, &context.settings())),
             None => match TopicName::new(name) {
                 // Kafka's message is empty.
                 Ok(_) => Err((ErrorCode::UnknownTopicOrPartition, String::new())),
@@ -98,16 +98,16 @@ fn entries(
         GROUP if !allowed(Resource::Group(name)) => Err(coded(ErrorCode::GroupAuthorizationFailed)),
         GROUP if name.is_empty() => Err((ErrorCode::InvalidRequest, "Group name must not be empty".into())),
         GROUP => {
-            let image = services.image();
-            Ok(group_entries(image.group_configs.get(name).unwrap_or(&BTreeMap::new()), &services.settings()))
+            let image = context.image();
+            Ok(group_entries(image.group_configs.get(name).unwrap_or(&BTreeMap::new()), &context.settings()))
         }
         _ if !allowed(Resource::Cluster) => Err(coded(ErrorCode::ClusterAuthorizationFailed)),
         // The empty name stands for the dynamic configuration of all brokers.
-        BROKER if name.is_empty() => Ok(default_broker_entries(&services.settings())),
-        BROKER => match this_broker(services, name) {
-            Ok(_) => Ok(broker_entries(&services.settings())),
+        BROKER if name.is_empty() => Ok(default_broker_entries(&context.settings())),
+        BROKER => match this_broker(context, name) {
+            Ok(_) => Ok(broker_entries(&context.settings())),
             Err(reason) => {
-                let local = services.config.node_id;
+                let local = context.config.node_id;
                 let text = match reason {
                     NotThisBroker::Other => {
                         format!("Unexpected broker id, expected {local} or empty string, but received {name}")
@@ -121,7 +121,7 @@ fn entries(
             Err((ErrorCode::InvalidRequest, "Client metrics subscription name must not be empty".into()))
         }
         CLIENT_METRICS => {
-            let image = services.image();
+            let image = context.image();
             Ok(client_metrics_entries(image.client_metrics.get(name).unwrap_or(&BTreeMap::new())))
         }
         other => Err((ErrorCode::InvalidRequest, format!("Unsupported resource type: {other}"))),

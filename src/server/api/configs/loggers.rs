@@ -6,7 +6,7 @@
 
 use crate::kraft::controller::{ConfigOperation, Mode};
 use crate::runtime::{Loggers, ROOT_LOGGER};
-use crate::server::api::Services;
+use crate::server::api::NodeContext;
 use crate::server::api::errors::ApiError;
 use crate::server::context::{NotThisBroker, this_broker};
 use crate::wire::ErrorCode;
@@ -22,9 +22,9 @@ const LEVELS: [(&str, LevelFilter); 6] = [
 ];
 
 /// The loggers of the broker `name`, with their levels.
-pub(in crate::server) fn levels(services: &Services, name: &str) -> Result<Vec<(&'static str, String)>, ApiError> {
-    let local = services.config.node_id;
-    let text = match this_broker(services, name) {
+pub(in crate::server) fn levels(context: &NodeContext, name: &str) -> Result<Vec<(&'static str, String)>, ApiError> {
+    let local = context.config.node_id;
+    let text = match this_broker(context, name) {
         Ok(_) => return Ok(loggers()?.levels().into_iter().map(|(name, level)| (name, shown(level))).collect()),
         Err(_) if name.is_empty() => "Broker id must not be empty".into(),
         Err(NotThisBroker::Other) => format!("Unexpected broker id, expected {local} but received {name}"),
@@ -39,15 +39,15 @@ fn shown(level: LevelFilter) -> String {
 
 /// Changes the levels of loggers of the broker `name`: all of them, or none.
 pub(in crate::server) fn alter(
-    services: &Services,
+    context: &NodeContext,
     name: &str,
     operations: &[(String, ConfigOperation)],
     mode: Mode,
 ) -> Result<(), ApiError> {
     let invalid = |text: String| (ErrorCode::InvalidRequest, text);
-    this_broker(services, name).map_err(|reason| match reason {
+    this_broker(context, name).map_err(|reason| match reason {
         NotThisBroker::Other => {
-            invalid(format!("Unexpected node id. Expected {}, but received {name}", services.config.node_id))
+            invalid(format!("Unexpected node id. Expected {}, but received {name}", context.config.node_id))
         }
         NotThisBroker::NoNumber => invalid(format!("Node id must be an integer, but it is: {name}")),
     })?;

@@ -9,7 +9,7 @@ use crate::kraft::controller::{AclFilter, PatternFilter};
 use crate::metadata::{Acl, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Operation, Resource};
 use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, RequestError, Services};
+use crate::server::api::{Call, NodeContext, RequestError};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
@@ -32,7 +32,7 @@ const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
 pub(in crate::server) async fn describe(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DescribeAclsRequest,
 ) -> Result<DescribeAclsResponse, RequestError> {
@@ -46,13 +46,13 @@ pub(in crate::server) async fn describe(
         .with_permission_type(request.permission_type);
     check(&numbers(&filter))?;
     if let Err((code, text)) =
-        permitted(services, call, Operation::Describe, "No Authorizer is configured on the broker")
+        permitted(context, call, Operation::Describe, "No Authorizer is configured on the broker")
     {
         return Ok(DescribeAclsResponse::default()
             .with_error_code(code.code())
             .with_error_message(Some(text_of(text))));
     }
-    let image = services.image();
+    let image = context.image();
     // No ACL matches a filter with an invalid value.
     let filter = parse_filter(&filter).ok();
     let found: Vec<&Acl> = image
@@ -84,7 +84,7 @@ fn described(acls: &[&Acl]) -> DescribeAclsResource {
 }
 
 pub(in crate::server) async fn create(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: CreateAclsRequest,
 ) -> Result<CreateAclsResponse, RequestError> {
@@ -92,7 +92,7 @@ pub(in crate::server) async fn create(
         check(&[acl.resource_type, acl.resource_pattern_type, acl.operation, acl.permission_type])?;
     }
     let parsed: Vec<Result<Acl, ApiError<Cow<'static, str>>>> =
-        match permitted(services, call, Operation::Alter, "No Authorizer is configured.") {
+        match permitted(context, call, Operation::Alter, "No Authorizer is configured.") {
             Ok(()) => request.creations.iter().map(|acl| parse(acl).map_err(invalid)).collect(),
             Err(refused) => vec![Err(refused); request.creations.len()],
         };
@@ -100,7 +100,7 @@ pub(in crate::server) async fn create(
     let created = if valid.is_empty() {
         Ok(())
     } else {
-        async { services.controller()?.create_acls(&valid).await.map(drop) }.await
+        async { context.controller()?.create_acls(&valid).await.map(drop) }.await
     };
     let created = created.map_err(|e| (controller_error(&e), Cow::from(e.to_string())));
     let results = parsed.into_iter().map(|parsed| match parsed.and_then(|_| created.clone()) {
@@ -113,13 +113,13 @@ pub(in crate::server) async fn create(
 }
 
 pub(in crate::server) async fn delete(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DeleteAclsRequest,
 ) -> Result<DeleteAclsResponse, RequestError> {
     request.filters.iter().try_for_each(|filter| check(&numbers(filter)))?;
     let parsed: Vec<Result<AclFilter, ApiError<Cow<'static, str>>>> =
-        match permitted(services, call, Operation::Alter, "No Authorizer is configured.") {
+        match permitted(context, call, Operation::Alter, "No Authorizer is configured.") {
             Ok(()) => request.filters.iter().map(|filter| parse_filter(filter).map_err(invalid)).collect(),
             Err(refused) => vec![Err(refused); request.filters.len()],
         };
@@ -127,7 +127,7 @@ pub(in crate::server) async fn delete(
     let deleted = if valid.is_empty() {
         Ok(Vec::new())
     } else {
-        async { services.controller()?.delete_acls(&valid).await.map(|decided| decided.reply) }.await
+        async { context.controller()?.delete_acls(&valid).await.map(|decided| decided.reply) }.await
     };
     let deleted = deleted.map_err(|e| (controller_error(&e), Cow::from(e.to_string())));
     let mut deleted = deleted.map(Vec::into_iter);
@@ -162,13 +162,13 @@ fn matching_acl(acl: &Arc<Acl>) -> DeleteAclsMatchingAcl {
 
 /// Authorizes the client, and checks that the broker has an authorizer. `disabled` is Kafka's message if it has none.
 fn permitted(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     operation: Operation,
     disabled: &'static str,
 ) -> Result<(), ApiError<Cow<'static, str>>> {
     call.authorize(operation, Resource::Cluster).map_err(|code| (code, CLUSTER_AUTHORIZATION_FAILED.into()))?;
-    if services.authorizer.is_on() { Ok(()) } else { Err((ErrorCode::SecurityDisabled, disabled.into())) }
+    if context.authorizer.is_on() { Ok(()) } else { Err((ErrorCode::SecurityDisabled, disabled.into())) }
 }
 
 fn check(numbers: &[i8]) -> Result<(), RequestError> {

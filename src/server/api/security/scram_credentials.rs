@@ -10,7 +10,7 @@ use crate::metadata::{ScramCredential, ScramMechanism};
 use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, credential};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, Services};
+use crate::server::api::{Call, NodeContext};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, HashMap};
 use tracing::info;
 
 pub(in crate::server) fn describe(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
@@ -35,7 +35,7 @@ pub(in crate::server) fn describe(
             .with_error_code(code.code())
             .with_error_message(Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED)));
     }
-    let known = &services.image().scram_users;
+    let known = &context.image().scram_users;
     let users = request.users.unwrap_or_default();
     let mut counts = HashMap::<&StrBytes, usize>::new();
     users.iter().for_each(|user| *counts.entry(&user.name).or_default() += 1);
@@ -83,7 +83,7 @@ fn error_result(user: &StrBytes, times_asked: usize) -> DescribeUserScramCredent
 }
 
 pub(in crate::server) async fn alter(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
@@ -100,7 +100,7 @@ pub(in crate::server) async fn alter(
     let results = if let Err(code) = call.authorize(Operation::Alter, Resource::Cluster) {
         all(changes, code, CLUSTER_AUTHORIZATION_FAILED)
     } else {
-        let decision = async { services.controller()?.alter_scram_credentials(&changes).await };
+        let decision = async { context.controller()?.alter_scram_credentials(&changes).await };
         match decision.await {
             Ok(altered) => altered
                 .reply

@@ -9,7 +9,7 @@
 
 use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services, authorized_controller};
+use crate::server::api::{Call, NodeContext, authorized_controller};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -18,11 +18,11 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitio
 use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    let controller = match authorized_controller(services, call, Operation::Alter) {
+    let controller = match authorized_controller(context, call, Operation::Alter) {
         Ok(controller) => controller,
         Err(code) => return unauthorized(request, code),
     };

@@ -11,7 +11,7 @@ use crate::coordinator::OFFSETS_TOPIC;
 use crate::kraft::controller::{Mode, NewPartitions, TopicError};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
-use crate::server::api::{Call, Services, mutation_quota, throttle_ms};
+use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
@@ -23,7 +23,7 @@ use tracing::{info, warn};
 const VERSION_STRICT_QUOTA: i16 = 3;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
@@ -34,16 +34,16 @@ pub(in crate::server) async fn handle(
     let mut results: Vec<_> =
         forbidden.into_iter().map(|topic| failure(topic.name, ErrorCode::TopicAuthorizationFailed, None)).collect();
     let names: Vec<_> = allowed.iter().map(|topic| topic.name.clone()).collect();
-    let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
+    let mut quota = mutation_quota(context, call, VERSION_STRICT_QUOTA);
     let decision = async {
-        services.controller()?.create_partitions(allowed.into_iter().map(wanted).collect(), mode, &mut quota).await
+        context.controller()?.create_partitions(allowed.into_iter().map(wanted).collect(), mode, &mut quota).await
     };
     match decision.await {
         Ok(grown) => {
-            services.wait_for_effect(grown.end).await;
+            context.wait_for_effect(grown.end).await;
             if mode == Mode::Apply {
                 let topics = grown.reply.iter().filter(|(_, result)| result.is_ok());
-                topics.for_each(|(name, _)| log_growth(services, call, name));
+                topics.for_each(|(name, _)| log_growth(context, call, name));
             }
             results.extend(grown.reply.into_iter().map(|(name, result)| {
                 let name = WireName(StrBytes::from_string(name));
@@ -58,12 +58,12 @@ pub(in crate::server) async fn handle(
             results.extend(names.into_iter().map(|name| failure(name, code, text.clone())));
         }
     }
-    let throttle_ms = throttle_ms(quota.pause(services.clock.now()));
+    let throttle_ms = throttle_ms(quota.pause(context.clock.now()));
     CreatePartitionsResponse::default().with_throttle_time_ms(throttle_ms).with_results(results)
 }
 
-fn log_growth(services: &Services, call: &Call<'_>, topic: &str) {
-    let partitions = services.image().topic(topic).map(|topic| topic.partitions.len());
+fn log_growth(context: &NodeContext, call: &Call<'_>, topic: &str) {
+    let partitions = context.image().topic(topic).map(|topic| topic.partitions.len());
     let (client_id, peer) = (call.client_id, call.client.peer);
     info!(topic, partitions, client_id, %peer, user = call.client.user(), "client added partitions");
     if topic == OFFSETS_TOPIC {

@@ -14,7 +14,7 @@ use crate::kraft::controller::{Mode, NewTopic, TopicError};
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
-use crate::server::api::{Call, Services, mutation_quota, throttle_ms};
+use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
@@ -27,7 +27,7 @@ use tracing::info;
 const VERSION_STRICT_QUOTA: i16 = 6;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
@@ -41,27 +41,27 @@ pub(in crate::server) async fn handle(
         }
     }
     let names: Vec<_> = allowed.iter().map(|topic| topic.name.clone()).collect();
-    let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
+    let mut quota = mutation_quota(context, call, VERSION_STRICT_QUOTA);
     let decision = async {
-        services.controller()?.create_topics(allowed.into_iter().map(new_topic).collect(), mode, &mut quota).await
+        context.controller()?.create_topics(allowed.into_iter().map(new_topic).collect(), mode, &mut quota).await
     };
     match decision.await {
         Ok(created) => {
-            services.wait_for_effect(created.end).await;
+            context.wait_for_effect(created.end).await;
             for (name, topic) in created.reply.iter().filter_map(|(name, made)| Some((name, made.as_ref().ok()?))) {
                 if mode == Mode::Apply {
                     let (partitions, client_id, peer) = (topic.partitions.len(), call.client_id, call.client.peer);
                     info!(topic = name, partitions, client_id, %peer, user = call.client.user(), "client created topic");
                 }
             }
-            results.extend(created.reply.into_iter().map(|(name, made)| answer(services, call, name, made)));
+            results.extend(created.reply.into_iter().map(|(name, made)| answer(context, call, name, made)));
         }
         Err(e) => {
             let (code, text) = (controller_error(&e), Some(StrBytes::from_string(e.to_string())));
             results.extend(names.into_iter().map(|name| failure(name, code, text.clone())));
         }
     }
-    let throttle_ms = throttle_ms(quota.pause(services.clock.now()));
+    let throttle_ms = throttle_ms(quota.pause(context.clock.now()));
     CreateTopicsResponse::default().with_throttle_time_ms(throttle_ms).with_topics(results)
 }
 
@@ -94,7 +94,7 @@ fn new_topic(topic: CreatableTopic) -> NewTopic {
 }
 
 fn answer(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     name: String,
     made: Result<Arc<Topic>, TopicError>,
@@ -115,7 +115,7 @@ fn answer(
             .with_replication_factor(-1)
             .with_configs(Some(vec![]));
     }
-    let entries = crate::config::topic_entries(&topic.configs, &services.settings()).into_iter().map(|entry| {
+    let entries = crate::config::topic_entries(&topic.configs, &context.settings()).into_iter().map(|entry| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_string(entry.name.to_string()))
             .with_value(entry.value.map(StrBytes::from_string))

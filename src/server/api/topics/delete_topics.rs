@@ -14,7 +14,7 @@ use crate::metadata::{ClusterImage, Topic};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error, topic_error_text};
 use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services, mutation_quota, throttle_ms};
+use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::types::{TopicId, TopicName};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -28,7 +28,7 @@ const DELETION_DISABLED: &str = "Topic deletion is disabled.";
 const VERSION_STRICT_QUOTA: i16 = 5;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
@@ -36,29 +36,29 @@ pub(in crate::server) async fn handle(
     let mut allowed = Vec::new();
     let may_delete_all = call.allows(Operation::Delete, Resource::Cluster);
     for topic in wanted(call.version, &request) {
-        match topic.and_then(|topic| permitted(services, call, topic, may_delete_all)) {
+        match topic.and_then(|topic| permitted(context, call, topic, may_delete_all)) {
             Ok(topic) => allowed.push(topic),
             Err(refused) => results.push(refused),
         }
     }
-    let mut quota = mutation_quota(services, call, VERSION_STRICT_QUOTA);
-    let decision = async { services.controller()?.delete_topics(allowed.clone(), &mut quota).await };
+    let mut quota = mutation_quota(context, call, VERSION_STRICT_QUOTA);
+    let decision = async { context.controller()?.delete_topics(allowed.clone(), &mut quota).await };
     match decision.await {
         Ok(deleted) => {
-            services.wait_for_effect(deleted.end).await;
+            context.wait_for_effect(deleted.end).await;
             for topic in deleted.reply.iter().filter_map(|(_, outcome)| outcome.as_ref().ok()) {
                 let (client_id, peer) = (call.client_id, call.client.peer);
                 info!(topic = %topic.name, client_id, %peer, user = call.client.user(), "client deleted topic");
             }
             let outcomes = deleted.reply.into_iter();
-            results.extend(outcomes.map(|(topic, outcome)| answer(services, &topic, outcome)));
+            results.extend(outcomes.map(|(topic, outcome)| answer(context, &topic, outcome)));
         }
         Err(e) => {
             let (code, text) = (controller_error(&e), Some(StrBytes::from_string(e.to_string())));
             results.extend(allowed.iter().map(|topic| failure(topic, code, text.clone())));
         }
     }
-    let throttle_ms = throttle_ms(quota.pause(services.clock.now()));
+    let throttle_ms = throttle_ms(quota.pause(context.clock.now()));
     DeleteTopicsResponse::default().with_throttle_time_ms(throttle_ms).with_responses(results)
 }
 
@@ -85,7 +85,7 @@ fn wanted(version: i16, request: &DeleteTopicsRequest) -> Vec<Result<TopicToDele
 
 /// Authorizes the client to delete a topic. Only a client that may describe the topic learns whether it exists, and its name.
 fn permitted(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     topic: TopicToDelete,
     may_delete_all: bool,
@@ -93,10 +93,10 @@ fn permitted(
     let refused = |code: ErrorCode, text: &'static str| failure(&topic, code, Some(StrBytes::from_static_str(text)));
     let unauthorized =
         || refused(call.fault.unwrap_or(ErrorCode::TopicAuthorizationFailed), TOPIC_AUTHORIZATION_FAILED);
-    if !services.config.topics.delete {
+    if !context.config.topics.delete {
         return Err(refused(ErrorCode::TopicDeletionDisabled, DELETION_DISABLED));
     }
-    let image = services.image();
+    let image = context.image();
     let found = find(&image, &topic);
     let name = match (&topic, found) {
         (TopicToDelete::Name(name), _) => name.as_str(),
@@ -116,14 +116,14 @@ fn permitted(
 }
 
 fn answer(
-    services: &Services,
+    context: &NodeContext,
     topic: &TopicToDelete,
     outcome: Result<DeletedTopic, TopicError>,
 ) -> DeletableTopicResult {
     match outcome {
         Ok(deleted) => named(&deleted.name, deleted.id),
         // As in Kafka, the result of an existing topic has both its name and its id.
-        Err(e @ TopicError::ThrottlingQuotaExceeded) => match find(&services.image(), topic) {
+        Err(e @ TopicError::ThrottlingQuotaExceeded) => match find(&context.image(), topic) {
             Some(found) => {
                 named(&found.name, found.id).with_error_code(topic_error(&e).code()).with_error_message(None)
             }

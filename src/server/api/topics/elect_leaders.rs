@@ -9,18 +9,18 @@
 
 use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services, authorized_controller};
+use crate::server::api::{Call, NodeContext, authorized_controller};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: ElectLeadersRequest,
 ) -> ElectLeadersResponse {
-    let response = match authorized_controller(services, call, Operation::Alter) {
+    let response = match authorized_controller(context, call, Operation::Alter) {
         Ok(controller) => controller.elect_leaders(request).await,
         Err(code) => unauthorized(request, code),
     };

@@ -6,16 +6,16 @@
 
 use crate::security::Operation;
 use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, Services, authorized_controller};
+use crate::server::api::{Call, NodeContext, authorized_controller};
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
-    services: &Services,
+    context: &NodeContext,
     call: &Call<'_>,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    match authorized_controller(services, call, Operation::Describe) {
+    match authorized_controller(context, call, Operation::Describe) {
         Ok(controller) => controller.list_partition_reassignments(request).await,
         Err(code) => ListPartitionReassignmentsResponse::default()
             .with_error_code(code.code())
