@@ -10,18 +10,25 @@ use std::path::Path;
 const EXEMPT_MODULES: &[&str] =
     &["broker", "cli", "client", "config", "kraft/membership", "kraft/migration", "metadata", "replication"];
 
-/// The ways to ask, as tokens.
-const QUESTIONS: &[&[&str]] = &[
-    &["ClusterMembership"],
-    &["has_remote_nodes"],
-    &["is_only_node"],
-    &["SUPPORTED_FEATURES"],
-    &["config", ".", "cluster"],
-    &["config", ".", "controller"],
-    &["config", "(", ")", ".", "cluster"],
-    &["config", "(", ")", ".", "controller"],
-    &["settings", "(", ")", ".", "cluster"],
-    &["settings", "(", ")", ".", "controller"],
+/// The ways to ask.
+const QUESTIONS: &[&str] = &[
+    "ClusterMembership",
+    "has_remote_nodes",
+    "config.cluster",
+    "config.controller",
+    "config().cluster",
+    "config().controller",
+    "settings().cluster",
+    "settings().controller",
+    // Among brokers, only a single one has these parts, or lacks them.
+    ".controller.is_none()",
+    ".controller.is_some()",
+    ".controller().is_err()",
+    ".controller().is_ok()",
+    ".quorum().is_none()",
+    ".quorum().is_some()",
+    ".transport().is_none()",
+    ".transport().is_some()",
 ];
 
 #[test]
@@ -41,9 +48,25 @@ fn no_file_asks_for_the_kind_of_its_node() {
 fn a_question_is_found_in_code_but_not_in_comments_or_tests() {
     assert!(asks(&tokens("fn f() -> bool { services.config.cluster.is_some() }")));
     assert!(asks(&tokens("fn f() -> bool { partitions.config().controller.is_none() }")));
+    assert!(asks(&tokens("fn f() -> bool { parts.controller.is_none() || services.controller().is_ok() }")));
     assert!(asks(&tokens("use crate::kraft::ClusterMembership;")));
     assert!(!asks(&tokens("/// Not `has_remote_nodes`.\nfn f() { config.cluster_id; }")));
     assert!(!asks(&tokens("#[cfg(test)] mod tests { fn f() { router.has_remote_nodes(); } }")));
+}
+
+/// A broker of a cluster forwards these requests, so a handler that finds itself on a broker has found a single one.
+#[test]
+fn handlers_of_forwarded_requests_do_not_ask_for_their_role_or_route() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let table = std::fs::read_to_string(source.join("wire/api.rs")).unwrap();
+    let handlers = table.lines().filter_map(|row| row.split_once(", controller, ")?.1.split_once(' '));
+    let files: BTreeSet<String> =
+        handlers.map(|(_, function)| function.rsplit_once("::").unwrap().0.replace("::", "/") + ".rs").collect();
+    assert!(files.contains("cluster/describe_quorum.rs"), "{files:?}");
+    for file in files {
+        let code = tokens(&std::fs::read_to_string(source.join("server/api").join(&file)).unwrap());
+        assert!(!contains_any(&code, &[".role", "NodeRole", ".to_controller"]), "{file} asks for the kind of its node");
+    }
 }
 
 fn is_checked(file: &str) -> bool {
@@ -52,6 +75,12 @@ fn is_checked(file: &str) -> bool {
 }
 
 fn asks(tokens: &[Token]) -> bool {
+    contains_any(tokens, QUESTIONS)
+}
+
+/// Whether the code outside of tests contains one of these expressions.
+fn contains_any(tokens: &[Token], expressions: &[&str]) -> bool {
+    let expressions: Vec<Vec<Token>> = expressions.iter().copied().map(super::tokens).collect();
     let mut at = 0;
     while at < tokens.len() {
         let rest = &tokens[at..];
@@ -59,7 +88,7 @@ fn asks(tokens: &[Token]) -> bool {
             at = end_of_item(tokens, at + TEST_ATTRIBUTE.len());
             continue;
         }
-        if QUESTIONS.iter().any(|question| rest.get(..question.len()).is_some_and(|found| found == *question)) {
+        if expressions.iter().any(|expression| rest.starts_with(expression)) {
             return true;
         }
         at += 1;
