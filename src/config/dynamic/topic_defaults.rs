@@ -89,6 +89,14 @@ mod tests {
     }
 
     #[test]
+    fn a_single_broker_ignores_the_settings_of_replication() {
+        let overrides = vec!["replica.lag.time.max.ms=7".into(), "replica.selector.class=Unknown".into()];
+        let config = BrokerConfig::parse("", "", &Flags { overrides, ..Flags::default() }).unwrap();
+        assert_eq!(config.internal_replication_factor(3, 1), None);
+        assert_eq!((config.replicas().lag_max.as_secs(), config.replicas().selects_by_rack), (30, false));
+    }
+
+    #[test]
     fn a_new_cluster_with_two_replicas_needs_one_in_sync() {
         for (overrides, expected) in [
             (&[][..], 2),

@@ -3,12 +3,20 @@
 use super::*;
 use crate::kraft::controller::{ConfigRules, Defaults, Mode, NewTopic};
 use crate::kraft::quorum::{Quorum, QuorumConfig};
+use crate::metadata::Feature;
 use crate::quota::MutationQuota;
 use crate::runtime::{Clock, Disk};
 use std::path::Path;
 use std::sync::Arc;
 
 const SESSION: Duration = Duration::from_secs(9);
+/// The finalized features of these tests: those of a cluster without eligible leader replicas.
+const LEVELS: &[Feature] = &[
+    Feature { name: "group.version", levels: 0..=1, initial: 1 },
+    Feature { name: "metadata.version", levels: 27..=29, initial: 29 },
+    Feature { name: "share.version", levels: 0..=2, initial: 2 },
+    Feature { name: "transaction.version", levels: 0..=2, initial: 2 },
+];
 
 async fn open(path: &Path, clock: Clock, settings: ClusterSettings) -> Controller {
     let (node_id, cluster_id) = (BrokerId(100), ClusterId("cluster".into()));
@@ -23,8 +31,6 @@ async fn open(path: &Path, clock: Clock, settings: ClusterSettings) -> Controlle
     };
     let defaults = Defaults { partitions: 1, replication_factor: 1, ignores_case: false };
     let quorum = Quorum::open(path, config).await.unwrap();
-    const LEVELS: &[crate::metadata::Feature] =
-        &[crate::metadata::Feature { name: "metadata.version", levels: 27..=29, initial: 29 }];
     let settings = ClusterSettings { features: LEVELS, ..settings };
     let controller = Controller::new(quorum, clock, defaults, rules).with_cluster_settings(settings);
     controller.finalize_initial_features().await.unwrap();
