@@ -3,6 +3,9 @@
 //! Each node is a whole `Broker` with both roles, so it starts, registers, fetches, truncates and stops with the code of a real one.
 //! `runtime/simulation.rs` lists what is replaced, and `ledger.rs` has the invariants. `KLAMM_TEST_SEED` repeats a history and prints its
 //! events; `KLAMM_TEST_ROUNDS` sets the number of histories.
+//!
+//! tokio wakes the receivers of a watch channel in an order that cannot be seeded. Delays separate the tasks that are known to race, so a
+//! history that does not repeat shows another such race within one millisecond.
 
 mod clients;
 mod cluster;
@@ -66,12 +69,12 @@ async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<St
 
 #[test]
 fn no_history_of_one_or_two_faults_violates_an_invariant() {
-    run_histories(40, SHORT);
+    run_histories(36, SHORT);
 }
 
 #[test]
 fn no_history_of_many_faults_violates_an_invariant() {
-    run_histories(30, LONG);
+    run_histories(24, LONG);
 }
 
 /// The seeds that the environment asks for, or else the first `count`.

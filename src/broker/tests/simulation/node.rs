@@ -183,10 +183,8 @@ impl Life {
             let Some(partition) = self.process.partition() else { continue };
             let (offset, leadership) = (*applied.borrow(), partition.leadership());
             self.world.record(format_args!(
-                "node {id} applied {offset}: leader {:?}, ISR {:?}, log end {}",
-                leadership.leader,
-                leadership.isr,
-                partition.positions().log_end.offset
+                "node {id} applied {offset}: leader {:?}, ISR {:?}",
+                leadership.leader, leadership.isr
             ));
             self.world.ledger.lock().check_partition(id, &partition);
         }
