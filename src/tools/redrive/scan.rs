@@ -98,7 +98,6 @@ impl Scanner<'_> {
                 Err(error) => return Err(Error::at(&origin.partition, origin.offset)(error)),
             }
         }
-        // Targets come first: a record whose origin is offline cannot be checked, and must not go there when it returns.
         self.check_targets(source, &mut step).await?;
         budget.spend(&mut step);
         self.check_transactions(source, &mut step).await?;

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * a record counts as the origin of a dead letter only if it has its key and value, because a new topic reuses offsets. In a damaged
 //!   batch, the offset is enough;
-//! * a dead letter whose origin is deleted, offline or not permitted to the user counts as committed.
+//! * a dead letter whose origin is deleted or not permitted to the user counts as committed. One whose origin is offline waits.
 
 use super::origins::{at, fetch_unless_gone};
 use super::outcome::{Error, Letter, Obstacle, Outcome, Reason, Step};
@@ -18,23 +18,23 @@ use std::ops::{ControlFlow, Range};
 #[derive(Default)]
 struct Uncommitted {
     aborted: BTreeSet<i64>,
-    /// Their transaction is open, or follows one that is.
-    pending: BTreeSet<i64>,
+    /// Their outcome is not known yet.
+    pending: BTreeMap<i64, Obstacle>,
 }
 
 /// The dead letters of one partition's records, with their own offsets, by the offsets of these records.
 type ByOrigin<'a> = BTreeMap<i64, Vec<(i64, &'a Letter)>>;
 
 impl Scanner<'_> {
-    /// Skips the dead letters of aborted records, and ends the step at the first one that must wait for a transaction.
+    /// Skips the dead letters of aborted records, and ends the step at the first one that must wait for its origin.
     pub(super) async fn check_transactions(&self, source: &mut Source, step: &mut Step) -> Result<(), Error> {
         if self.options.isolation == Isolation::ReadUncommitted {
             return Ok(());
         }
         let Uncommitted { aborted, pending } = self.find_uncommitted(step).await?;
         source.aborted.extend(aborted);
-        if let Some(offset) = pending.first() {
-            step.wait_at(*offset, Obstacle::OriginTransaction);
+        if let Some((offset, obstacle)) = pending.into_iter().next() {
+            step.wait_at(offset, obstacle);
         }
         for entry in &mut step.entries {
             if matches!(entry.outcome, Outcome::Send(_)) && source.aborted.contains(&entry.offset) {
@@ -61,6 +61,9 @@ impl Scanner<'_> {
         let mut found = Uncommitted::default();
         for (partition, letters) in &origins {
             match found.add_partition(&self.admin, partition, ranges.remove(partition), letters).await {
+                Err(Error::Read { cause, .. }) if cause.is_no_leader() => {
+                    found.add_pending(letters, &Obstacle::NoLeader(partition.clone()));
+                }
                 Err(Error::Read { cause, .. }) if self.is_unreadable(&cause) => {}
                 added => added?,
             }
@@ -68,10 +71,10 @@ impl Scanner<'_> {
         Ok(found)
     }
 
-    /// Whether the origin is missing, offline or not permitted to the user. After other errors, another run can find the outcome.
+    /// Whether the origin is missing or not permitted to the user. After other errors, another run can find the outcome.
     fn is_unreadable(&self, error: &client::Error) -> bool {
         match error.error_code() {
-            Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::LeaderNotAvailable) => true,
+            Some(ErrorCode::UnknownTopicOrPartition) => true,
             Some(ErrorCode::TopicAuthorizationFailed) => self.options.guard.is_none(),
             _ => false,
         }
@@ -128,12 +131,10 @@ impl Uncommitted {
         partition: &Partition,
         mut letters: ByOrigin<'_>,
     ) -> Result<(), Error> {
-        let own_offsets =
-            |letters: ByOrigin<'_>| -> Vec<i64> { letters.into_values().flatten().map(|(offset, _)| offset).collect() };
         while let Some(from) = letters.keys().next().copied() {
             let fetched = admin.fetch_at(at(partition, from, Isolation::ReadCommitted)).await;
             let Some(committed) = fetched.map_err(Error::at(partition, from))? else {
-                self.pending.extend(own_offsets(letters));
+                self.add_pending(&letters, &Obstacle::OriginTransaction);
                 break;
             };
             let read = committed.each(|offset, _, _| {
@@ -147,10 +148,19 @@ impl Uncommitted {
                 letters.remove(offset);
             }
             let later = letters.split_off(&offset_after(&committed, read)?);
-            self.aborted.extend(own_offsets(std::mem::replace(&mut letters, later)));
+            self.aborted.extend(own_offsets(&letters));
+            letters = later;
         }
         Ok(())
     }
+
+    fn add_pending(&mut self, letters: &ByOrigin<'_>, obstacle: &Obstacle) {
+        self.pending.extend(own_offsets(letters).min().map(|first| (first, obstacle.clone())));
+    }
+}
+
+fn own_offsets(letters: &ByOrigin<'_>) -> impl Iterator<Item = i64> {
+    letters.values().flatten().map(|(offset, _)| *offset)
 }
 
 /// The offset at which to continue after reading a chunk. A damaged batch must not hide the transactions of other records.

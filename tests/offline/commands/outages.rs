@@ -39,7 +39,7 @@ fn commands_name_partitions_without_a_leader_and_use_the_others() {
     let _controller = cluster.node(CONTROLLER).start();
     let one = cluster.node(1).start();
     let shell = Shell::new(one.address());
-    shell.output("klamm topic create first copy later -p 1; klamm group seek g -t first --to start -y");
+    shell.output("klamm topic create first copy later unchecked -p 1; klamm group seek g -t first --to start -y");
     let mut two = cluster.node(2).start();
     for name in ["t", "d", "w"] {
         let request = create_request_on(&topic_name(name), &[&[1], &[2]], &[]);
@@ -49,7 +49,7 @@ fn commands_name_partitions_without_a_leader_and_use_the_others() {
         "echo up | klamm produce t -p 0; echo down | klamm produce t -p 1; klamm group seek g -t t --to start -y",
     );
     let letters = [dead_letter("d -p 0", "a", 0), dead_letter("d -p 0", "b", 1), dead_letter("d -p 1", "c", 0)];
-    shell.output(&(letters.concat() + &dead_letter("later", "", 1)));
+    shell.output(&(letters.concat() + &dead_letter("later", "", 1) + &dead_letter("unchecked", "down", 1)));
     let running = shell.start("klamm consume t -p 1 2>&1");
     assert_eq!(running.next_line(), "down");
     two.stop();
@@ -71,6 +71,7 @@ fn commands_name_partitions_without_a_leader_and_use_the_others() {
             ("echo x | klamm produce w; echo x | klamm produce w -p 0", 0, "", ""),
             ("klamm lag g --max 100", 1, "", "lacks 1 partition"),
             ("klamm redrive later -y", 1, "", "later-0 from offset 0 on are left"),
+            ("klamm redrive unchecked --to first -y", 1, "", "unchecked-0 from offset 0 on are left"),
         ],
     );
     shell.fails("klamm redrive d -y", 1, "d-0 from offset 1 on are left");
