@@ -1,6 +1,6 @@
 //! Checks the structure of the source code, in every file under `src` except `#[cfg(test)]` items:
 //!
-//! * A module imports only modules that the table in `docs/ARCHITECTURE.md` allows.
+//! * A module imports only modules that the table in `docs/internals/modules.md` allows.
 //! * Only `kraft::quorum` uses openraft.
 //! * `unsafe` appears only in listed files.
 //! * Files of a module do not import each other in a circle ([`cycles`]).
@@ -170,8 +170,9 @@ fn the_table_is_in_order_and_has_each_module_once() {
 }
 
 #[test]
-fn the_table_in_the_architecture_page_is_the_same() {
-    let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/ARCHITECTURE.md")).unwrap();
+fn the_table_in_the_page_of_modules_is_the_same() {
+    let text =
+        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/internals/modules.md")).unwrap();
     let rows = text.lines().skip_while(|line| !line.starts_with("| module |")).skip(2);
     let written: Vec<(String, BTreeSet<String>)> =
         rows.take_while(|line| line.starts_with('|')).map(table_row).collect();
