@@ -148,7 +148,8 @@ mod tests {
         let parts = include_str!("../lib.rs")
             .lines()
             .filter_map(|line| line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';'));
-        let parts: Vec<_> = parts.map(|part| format!("klamm.{part}")).collect();
+        // `internal` has no code, only re-exports.
+        let parts: Vec<_> = parts.filter(|part| *part != "internal").map(|part| format!("klamm.{part}")).collect();
         for part in &parts {
             assert!(NAMES.contains(&part.as_str()), "{part} has no logger");
         }
