@@ -83,7 +83,7 @@ pub enum Error {
     #[error(transparent)]
     Request(#[from] client::Error),
     #[error("{cause}")]
-    Read { partition: Partition, offset: i64, cause: client::Error },
+    Read { partition: Box<Partition>, offset: i64, cause: client::Error },
     /// After `sent` others, the dead letter at this offset was not acknowledged.
     #[error("{cause}")]
     NotSent { sent: usize, offset: i64, cause: client::Error },
@@ -98,7 +98,7 @@ pub enum Error {
 impl Error {
     /// Adds the position to the error of a read.
     pub(super) fn at(partition: &Partition, offset: i64) -> impl FnOnce(client::Error) -> Error {
-        move |cause| Error::Read { partition: partition.clone(), offset, cause }
+        move |cause| Error::Read { partition: Box::new(partition.clone()), offset, cause }
     }
 }
 

@@ -44,7 +44,8 @@ pub(super) fn http_error(request: &PageRequest, error: Error) -> HttpError {
         Error::Request(cause) => {
             HttpError::new(StatusCode::BAD_GATEWAY, format!("A request of the redrive failed: {cause}."))
         }
-        Error::Read { partition: (topic, index), offset, cause } => {
+        Error::Read { partition, offset, cause } => {
+            let (topic, index) = partition.as_ref();
             let is_damaged = cause.error_code() == Some(ErrorCode::CorruptMessage);
             let reason = brokers::read_error(request, broker(Destination::Leader(topic, *index)), cause).cause();
             Unreadable { partition: *index, offset: *offset, is_damaged, reason }.into()
