@@ -18,6 +18,12 @@ pub(super) const GROUP_AUTHORIZATION_FAILED: &str = "Group authorization failed.
 /// Kafka's message for TOPIC_AUTHORIZATION_FAILED.
 pub(super) const TOPIC_AUTHORIZATION_FAILED: &str = "Topic authorization failed.";
 
+/// The message for an error of [`authorized_controller`](super::authorized_controller). A request that could not be forwarded has none,
+/// because it gets another code later.
+pub(super) fn cluster_error_message(code: ErrorCode) -> Option<StrBytes> {
+    (code == ErrorCode::ClusterAuthorizationFailed).then(|| StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED))
+}
+
 pub(super) fn lookup_error(e: LookupError) -> ErrorCode {
     match e {
         LookupError::Unknown => ErrorCode::UnknownTopicOrPartition,
@@ -157,5 +163,17 @@ pub(super) fn controller_error(e: &controller::Error) -> ErrorCode {
         controller::Error::Quorum(ProposeError::Inconsistent(_) | ProposeError::Failed(_))
         | controller::Error::ProducerIdsExhausted
         | controller::Error::UnsupportedFeature { .. } => ErrorCode::UnknownServerError,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_controller_is_not_reported_as_a_missing_permission() {
+        assert_eq!(cluster_error_message(ErrorCode::NotController), None);
+        let denied = cluster_error_message(ErrorCode::ClusterAuthorizationFailed);
+        assert_eq!(denied.as_deref(), Some(CLUSTER_AUTHORIZATION_FAILED));
     }
 }

@@ -6,10 +6,9 @@
 //! Source: `ControllerApis.handleUnregisterBroker`, `ReplicationControlManager.unregisterBroker` (KIP-631).
 
 use crate::security::Operation;
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::errors::cluster_error_message;
 use crate::server::api::{Call, NodeContext, authorized_controller};
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
     context: &NodeContext,
@@ -20,6 +19,6 @@ pub(in crate::server) async fn handle(
         Ok(controller) => controller.unregister_broker(request).await,
         Err(code) => UnregisterBrokerResponse::default()
             .with_error_code(code.code())
-            .with_error_message(Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED))),
+            .with_error_message(cluster_error_message(code)),
     }
 }

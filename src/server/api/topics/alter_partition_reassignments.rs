@@ -8,7 +8,7 @@
 //! Source: `ReplicationControlManager.alterPartitionReassignments` (KIP-455).
 
 use crate::security::Operation;
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::errors::cluster_error_message;
 use crate::server::api::{Call, NodeContext, authorized_controller};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -24,7 +24,7 @@ pub(in crate::server) async fn handle(
 ) -> AlterPartitionReassignmentsResponse {
     let controller = match authorized_controller(context, call, Operation::Alter) {
         Ok(controller) => controller,
-        Err(code) => return unauthorized(request, code),
+        Err(code) => return error_response(request, code),
     };
     let response = controller.alter_partition_reassignments(request).await;
     if response.error_code == NONE && response.responses.is_empty() {
@@ -34,8 +34,8 @@ pub(in crate::server) async fn handle(
     response
 }
 
-fn unauthorized(request: AlterPartitionReassignmentsRequest, code: ErrorCode) -> AlterPartitionReassignmentsResponse {
-    let message = Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED));
+fn error_response(request: AlterPartitionReassignmentsRequest, code: ErrorCode) -> AlterPartitionReassignmentsResponse {
+    let message = cluster_error_message(code);
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|wanted| {
             ReassignablePartitionResponse::default()

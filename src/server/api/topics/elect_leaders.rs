@@ -8,12 +8,11 @@
 //! Source: `ReplicationControlManager.electLeaders` (KIP-460).
 
 use crate::security::Operation;
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::errors::cluster_error_message;
 use crate::server::api::{Call, NodeContext, authorized_controller};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
-use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
     context: &NodeContext,
@@ -22,18 +21,18 @@ pub(in crate::server) async fn handle(
 ) -> ElectLeadersResponse {
     let response = match authorized_controller(context, call, Operation::Alter) {
         Ok(controller) => controller.elect_leaders(request).await,
-        Err(code) => unauthorized(request, code),
+        Err(code) => error_response(request, code),
     };
     if call.version == 0 { response.with_error_code(NONE) } else { response }
 }
 
-fn unauthorized(request: ElectLeadersRequest, code: ErrorCode) -> ElectLeadersResponse {
+fn error_response(request: ElectLeadersRequest, code: ErrorCode) -> ElectLeadersResponse {
     let results = request.topic_partitions.into_iter().flatten().map(|wanted| {
         let partitions = wanted.partitions.iter().map(|index| {
             PartitionResult::default()
                 .with_partition_id(*index)
                 .with_error_code(code.code())
-                .with_error_message(Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED)))
+                .with_error_message(cluster_error_message(code))
         });
         ReplicaElectionResult::default().with_partition_result(partitions.collect()).with_topic(wanted.topic)
     });

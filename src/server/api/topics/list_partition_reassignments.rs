@@ -5,10 +5,9 @@
 //! Source: `ReplicationControlManager.listPartitionReassignments`.
 
 use crate::security::Operation;
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::server::api::errors::cluster_error_message;
 use crate::server::api::{Call, NodeContext, authorized_controller};
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
-use kafka_protocol::protocol::StrBytes;
 
 pub(in crate::server) async fn handle(
     context: &NodeContext,
@@ -19,6 +18,6 @@ pub(in crate::server) async fn handle(
         Ok(controller) => controller.list_partition_reassignments(request).await,
         Err(code) => ListPartitionReassignmentsResponse::default()
             .with_error_code(code.code())
-            .with_error_message(Some(StrBytes::from_static_str(CLUSTER_AUTHORIZATION_FAILED))),
+            .with_error_message(cluster_error_message(code)),
     }
 }
