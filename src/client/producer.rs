@@ -29,6 +29,8 @@ const RECORD_OVERHEAD_BYTES: usize = 36;
 const HEADER_OVERHEAD_BYTES: usize = 10;
 const ALL_REPLICAS: i16 = -1;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How long a producer inside a broker waits for its ID.
+const BROKER_IDENTITY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Writes records to a topic.
 #[derive(Debug)]
@@ -78,26 +80,32 @@ impl Producer {
     /// # Errors
     /// The topic does not exist, or no broker responds.
     pub async fn new(cluster: &Cluster, topic: &str) -> Result<Producer, Error> {
-        Producer::start(cluster.router(), cluster.settings().clone(), Some(cluster.clone()), topic).await
+        let router = cluster.router();
+        let settings = cluster.settings().clone();
+        let identity = if settings.acks == ALL_REPLICAS { identity(&router).await? } else { None };
+        Producer::start(router, settings, identity, Some(cluster.clone()), topic).await
     }
 
-    /// Creates a producer with `acks=all` inside a broker. It waits and retries for the router's timeout.
+    /// Creates a producer with `acks=all` inside a broker. It waits and retries for the router's timeout. If it gets no producer ID, as
+    /// while the controllers are down, it sends each batch only once.
     ///
     /// # Errors
     /// The topic does not exist.
     pub async fn with_router(router: Router, topic: &str) -> Result<Producer, Error> {
         let timeout = router.timeout();
-        Producer::start(router, Settings { timeout, delivery_timeout: timeout, ..Settings::default() }, None, topic)
-            .await
+        let identity = identity(&router.with_timeout(BROKER_IDENTITY_TIMEOUT)).await.ok().flatten();
+        let delivery_timeout = if identity.is_some() { timeout } else { Duration::ZERO };
+        let settings = Settings { timeout, delivery_timeout, ..Settings::default() };
+        Producer::start(router, settings, identity, None, topic).await
     }
 
     async fn start(
         router: Router,
         settings: Settings,
+        identity: Option<(ProducerId, ProducerEpoch)>,
         cluster: Option<Cluster>,
         topic: &str,
     ) -> Result<Producer, Error> {
-        let identity = if settings.acks == ALL_REPLICAS { identity(&router).await? } else { None };
         let mut producer = Producer {
             router,
             settings,

@@ -245,3 +245,12 @@ fn a_page_names_the_broker_whose_data_it_lacks() {
     let failing = ["/topics/t/download?format=csv", "/topics/t/0/0", "/group?id=idle"];
     assert_eq!(failing.map(|path| console.get(path).0), [503, 502, 502]);
 }
+
+#[test]
+fn dead_letters_are_sent_back_while_the_controller_is_down() {
+    let mut cluster = Fixture::start();
+    topic_with(&cluster.holder, "dlq.t", vec![record("k", "again", &[])]);
+    cluster.controller.kill();
+    assert_eq!(redrive(&cluster.local, "to=t")["targets"], json!({"t": 1}));
+    assert_eq!(cluster.local.json("/topics/t/0/4")["payload"], "again");
+}
