@@ -13,6 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The limit for the strings that clients have chosen, in each list for another broker. One client ID can have 32 KiB.
+const CLIENT_BYTES_MAX: usize = 1 << 20;
+
 impl Reporter for RunningBroker {
     fn report(&self, query: &[u8]) -> Option<Vec<u8>> {
         let query = serde_json::from_slice(query).ok()?;
@@ -119,10 +122,25 @@ fn add_clients(report: &mut Report, clients: &[Arc<Client>], query: &Query) {
         report.software = software_by_address(clients, &query.addresses);
     }
     if let Some(max) = query.clients_max {
-        report.is_truncated = report.clients.len() > max || report.topic.clients.len() > max;
-        report.clients.truncate(max);
-        report.topic.clients.truncate(max);
+        let length = |software: Option<&String>| software.map_or(0, String::len);
+        let lacks_origins = truncate(&mut report.clients, max, |(origin, _)| length(origin.software.as_ref()));
+        let lacks_clients =
+            truncate(&mut report.topic.clients, max, |row| row.client_id.len() + length(row.software.as_ref()));
+        report.is_truncated = lacks_origins || lacks_clients;
     }
+}
+
+/// Keeps at most `max` rows, and skips those that exceed [`CLIENT_BYTES_MAX`] together with the earlier ones. Returns whether any is gone.
+fn truncate<T>(rows: &mut Vec<T>, max: usize, size_bytes: impl Fn(&T) -> usize) -> bool {
+    let count = rows.len();
+    let mut free_bytes = CLIENT_BYTES_MAX;
+    rows.retain(|row| {
+        let Some(rest) = free_bytes.checked_sub(size_bytes(row)) else { return false };
+        free_bytes = rest;
+        true
+    });
+    rows.truncate(max);
+    rows.len() < count
 }
 
 fn topic_clients(clients: &[Arc<Client>], topic: &str) -> Vec<TopicClient> {
@@ -184,6 +202,7 @@ fn software(client: &Client) -> Option<String> {
 mod tests {
     use super::*;
     use crate::security::Authorizer;
+    use crate::server::api::Software;
     use std::net::SocketAddr;
 
     #[test]
@@ -199,5 +218,21 @@ mod tests {
         };
         assert_eq!(report(""), ("10.0.0.3".into(), 2, true));
         assert_eq!(report("0.2"), ("10.0.0.2".into(), 1, false));
+    }
+
+    #[test]
+    fn a_list_of_clients_with_long_names_is_limited_in_bytes() {
+        let client = |(host, length): (u8, usize)| {
+            let client = Client::new("A", SocketAddr::from(([10, 0, 0, host], 1)), Arc::new(Authorizer::off()));
+            *client.software.lock() = Some(Software { name: "a".repeat(length), version: "1".into() });
+            Arc::new(client)
+        };
+        let clients = [(1, CLIENT_BYTES_MAX / 2), (2, CLIENT_BYTES_MAX / 2), (3, 1)].map(client);
+        let mut report = Report::default();
+        let query = Query { clients: Some(String::new()), clients_max: Some(10), ..Query::default() };
+        add_clients(&mut report, &clients, &query);
+        let addresses: Vec<&str> = report.clients.iter().map(|(origin, _)| origin.address.as_str()).collect();
+        assert_eq!(addresses, ["10.0.0.1", "10.0.0.3"]);
+        assert!(report.is_truncated);
     }
 }
