@@ -12,7 +12,7 @@ use crate::broker::membership::direct;
 use crate::broker::{Error, controller, initial_metadata};
 use crate::config::BrokerConfig;
 use crate::kraft::controller::{ClusterSettings, Controller, check_finalized};
-use crate::kraft::quorum::{PeerSettings, Quorum};
+use crate::kraft::quorum::{self, PeerSettings, Quorum, QuorumConfig};
 use crate::metadata::ClusterImage;
 use crate::runtime::{Clock, Disk};
 use crate::storage::DataDirectory;
@@ -38,8 +38,11 @@ pub(in crate::broker) async fn open(
     if !config.roles().contains(&"broker") && stored.brokers.contains_key(&config.node_id) {
         return Err(Error::OfBroker { path: config.data_dir.clone() });
     }
-    if listeners.is_empty() {
-        expect_no_other_nodes(config, &stored)?;
+    if listeners.is_empty()
+        && let Err(error) = expect_no_other_nodes(config, &stored)
+    {
+        expect_no_other_voters(config, &quorum_config)?;
+        return Err(error);
     }
     let settings = cluster_settings(config, &stored);
     // An older version must not control a cluster that was upgraded.
@@ -58,6 +61,16 @@ pub(in crate::broker) async fn open(
     let controller = controller(config, quorum, clock).with_cluster_settings(settings).with_takeover(takeover);
     let controller = Arc::new(controller.with_initial_metadata(initial_metadata::read(config, &directory)?));
     Ok(OpenController { directory, controller })
+}
+
+/// Checks that the log has no other voters, which could not reach this node. Unregistering their brokers would not help.
+fn expect_no_other_voters(config: &BrokerConfig, quorum_config: &QuorumConfig) -> Result<(), Error> {
+    let voters = Quorum::read_voters(&config.metadata_folder(), quorum_config)?;
+    if voters.iter().all(|voter| *voter == config.node_id) {
+        return Ok(());
+    }
+    let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
+    Err(quorum::Error::NoListener(voters.join(", ")).into())
 }
 
 /// Checks that no other broker needs this node, which none of them could reach.
