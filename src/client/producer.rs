@@ -269,7 +269,7 @@ impl Producer {
         unsent: &mut BTreeMap<i32, BatchBuilder>,
         last_error: Option<&Error>,
     ) -> Result<(), Error> {
-        if last_error.is_some() {
+        if last_error.is_some() || self.has_unlisted_leader(unsent) {
             self.find_leaders().await?;
         }
         if last_error.is_some_and(is_out_of_order) {
@@ -279,6 +279,14 @@ impl Producer {
             *unsent = self.with_sequences(std::mem::take(unsent));
         }
         self.send(unsent).await
+    }
+
+    /// Whether a leader of these batches is no longer among the router's brokers, which its other users update too. A request to it would
+    /// fail without a retry.
+    fn has_unlisted_leader(&self, batches: &BTreeMap<i32, BatchBuilder>) -> bool {
+        let brokers = self.router.brokers();
+        let mut leaders = batches.keys().filter_map(|partition| self.leaders.get(*partition as usize));
+        leaders.any(|leader| *leader >= 0 && !brokers.contains(leader))
     }
 
     /// Sends the batches to their leaders, and removes acknowledged ones from `unsent`.
@@ -380,5 +388,63 @@ async fn identity(router: &Router) -> Result<Option<(ProducerId, ProducerEpoch)>
         Err(Error::Unsupported { .. }) => Ok(None),
         Err(error) if error.error_code() == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
         identity => identity.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::{Leaders, RawRequest, RawResponse, Topology, Transport};
+    use futures_util::future::BoxFuture;
+    use kafka_protocol::messages::ApiKey;
+    use std::future::ready;
+    use std::sync::Arc;
+
+    /// A cluster in which broker 1 leads `t-0`. Each request fails with the ID of its broker.
+    #[derive(Debug)]
+    struct OneBroker;
+
+    impl Topology for OneBroker {
+        fn brokers(&self) -> Vec<i32> {
+            vec![1]
+        }
+
+        fn find<'a>(&'a self, destination: Destination<'a>, _: Duration) -> BoxFuture<'a, Result<i32, Error>> {
+            let broker = if let Destination::Broker(broker) = destination { broker } else { 1 };
+            Box::pin(ready(Ok(broker)))
+        }
+
+        fn leaders<'a>(&'a self, _: &'a [&'a str]) -> BoxFuture<'a, Result<Leaders, Error>> {
+            Box::pin(ready(Ok(Leaders { partitions: [(("t".to_owned(), 0), 1)].into(), error: None })))
+        }
+
+        fn is_remote(&self, _: Destination<'_>) -> bool {
+            true
+        }
+    }
+
+    impl Transport for OneBroker {
+        fn send<'a>(
+            &'a self,
+            broker: i32,
+            _: Duration,
+            request: RawRequest<'a>,
+        ) -> BoxFuture<'a, Result<RawResponse, Error>> {
+            let error = if request.api_key == ApiKey::Produce as i16 {
+                Error::no_broker(broker)
+            } else {
+                check(ErrorCode::ClusterAuthorizationFailed.code(), None, "no producer ID").unwrap_err()
+            };
+            Box::pin(ready(Err(error)))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_leader_that_has_left_the_cluster_is_looked_up_again() {
+        let router = Router::new(Arc::new(OneBroker), Arc::new(OneBroker), Duration::from_secs(1));
+        let mut producer = Producer::with_router(router, "t").await.unwrap();
+        producer.leaders = vec![2];
+        producer.write(&Message::default()).await.unwrap();
+        assert_eq!(producer.flush().await, Err(Error::no_broker(1)));
     }
 }
