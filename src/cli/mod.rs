@@ -7,7 +7,7 @@
 //! * results go to standard output, the log and errors to standard error;
 //! * commands that delete or overwrite data first show what they will do, and then need a confirmation or `--yes`.
 //!
-//! Each command has a file or a folder. Those that call [`with_cluster`] are clients, and also work with Apache Kafka.
+//! Each command has a file or a folder. Those that call `with_cluster` are clients, and also work with Apache Kafka.
 
 // First, so that its macros apply to the other modules.
 #[macro_use]

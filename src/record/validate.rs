@@ -49,7 +49,7 @@ pub struct Rules<'a> {
 pub enum Strictness {
     /// Only the header.
     Header,
-    /// All records, decompressed up to [`DECOMPRESSED_BYTES_MAX`].
+    /// All records, decompressed up to `DECOMPRESSED_BYTES_MAX`.
     Full,
 }
 

@@ -15,7 +15,7 @@ pub struct LeaderBatch<'a> {
     pub info: BatchInfo,
     /// The role of the batch in a transaction.
     pub role: TransactionRole,
-    /// The result, set by [`Appender::append`](crate::storage::Appender::append).
+    /// The result, set by `Appender::append`.
     pub outcome: Outcome,
 }
 
