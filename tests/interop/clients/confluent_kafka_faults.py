@@ -12,6 +12,7 @@ import re
 import sys
 import threading
 import time
+import traceback
 from pathlib import Path
 from typing import Counter, Dict, List, Set
 
@@ -151,6 +152,8 @@ class Everything(Work):
 
 
 def main(servers: str, topic: str, partitions: int) -> int:
+    # The test shows only the standard output.
+    sys.excepthook = lambda kind, error, trace: traceback.print_exception(kind, error, trace, file=sys.stdout)
     work = Everything(servers, topic, partitions)
     threading.excepthook = lambda failure: work.failures.append("a client failed: %r" % failure.exc_value)
     threads = [threading.Thread(target=work.write), threading.Thread(target=work.administer)]
