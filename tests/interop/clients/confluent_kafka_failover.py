@@ -24,6 +24,7 @@ TRANSACTORS = 2
 """So many records of a partition wait for their acknowledgement."""
 UNDER_WAY_MAX = 50
 SECONDS = 60
+LEADER_CHANGES = {KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.OFFSET_NOT_AVAILABLE}
 
 """Partition and offset, and what lies there."""
 Found = List[Tuple[int, int, str]]
@@ -87,6 +88,18 @@ def problems(history: History, found: Found) -> List[str]:
             said.append("transaction %s %d (committed: %s) of partitions %r is in %r" % (*key, is_committed, partitions, seen))
     said.extend("transaction %s %d was never begun" % key for key in transactional)
     return said
+
+
+def end_offset(client: Consumer, partition: TopicPartition) -> int:
+    """The high watermark. librdkafka does not ask again if the leader has just changed, which the last fault can still cause."""
+    deadline = time.monotonic() + SECONDS
+    while True:
+        try:
+            return int(client.get_watermark_offsets(partition, timeout=SECONDS)[1])
+        except KafkaException as failure:
+            if failure.args[0].code() not in LEADER_CHANGES or time.monotonic() > deadline:
+                raise
+            client.list_topics(partition.topic, timeout=SECONDS)
 
 
 class NewEpochs(logging.Handler):
@@ -246,9 +259,7 @@ class Work:
     def read(self) -> Found:
         """All committed records."""
         client = Consumer({**self.common, "group.id": "unused", "enable.auto.commit": False, "isolation.level": "read_committed", "auto.offset.reset": "error"})
-        ends = {}
-        for partition in range(self.partitions):
-            ends[partition] = client.get_watermark_offsets(TopicPartition(self.topic, partition), timeout=SECONDS)[1]
+        ends = {partition: end_offset(client, TopicPartition(self.topic, partition)) for partition in range(self.partitions)}
         client.assign([TopicPartition(self.topic, partition, OFFSET_BEGINNING) for partition in ends])
         found, deadline = [], time.monotonic() + SECONDS
         while any(place.offset < ends[place.partition] for place in client.position([TopicPartition(self.topic, partition) for partition in ends])):
