@@ -98,7 +98,7 @@ pub fn wait_for_effect(client: &mut Client) {
     }
 }
 
-/// Deletes the topics whose names start with this prefix. In a cluster, each change of metadata takes time for every replica.
+/// Deletes the topics whose names start with this prefix. In a cluster, leftover replicas slow down every metadata change.
 pub fn delete_topics(client: &mut Client, prefix: &str) {
     let all = client.call(&MetadataRequest::default().with_topics(None), 12).topics;
     let names: Vec<_> =
