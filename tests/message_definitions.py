@@ -3,7 +3,8 @@
     mvn dependency:copy -Dartifact=org.apache.kafka:kafka-clients:4.4.0 -DoutputDirectory=target
     python3 tests/message_definitions.py target/kafka-clients-4.4.0.jar
 
-Run it for a new release of Apache Kafka. It keeps the names, types and versions of fields, and needs rustfmt.
+Run it for a new release of Apache Kafka, and after adding an API to the table in src/wire/api.rs: only those APIs are written. It keeps the
+names, types and versions of fields, and needs rustfmt.
 """
 
 import json
@@ -78,7 +79,7 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
         ($module:ident: $($name:ident),*) => { vec![$(size_of::<crate::wire::messages::$module::$name>()),*] };
     }
     match key {
-SIZES        _ => panic!("Apache Kafka has no API with this key"),
+SIZES        _ => panic!("no supported API has this key"),
     }
 }
 """
@@ -234,6 +235,11 @@ def read(archive: str) -> Dict[str, Message]:
     return found
 
 
+def supported_requests() -> Set[str]:
+    """The requests in the table of APIs."""
+    return set(re.findall(r"^ +\w+ = \d+, (\w+Request):", (ROOT / "src/wire/api.rs").read_text(), flags=re.M))
+
+
 def write(name: str, about: str, release: str, text: str) -> None:
     path = ROOT / "src/wire" / name
     by = f"Written by `tests/message_definitions.py` from the definitions of Apache Kafka {release}. Do not edit."
@@ -266,11 +272,12 @@ def responses_table(responses: List[Message]) -> str:
 def main() -> None:
     release = re.sub(r".*kafka-clients-|\.jar$", "", sys.argv[1])
     messages = read(sys.argv[1])
-    requests = sorted((one for one in messages.values() if one.name.endswith("Request")), key=lambda one: one.key)
+    requests = sorted((messages[name] for name in supported_requests()), key=lambda one: one.key)
     responses = [messages[one.name.replace("Request", "Response")] for one in requests]
-    write("definitions/requests.rs", "The fields of every request.", release, requests_table(requests))
-    write("definitions/responses.rs", "The error codes and the throttle time of every response.", release, responses_table(responses))
-    write("messages/mod.rs", ABOUT_MESSAGES, release, MESSAGES + "".join(messages[name].module() for name in MISSING))
+    write("definitions/requests.rs", "The fields of every supported request.", release, requests_table(requests))
+    write("definitions/responses.rs", "The error codes and the throttle time of every supported response.", release, responses_table(responses))
+    missing = [messages[name] for name in MISSING if messages[name] in requests + responses]
+    write("messages/mod.rs", ABOUT_MESSAGES, release, MESSAGES + "".join(one.module() for one in missing))
 
 
 if __name__ == "__main__":

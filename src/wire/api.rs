@@ -8,7 +8,8 @@
 //! * only Produce advertises more versions than it supports: from 0 on instead of 3, because librdkafka does not compress without
 //!   Produce 0 (KAFKA-18659).
 //!
-//! To add an API, add a row to `each_api`, and the handler that it names in a new file of `server::api`.
+//! To add an API, add a row to `each_api`, run `tests/message_definitions.py`, and put the handler that the row names into a new file
+//! of `server::api`.
 
 use super::definitions::{self, Definition};
 use super::messages;

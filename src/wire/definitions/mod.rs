@@ -1,6 +1,6 @@
 //! Apache Kafka's definitions of requests and responses: their versions and fields.
 //!
-//! `requests.rs` and `responses.rs` are generated for all APIs, supported or not. [`api`](super::api) defines which are supported.
+//! `requests.rs` and `responses.rs` are generated for the APIs in the table of [`api`](super::api).
 
 mod requests;
 
@@ -64,7 +64,7 @@ pub(super) const fn find(key: i16) -> &'static Definition {
         }
         row += 1;
     }
-    panic!("Apache Kafka has no API with this key")
+    panic!("this API has no definition yet: run tests/message_definitions.py")
 }
 
 /// The throttle time and error codes of a response.

@@ -1,4 +1,4 @@
-//! The fields of every request.
+//! The fields of every supported request.
 //!
 //! Written by `tests/message_definitions.py` from the definitions of Apache Kafka 4.4.0. Do not edit.
 
@@ -1116,28 +1116,6 @@ pub(super) const REQUESTS: &[Definition] = &[
         ],
     }, // ControllerRegistration
     Definition {
-        key: 71,
-        versions: (0, 0),
-        flexible_from: 0,
-        is_for_brokers: true,
-        request: &[
-            UUID, // ClientInstanceId
-        ],
-    }, // GetTelemetrySubscriptions
-    Definition {
-        key: 72,
-        versions: (0, 0),
-        flexible_from: 0,
-        is_for_brokers: true,
-        request: &[
-            UUID,  // ClientInstanceId
-            INT32, // SubscriptionId
-            BOOL,  // Terminating
-            INT8,  // CompressionType
-            BYTES, // Metrics
-        ],
-    }, // PushTelemetry
-    Definition {
         key: 73,
         versions: (0, 0),
         flexible_from: 0,
@@ -1291,27 +1269,6 @@ pub(super) const REQUESTS: &[Definition] = &[
         ],
     }, // RemoveRaftVoter
     Definition {
-        key: 82,
-        versions: (0, 0),
-        flexible_from: 0,
-        is_for_brokers: false,
-        request: &[
-            STRING.nullable_since(0), // ClusterId
-            INT32,                    // CurrentLeaderEpoch
-            INT32,                    // VoterId
-            UUID,                     // VoterDirectoryId
-            structures(&Kind::Struct(&[
-                STRING, // Name
-                STRING, // Host
-                INT16,  // Port
-            ])), // Listeners
-            structure(&Kind::Struct(&[
-                INT16, // MinSupportedVersion
-                INT16, // MaxSupportedVersion
-            ])), // KRaftVersionFeature
-        ],
-    }, // UpdateRaftVoter
-    Definition {
         key: 83,
         versions: (0, 0),
         flexible_from: 0,
@@ -1401,104 +1358,6 @@ pub(super) const REQUESTS: &[Definition] = &[
         ],
     }, // ReadShareGroupStateSummary
     Definition {
-        key: 88,
-        versions: (0, 1),
-        flexible_from: 0,
-        is_for_brokers: true,
-        request: &[
-            STRING,                   // GroupId
-            STRING,                   // MemberId
-            INT32,                    // MemberEpoch
-            INT32,                    // EndpointInformationEpoch
-            STRING.nullable_since(0), // InstanceId
-            STRING.nullable_since(0), // RackId
-            INT32,                    // RebalanceTimeoutMs
-            structure(&Kind::Struct(&[
-                INT32, // Epoch
-                structures(&Kind::Struct(&[
-                    STRING,         // SubtopologyId
-                    array(&STRING), // SourceTopics
-                    array(&STRING), // SourceTopicRegex
-                    structures(&Kind::Struct(&[
-                        STRING, // Name
-                        INT32,  // Partitions
-                        INT16,  // ReplicationFactor
-                        structures(&Kind::Struct(&[
-                            STRING, // Key
-                            STRING, // Value
-                        ])), // TopicConfigs
-                    ])), // StateChangelogTopics
-                    array(&STRING), // RepartitionSinkTopics
-                    structures(&Kind::Struct(&[
-                        STRING, // Name
-                        INT32,  // Partitions
-                        INT16,  // ReplicationFactor
-                        structures(&Kind::Struct(&[
-                            STRING, // Key
-                            STRING, // Value
-                        ])), // TopicConfigs
-                    ])), // RepartitionSourceTopics
-                    structures(&Kind::Struct(&[
-                        array(&INT16), // SourceTopics
-                        array(&INT16), // SourceTopicRegex
-                        array(&INT16), // RepartitionSourceTopics
-                    ])), // CopartitionGroups
-                ])), // Subtopologies
-            ]))
-            .nullable_since(0), // Topology
-            structures(&Kind::Struct(&[
-                STRING,        // SubtopologyId
-                array(&INT32), // Partitions
-            ]))
-            .nullable_since(0), // ActiveTasks
-            structures(&Kind::Struct(&[
-                STRING,        // SubtopologyId
-                array(&INT32), // Partitions
-            ]))
-            .nullable_since(0), // StandbyTasks
-            structures(&Kind::Struct(&[
-                STRING,        // SubtopologyId
-                array(&INT32), // Partitions
-            ]))
-            .nullable_since(0), // WarmupTasks
-            STRING.nullable_since(0), // ProcessId
-            structure(&Kind::Struct(&[
-                STRING, // Host
-                INT16,  // Port
-            ]))
-            .nullable_since(0), // UserEndpoint
-            structures(&Kind::Struct(&[
-                STRING, // Key
-                STRING, // Value
-            ]))
-            .nullable_since(0), // ClientTags
-            structures(&Kind::Struct(&[
-                STRING, // SubtopologyId
-                INT32,  // Partition
-                INT64,  // Offset
-            ]))
-            .nullable_since(0), // TaskOffsets
-            structures(&Kind::Struct(&[
-                STRING, // SubtopologyId
-                INT32,  // Partition
-                INT64,  // Offset
-            ]))
-            .nullable_since(0), // TaskEndOffsets
-            BOOL,                     // ShutdownApplication
-        ],
-    }, // StreamsGroupHeartbeat
-    Definition {
-        key: 89,
-        versions: (0, 1),
-        flexible_from: 0,
-        is_for_brokers: true,
-        request: &[
-            array(&STRING), // GroupIds
-            BOOL,           // IncludeAuthorizedOperations
-            BOOL.since(1),  // IncludeTopologyDescription
-        ],
-    }, // StreamsGroupDescribe
-    Definition {
         key: 90,
         versions: (0, 1),
         flexible_from: 0,
@@ -1542,57 +1401,6 @@ pub(super) const REQUESTS: &[Definition] = &[
             ])), // Topics
         ],
     }, // DeleteShareGroupOffsets
-    Definition {
-        key: 93,
-        versions: (0, 0),
-        flexible_from: 0,
-        is_for_brokers: true,
-        request: &[
-            STRING, // GroupId
-            STRING, // MemberId
-            INT32,  // TopologyEpoch
-            structure(&Kind::Struct(&[
-                structures(&Kind::Struct(&[
-                    STRING, // SubtopologyId
-                    structures(&Kind::Struct(&[
-                        STRING,                   // Name
-                        INT8,                     // NodeType
-                        array(&STRING),           // SourceTopics
-                        STRING.nullable_since(0), // SinkTopic
-                        array(&STRING),           // Stores
-                        array(&STRING),           // Successors
-                    ])), // Nodes
-                ])), // Subtopologies
-                structures(&Kind::Struct(&[
-                    structure(&Kind::Struct(&[
-                        STRING,                   // Name
-                        INT8,                     // NodeType
-                        array(&STRING),           // SourceTopics
-                        STRING.nullable_since(0), // SinkTopic
-                        array(&STRING),           // Stores
-                        array(&STRING),           // Successors
-                    ])), // Source
-                    structure(&Kind::Struct(&[
-                        STRING,                   // Name
-                        INT8,                     // NodeType
-                        array(&STRING),           // SourceTopics
-                        STRING.nullable_since(0), // SinkTopic
-                        array(&STRING),           // Stores
-                        array(&STRING),           // Successors
-                    ])), // Processor
-                ])), // GlobalStores
-            ])), // TopologyDescription
-        ],
-    }, // StreamsGroupTopologyDescriptionUpdate
-    Definition {
-        key: 94,
-        versions: (0, 0),
-        flexible_from: 0,
-        is_for_brokers: true,
-        request: &[
-            INT32, // ControllerId
-        ],
-    }, // UnregisterController
 ];
 
 /// The sizes of the structures in a request, in the order of its fields.
@@ -1671,8 +1479,6 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
         68 => sizes!(consumer_group_heartbeat_request: TopicPartitions),
         69 => sizes!(consumer_group_describe_request: ),
         70 => sizes!(controller_registration_request: Listener, Feature),
-        71 => sizes!(get_telemetry_subscriptions_request: ),
-        72 => sizes!(push_telemetry_request: ),
         73 => sizes!(assign_replicas_to_dirs_request: DirectoryData, TopicData, PartitionData),
         74 => sizes!(list_config_resources_request: ),
         75 => sizes!(describe_topic_partitions_request: TopicRequest, Cursor),
@@ -1682,16 +1488,11 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
         79 => sizes!(share_acknowledge_request: AcknowledgeTopic, AcknowledgePartition, AcknowledgementBatch),
         80 => sizes!(add_raft_voter_request: Listener),
         81 => sizes!(remove_raft_voter_request: ),
-        82 => sizes!(update_raft_voter_request: Listener, KRaftVersionFeature),
         83 => sizes!(initialize_share_group_state_request: InitializeStateData, PartitionData),
         84 => sizes!(read_share_group_state_request: ReadStateData, PartitionData),
         85 => sizes!(write_share_group_state_request: WriteStateData, PartitionData, StateBatch),
         86 => sizes!(delete_share_group_state_request: DeleteStateData, PartitionData),
         87 => sizes!(read_share_group_state_summary_request: ReadStateSummaryData, PartitionData),
-        88 => {
-            sizes!(streams_group_heartbeat_request: Topology, Subtopology, TopicInfo, KeyValue, TopicInfo, KeyValue, CopartitionGroup, TaskIds, TaskIds, TaskIds, Endpoint, KeyValue, TaskOffset, TaskOffset)
-        }
-        89 => sizes!(streams_group_describe_request: ),
         90 => {
             sizes!(describe_share_group_offsets_request: DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic)
         }
@@ -1699,10 +1500,6 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
             sizes!(alter_share_group_offsets_request: AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsRequestPartition)
         }
         92 => sizes!(delete_share_group_offsets_request: DeleteShareGroupOffsetsRequestTopic),
-        93 => {
-            sizes!(streams_group_topology_description_update_request: TopologyDescription, TopologyDescriptionSubtopology, TopologyDescriptionNode, TopologyDescriptionGlobalStore, TopologyDescriptionNode, TopologyDescriptionNode)
-        }
-        94 => sizes!(unregister_controller_request: ),
-        _ => panic!("Apache Kafka has no API with this key"),
+        _ => panic!("no supported API has this key"),
     }
 }

@@ -1,4 +1,4 @@
-//! The error codes and the throttle time of every response.
+//! The error codes and the throttle time of every supported response.
 //!
 //! Written by `tests/message_definitions.py` from the definitions of Apache Kafka 4.4.0. Do not edit.
 
@@ -72,8 +72,6 @@ responses! {
     ConsumerGroupHeartbeatResponse throttled { error_code }
     ConsumerGroupDescribeResponse throttled { groups[error_code] }
     ControllerRegistrationResponse throttled { error_code }
-    GetTelemetrySubscriptionsResponse throttled { error_code }
-    PushTelemetryResponse throttled { error_code }
     AssignReplicasToDirsResponse throttled { error_code directories[topics[partitions[error_code]]] }
     ListConfigResourcesResponse throttled { error_code }
     DescribeTopicPartitionsResponse throttled { topics[error_code partitions[error_code]] }
@@ -83,17 +81,12 @@ responses! {
     ShareAcknowledgeResponse throttled { error_code responses[partitions[error_code]] }
     AddRaftVoterResponse throttled { error_code }
     RemoveRaftVoterResponse throttled { error_code }
-    UpdateRaftVoterResponse throttled { error_code }
     InitializeShareGroupStateResponse { results[partitions[error_code]] }
     ReadShareGroupStateResponse { results[partitions[error_code]] }
     WriteShareGroupStateResponse { results[partitions[error_code]] }
     DeleteShareGroupStateResponse { results[partitions[error_code]] }
     ReadShareGroupStateSummaryResponse { results[partitions[error_code]] }
-    StreamsGroupHeartbeatResponse throttled { error_code }
-    StreamsGroupDescribeResponse throttled { groups[error_code] }
     DescribeShareGroupOffsetsResponse throttled { groups[error_code topics[partitions[error_code]]] }
     AlterShareGroupOffsetsResponse throttled { error_code responses[partitions[error_code]] }
     DeleteShareGroupOffsetsResponse throttled { error_code responses[error_code] }
-    StreamsGroupTopologyDescriptionUpdateResponse throttled { error_code }
-    UnregisterControllerResponse throttled { error_code }
 }
