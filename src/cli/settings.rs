@@ -58,12 +58,12 @@ impl ResourceType {
     }
 
     /// The settings that Klamm has.
-    fn known(self) -> Vec<&'static config::Setting> {
+    fn known(self) -> &'static [config::Setting] {
         match self {
-            ResourceType::Topic => TOPIC_SETTINGS.iter().collect(),
-            ResourceType::Broker => broker_settings().to_vec(),
-            ResourceType::Group => GROUP_SETTINGS.iter().collect(),
-            ResourceType::ClientMetrics => Vec::new(),
+            ResourceType::Topic => &TOPIC_SETTINGS,
+            ResourceType::Broker => broker_settings(),
+            ResourceType::Group => &GROUP_SETTINGS,
+            ResourceType::ClientMetrics => &[],
         }
     }
 

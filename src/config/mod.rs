@@ -9,7 +9,7 @@
 //! * the command line takes precedence over the environment, the file and the defaults. Within one source, nothing is set to two
 //!   different values.
 //!
-//! To add a setting that takes effect, add a row to a file in `tables/broker_table/` and read it in `resolve.rs`. The path of a configuration is
+//! To add a setting that takes effect, add a row to `tables/served.txt` and read it in `resolve.rs`. The path of a configuration is
 //! `sources/load.rs` (sources) → `sources/settings.rs` (merged) → `resolve.rs` (typed, as a [`BrokerConfig`]).
 
 mod dynamic;

@@ -41,7 +41,7 @@ fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 
 #[test]
 fn tables_are_sorted_and_have_valid_defaults() {
-    for table in [broker_settings().to_vec(), TOPIC_SETTINGS.iter().collect(), GROUP_SETTINGS.iter().collect()] {
+    for table in [broker_settings(), &TOPIC_SETTINGS, &GROUP_SETTINGS] {
         assert!(table.is_sorted_by(|one, next| one.name < next.name));
         for setting in table {
             assert!(setting.documentation.ends_with('.'), "{}", setting.name);

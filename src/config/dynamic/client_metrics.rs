@@ -5,13 +5,14 @@
 
 use super::DynamicConfigError;
 use super::java_pattern;
-use crate::config::tables::setting::{Setting, Update};
-use crate::config::tables::value::{Kind, Value};
+use crate::config::tables::rows::rows;
+use crate::config::tables::setting::Setting;
+use crate::config::tables::value::Value;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 const INTERVAL: &str = "interval.ms";
 const MATCH: &str = "match";
-const METRICS: &str = "metrics";
 
 /// The allowed intervals, in milliseconds.
 const INTERVALS: std::ops::RangeInclusive<i64> = 100..=3_600_000;
@@ -27,24 +28,7 @@ const MATCHED: &[&str] = &[
 ];
 
 /// The settings of a subscription, sorted by name.
-pub(in crate::config) static SETTINGS: &[Setting] = &[
-    Setting::new(INTERVAL, Kind::Int, Some("300000"), "How often clients should send their metrics, in milliseconds.")
-        .updated(Update::ClusterWide),
-    Setting::new(
-        MATCH,
-        Kind::List,
-        Some(""),
-        "The clients that should send metrics, as NAME=PATTERN. All patterns must match. If it is empty, all clients should.",
-    )
-    .updated(Update::ClusterWide),
-    Setting::new(
-        METRICS,
-        Kind::List,
-        Some(""),
-        "The prefixes of the names of requested metrics. * means all metrics, an empty list none.",
-    )
-    .updated(Update::ClusterWide),
-];
+pub(in crate::config) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| rows("client-metrics"));
 
 /// Validates the settings of a subscription.
 ///

@@ -82,7 +82,7 @@ pub struct ConfigEntry {
 
 /// The broker's settings, sorted by name. Settings that exist only at run time are included if they are set.
 pub fn broker_entries(broker: &BrokerConfig) -> Vec<ConfigEntry> {
-    let shown = broker_table::all().iter().copied().filter(|setting| match setting.visibility {
+    let shown = broker_table::all().iter().filter(|setting| match setting.visibility {
         Visibility::Shown => true,
         Visibility::WhenSet => broker.settings.assigned(setting.name).is_some(),
         Visibility::Internal => false,

@@ -5,11 +5,10 @@
 //! * names, types, allowed values and messages are those of `GroupConfig` in Apache Kafka 4.4, except for the settings that it lacks;
 //! * the broker limits the values of a group. If a stored value is outside the limits, the nearest allowed one applies.
 
-use super::broker_table::inherited;
-use super::check::Check;
-use super::setting::{Setting, Update};
-use super::value::{Kind, Value};
-use super::{broker_table, without_effect};
+use super::broker_table::{self, inherited};
+use super::rows::rows;
+use super::setting::Setting;
+use super::value::Value;
 use crate::config::{BrokerConfig, ConsumerTimes};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -21,7 +20,7 @@ const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
 
 /// All settings of a group, sorted by name.
 pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
-    let mut all = without_effect::rows("group");
+    let mut all = rows("group");
     all.extend([
         inherited(ASSIGNMENT_INTERVAL, "group.consumer.assignment.interval.ms"),
         inherited(HEARTBEAT_INTERVAL, "group.consumer.heartbeat.interval.ms"),
@@ -32,93 +31,10 @@ pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
         inherited("share.record.lock.duration.ms", "group.share.record.lock.duration.ms").at_least(1000),
         inherited("share.session.timeout.ms", "group.share.session.timeout.ms"),
     ]);
-    all.extend(OF_SHARE_GROUPS.iter().map(|setting| setting.clone().updated(Update::ClusterWide)));
+
     all.sort_by_key(|setting| setting.name);
     all
 });
-
-/// The settings of share groups whose default is not a setting of the broker.
-static OF_SHARE_GROUPS: &[Setting] = &[
-    Setting::new(
-        "errors.deadletterqueue.copy.record.enable",
-        Kind::Boolean,
-        Some("false"),
-        "Whether a dead letter has the key, value, headers and timestamp of its record. Otherwise it only says \
-         where the record is.",
-    ),
-    Setting::new(
-        "errors.deadletterqueue.failure.action",
-        Kind::String,
-        Some("hold"),
-        "What happens to a record whose dead letter cannot be written: hold keeps it and tries again, archive drops \
-         it as Kafka does. Only in Klamm.",
-    )
-    .checked(Check::OneOf(&["hold", "archive"])),
-    Setting::new(
-        "errors.deadletterqueue.topic.name",
-        Kind::String,
-        Some(""),
-        "The topic for records that were rejected or delivered too often. Empty: they are dropped.",
-    ),
-    Setting::new(
-        "share.auto.offset.reset",
-        Kind::String,
-        Some("latest"),
-        "Where a share group begins to read a partition: latest, earliest, or by_duration: and an ISO 8601 duration \
-         such as PT2H.",
-    )
-    .checked(Check::FirstOffset),
-    Setting::new(
-        "share.delivery.time.header",
-        Kind::String,
-        Some(""),
-        "The name of a record header with the earliest time of delivery, in milliseconds since 1970, as text. \
-         Empty: records have no delay. Only in Klamm.",
-    ),
-    Setting::new(
-        "share.isolation.level",
-        Kind::String,
-        Some("read_uncommitted"),
-        "With read_committed, a share group waits for open transactions and skips aborted ones.",
-    )
-    .checked(Check::OneOf(&["read_committed", "read_uncommitted"])),
-    Setting::new(
-        "share.record.order",
-        Kind::String,
-        Some("none"),
-        "With key, a record is delivered when all earlier records with its key are finished. Only in Klamm.",
-    )
-    .checked(Check::OneOf(&["none", "key"])),
-    Setting::new(
-        "share.release.backoff.max.ms",
-        Kind::Int,
-        None,
-        "The longest delay before a record is delivered again, in milliseconds. If it is not set, \
-         group.share.max.release.backoff.ms applies.",
-    )
-    .at_least(0),
-    Setting::new(
-        "share.release.backoff.mode",
-        Kind::String,
-        Some("off"),
-        "The delay after a release or an expired lock: off, fixed, or exponential, which doubles it with each \
-         delivery.",
-    )
-    .checked(Check::OneOf(&["off", "fixed", "exponential"])),
-    Setting::new(
-        "share.release.backoff.ms",
-        Kind::Int,
-        Some("2000"),
-        "The first delay before a record is delivered again, in milliseconds.",
-    )
-    .at_least(0),
-    Setting::new(
-        "share.renew.acknowledge.enable",
-        Kind::Boolean,
-        Some("true"),
-        "Whether members of a share group may renew the locks of their records.",
-    ),
-];
 
 fn find(name: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.name == name)

@@ -41,6 +41,15 @@ impl Family {
         }
     }
 
+    /// Whether the family has several settings, and this is one of them.
+    pub(super) fn contains(self, name: &str) -> bool {
+        match self {
+            Family::Alone | Family::OrElse(_) => false,
+            Family::Scaled(members) => members.iter().any(|(member, _)| *member == name),
+            Family::Aliases(names) => names.contains(&name),
+        }
+    }
+
     /// The factor that converts a value of `own` to the unit of the family's first setting.
     pub(in crate::config) fn factor(self, own: &str) -> i64 {
         match self {
@@ -74,7 +83,7 @@ pub struct Setting {
     pub broker_name: Option<&'static str>,
     pub(in crate::config) family: Family,
     /// A value other than the default that describes what happens anyway, and needs no warning.
-    same_as: Option<&'static str>,
+    pub(super) same_as: Option<&'static str>,
 }
 
 /// What Klamm does with a value.
@@ -96,7 +105,7 @@ pub enum Disposition {
 pub enum Visibility {
     /// Shown with its value.
     Shown,
-    /// Shown only if it is set, because Kafka has removed it.
+    /// Shown only if it is set, because Kafka's own table lacks it.
     WhenSet,
     /// Never shown, because it is internal in Kafka.
     Internal,
@@ -124,46 +133,9 @@ impl Setting {
         }
     }
 
-    /// This setting with the value of the broker's setting `broker_name` as its default.
-    pub(super) const fn inheriting(mut self, broker_name: &'static str) -> Setting {
-        self.broker_name = Some(broker_name);
-        self.update = Update::ClusterWide;
-        self
-    }
-
-    pub(in crate::config) const fn checked(mut self, check: Check) -> Setting {
-        self.check = check;
-        self
-    }
-
-    pub(super) const fn at_least(self, least: i64) -> Setting {
-        self.checked(Check::AtLeast(least))
-    }
-
-    pub(in crate::config) const fn updated(mut self, update: Update) -> Setting {
-        self.update = update;
-        self
-    }
-
-    pub(super) const fn shown_when_set(mut self) -> Setting {
-        self.visibility = Visibility::WhenSet;
-        self
-    }
-
-    pub(in crate::config) const fn internal(mut self) -> Setting {
-        self.visibility = Visibility::Internal;
-        self
-    }
-
-    /// Sets a value that describes what happens anyway, for a setting without effect.
-    pub(super) const fn same_as(mut self, value: &'static str) -> Setting {
-        self.same_as = Some(value);
-        self
-    }
-
-    pub(super) const fn in_family(mut self, family: Family) -> Setting {
-        self.family = family;
-        self
+    /// This setting with another lower limit.
+    pub(super) fn at_least(self, least: i64) -> Setting {
+        Setting { check: Check::AtLeast(least), ..self }
     }
 
     /// Whether its values have no effect on a broker that is standalone or in a cluster.

@@ -6,10 +6,8 @@
 //! * each setting of the log has a broker setting of the same type, whose value is its default.
 
 use super::broker_table::inherited;
-use super::check::Check;
-use super::setting::{Setting, Update};
-use super::value::Kind;
-use super::without_effect;
+use super::rows::rows;
+use super::setting::Setting;
 use std::sync::LazyLock;
 
 /// The setting that makes a topic a dead-letter topic (KIP-1191).
@@ -49,18 +47,11 @@ pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
         let setting = inherited(name, broker_name);
         match *name {
             "flush.ms" => setting.at_least(0),
-            "retention.ms" => setting.checked(Check::AtLeast(-1)),
+            "retention.ms" => setting.at_least(-1),
             _ => setting,
         }
     });
-    let dead_letters = Setting::new(
-        TAKES_DEAD_LETTERS,
-        Kind::Boolean,
-        Some("false"),
-        "Whether share groups may write their dead letters to this topic.",
-    );
-    let served = served.chain([dead_letters.updated(Update::ClusterWide)]);
-    let mut all: Vec<Setting> = served.chain(without_effect::rows("topic")).collect();
+    let mut all: Vec<Setting> = served.chain(rows("topic")).collect();
     all.sort_by_key(|setting| setting.name);
     all
 });

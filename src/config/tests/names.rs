@@ -39,8 +39,8 @@ fn in_environment(variables: &[(&str, &str)], flags: &Flags) -> Result<BrokerCon
     BrokerConfig::load_in(&environment, None, flags).map_err(|error| error.to_string())
 }
 
-fn known(kind: &str) -> Vec<&'static Setting> {
-    if kind == "broker" { broker_settings().to_vec() } else { TOPIC_SETTINGS.iter().collect() }
+fn known(kind: &str) -> &'static [Setting] {
+    if kind == "broker" { broker_settings() } else { &TOPIC_SETTINGS }
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn the_tables_contain_all_of_kafkas_settings() {
         let [kind, name, of_type, default, validator, update] = line.split('\t').collect::<Vec<_>>()[..] else {
             panic!("{line}")
         };
-        let setting = known(kind).into_iter().find(|setting| setting.name == name).unwrap_or_else(|| panic!("{line}"));
+        let setting = known(kind).iter().find(|setting| setting.name == name).unwrap_or_else(|| panic!("{line}"));
         assert_eq!(format!("{:?}", setting.kind).to_uppercase(), of_type, "{name}");
         assert_eq!(updated(setting.update), update, "{name}");
         let is_inherited = kind == "topic" && setting.disposition == Disposition::Served;

@@ -271,7 +271,7 @@ fn with_wildcard(name: &str, names: &[&str], others: &[&str]) -> String {
 
 /// The broker's settings that DescribeConfigs shows.
 fn documented() -> impl Iterator<Item = &'static Setting> {
-    broker_settings().iter().copied().filter(|setting| setting.visibility != Visibility::Internal)
+    broker_settings().iter().filter(|setting| setting.visibility != Visibility::Internal)
 }
 
 fn row(document: &mut String, cells: &[&str]) {
