@@ -66,7 +66,7 @@ pub use tables::group_table::{
     SETTINGS as GROUP_SETTINGS, check as check_group_configs, check_anywhere as check_group_config_anywhere,
 };
 pub use tables::names::{is_known_name, unknown_name};
-pub use tables::native_table::{KEYS as NATIVE_KEYS, LISTENER_KEYS};
+pub use tables::native_table::KEYS as NATIVE_KEYS;
 pub use tables::setting::{Disposition, Setting, Update, Visibility};
 pub use tables::topic_table::SETTINGS as TOPIC_SETTINGS;
 pub use tables::units::{Unit, can_be_unlimited, to_number, unit_hint, without_unit};

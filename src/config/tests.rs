@@ -9,7 +9,7 @@ mod names;
 mod security;
 mod texts;
 
-use super::tables::native_table::{KEYS, LISTENER_KEYS, ListenerKey};
+use super::tables::native_table::{KEYS, LISTENER_KEYS};
 use super::tables::setting::Family;
 use super::*;
 use crate::types::{TargetCompression, TimestampType};
@@ -114,7 +114,7 @@ fn the_example_file_contains_every_key_with_its_default() {
     for known in KEYS {
         assert!(document[known.section].get(known.key).is_some(), "{}.{} is missing", known.section, known.key);
     }
-    for ListenerKey { key, .. } in LISTENER_KEYS {
+    for key in LISTENER_KEYS {
         assert!(document["listener"][0].get(key).is_some(), "listener.{key} is missing");
     }
     // Every key has a comment above it.

@@ -280,10 +280,9 @@ impl TomlFile<'_> {
                 _ => Err(self.error(value.span(), &format!("listener.{key}"), "write a text in quotes".into())),
             }
         };
-        let is_known = |key: &str| LISTENER_KEYS.iter().any(|known| known.key == key);
-        if let Some(key) = table.keys().find(|key| !is_known(key.get_ref())) {
-            let known = LISTENER_KEYS.iter().map(|known| known.key);
-            return Err(self.error(key.span(), "", unknown_name("key in [[listener]]", key.get_ref(), known)));
+        if let Some(key) = table.keys().find(|key| !LISTENER_KEYS.contains(&key.get_ref().as_ref())) {
+            let message = unknown_name("key in [[listener]]", key.get_ref(), LISTENER_KEYS.into_iter());
+            return Err(self.error(key.span(), "", message));
         }
         let Some((bind, span)) = text("bind")? else {
             let message = "bind is missing: set it to the HOST:PORT to listen on".into();

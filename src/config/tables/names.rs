@@ -69,7 +69,7 @@ pub fn is_known_name(name: &str) -> bool {
     find(name).is_some()
         || topic_table::find(name).is_some()
         || KEYS.iter().any(|known| (known.section, known.key) == (section, key))
-        || section == "listener" && LISTENER_KEYS.iter().any(|known| known.key == key)
+        || section == "listener" && LISTENER_KEYS.contains(&key)
 }
 
 /// Whether single listeners can have their own value. A principal builder decides who a client is, so it must not pass as an unknown name.
@@ -128,7 +128,7 @@ pub(in crate::config) fn misplaced_name(name: &str) -> Option<String> {
     if ADDRESSES.contains(&name) {
         return Some(format!("'{name}' is unknown: set the address as bind = \"HOST:PORT\" in [[listener]]"));
     }
-    if LISTENER_KEYS.iter().any(|key| key.key == name) {
+    if LISTENER_KEYS.contains(&name) {
         return Some(format!("'{name}' belongs in [[listener]]"));
     }
     if broker_table::find(name).is_some() {

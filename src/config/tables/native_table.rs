@@ -1,4 +1,4 @@
-//! Klamm's own keys in a configuration file, as data. `config/klamm.toml` shows each with its default.
+//! Klamm's own keys in a configuration file, as data. `config/klamm.toml` has their defaults and descriptions, which the manual repeats.
 //!
 //! Invariants: a key with a `name` sets Kafka's setting with that name. The others have no equivalent in Kafka.
 
@@ -138,12 +138,18 @@ pub struct NativeKey {
     pub key: &'static str,
     pub(in crate::config) form: Form,
     name: Option<&'static str>,
-    /// The default, as `config/klamm.toml` shows it.
-    pub default: &'static str,
-    pub sentence: &'static str,
+}
+
+const fn key(section: &'static str, key: &'static str, form: Form) -> NativeKey {
+    NativeKey { section, key, form, name: None }
 }
 
 impl NativeKey {
+    /// This key as another name for a setting of Kafka's.
+    const fn sets(self, name: &'static str) -> NativeKey {
+        NativeKey { name: Some(name), ..self }
+    }
+
     /// The equivalent setting of Kafka's, if there is one.
     pub fn setting(&self) -> Option<&'static Setting> {
         self.name.map(setting)
@@ -201,222 +207,34 @@ pub(in crate::config) fn whole_number(integer: &DeInteger<'_>) -> Result<i64, St
     i64::from_str_radix(integer.as_str(), integer.radix()).map_err(|_| format!("{integer} is too large"))
 }
 
-/// One key of `[[listener]]`. All values are texts.
-#[derive(Clone, Copy, Debug)]
-pub struct ListenerKey {
-    pub key: &'static str,
-    pub default: &'static str,
-    pub name: &'static str,
-    pub sentence: &'static str,
-}
-
 /// The keys outside `[[listener]]` and `[kafka]`.
 pub static KEYS: &[NativeKey] = &[
-    NativeKey {
-        section: "node",
-        key: "id",
-        form: Form::Number,
-        name: Some("node.id"),
-        default: "1",
-        sentence: "The ID of this node in its cluster.",
-    },
-    NativeKey {
-        section: "node",
-        key: "data_dir",
-        form: Form::String,
-        name: Some("log.dirs"),
-        default: "./klamm-data",
-        sentence: "The data directory. A relative path starts at the working directory.",
-    },
-    NativeKey {
-        section: "node",
-        key: "rack",
-        form: Form::String,
-        name: Some("broker.rack"),
-        default: "",
-        sentence: "The rack or availability zone of this node.",
-    },
-    NativeKey {
-        section: "topics",
-        key: "partitions",
-        form: Form::Number,
-        name: Some("num.partitions"),
-        default: "1",
-        sentence: "The number of partitions of new topics, unless the client sets one.",
-    },
-    NativeKey {
-        section: "topics",
-        key: "replication",
-        form: Form::Number,
-        name: Some("default.replication.factor"),
-        default: "1",
-        sentence: "The replication factor of new topics, unless the client sets one.",
-    },
-    NativeKey {
-        section: "topics",
-        key: "retention",
-        form: Form::Duration,
-        name: Some("log.retention.ms"),
-        default: "7d",
-        sentence: "How long records are kept, with a unit (ms, s, m, h, d). -1 means no limit.",
-    },
-    NativeKey {
-        section: "topics",
-        key: "retention_bytes",
-        form: Form::Size,
-        name: Some("log.retention.bytes"),
-        default: "-1",
-        sentence: "The size of a partition above which its oldest segments are deleted, with a unit (KiB, MiB, GiB). -1 means no limit.",
-    },
-    NativeKey {
-        section: "topics",
-        key: "segment",
-        form: Form::Size,
-        name: Some("log.segment.bytes"),
-        default: "1GiB",
-        sentence: "The size at which a segment is rolled, with a unit.",
-    },
-    NativeKey {
-        section: "storage",
-        key: "reserve",
-        form: Form::Size,
-        name: None,
-        default: "64MiB",
-        sentence: "The disk space that clients' records leave free for the broker's own files, at most an eighth of the file system. \
-                   0 means none.",
-    },
-    NativeKey {
-        section: "storage",
-        key: "flush_delay",
-        form: Form::Duration,
-        name: None,
-        default: "100ms",
-        sentence: "The delay between an append, or the previous flush, and a flush in the background. With 0, only flush.messages, \
-                   flush.ms and the operating system flush.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "listen",
-        form: Form::String,
-        name: None,
-        default: "127.0.0.1:9644",
-        sentence: "The HTTP address of the console, metrics and health checks, as HOST:PORT. Empty disables them.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "password",
-        form: Form::String,
-        name: None,
-        default: "",
-        sentence: "The password of the console, with any user name. Without one, only this machine can use the console.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "users",
-        form: Form::String,
-        name: None,
-        default: "",
-        sentence: "The SCRAM users who can log in to the console with their own passwords, separated by commas.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "acls",
-        form: Form::Truth,
-        name: None,
-        default: "false",
-        sentence: "Whether all SCRAM users can log in to the console, with the permissions of their ACLs.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "tls",
-        form: Form::Truth,
-        name: None,
-        default: "false",
-        sentence: "Whether the address uses HTTPS, with the certificate in ssl.keystore.location or \
-                   listener.name.admin.ssl.keystore.location.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "write",
-        form: Form::Truth,
-        name: None,
-        default: "false",
-        sentence: "Whether users of the console can send records and make changes.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "records",
-        form: Form::Truth,
-        name: None,
-        default: "true",
-        sentence: "Whether the console shows keys, values and headers of records.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "mask",
-        form: Form::String,
-        name: None,
-        default: "",
-        sentence: "Fields that the console masks, as [TOPIC:]FIELD, separated by semicolons, such as orders:$.card; header.token.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "schema_registry",
-        form: Form::String,
-        name: None,
-        default: "",
-        sentence: "The URL of a schema registry, with which the console decodes Avro, Protobuf and JSON Schema.",
-    },
-    NativeKey {
-        section: "admin",
-        key: "partition_metrics",
-        form: Form::Word(&["auto", "always", "never"]),
-        name: None,
-        default: "auto",
-        sentence: "Whether there are metrics for single partitions. auto means up to 2,000 partitions.",
-    },
-    NativeKey {
-        section: "security",
-        key: "first_users",
-        form: Form::String,
-        name: None,
-        default: "",
-        sentence: "A file with SCRAM users to create, one NAME:PASSWORD per line. Existing users keep their passwords.",
-    },
-    NativeKey {
-        section: "validation",
-        key: "compressed_batches",
-        form: Form::Word(&["header", "strict"]),
-        name: None,
-        default: "header",
-        sentence: "How the broker validates compressed batches: header checks length, checksum, counts and timestamps; strict also \
-                   decompresses them and checks every record, which costs CPU.",
-    },
+    key("node", "id", Form::Number).sets("node.id"),
+    key("node", "data_dir", Form::String).sets("log.dirs"),
+    key("node", "rack", Form::String).sets("broker.rack"),
+    key("topics", "partitions", Form::Number).sets("num.partitions"),
+    key("topics", "replication", Form::Number).sets("default.replication.factor"),
+    key("topics", "retention", Form::Duration).sets("log.retention.ms"),
+    key("topics", "retention_bytes", Form::Size).sets("log.retention.bytes"),
+    key("topics", "segment", Form::Size).sets("log.segment.bytes"),
+    key("storage", "reserve", Form::Size),
+    key("storage", "flush_delay", Form::Duration),
+    key("admin", "listen", Form::String),
+    key("admin", "password", Form::String),
+    key("admin", "users", Form::String),
+    key("admin", "acls", Form::Truth),
+    key("admin", "tls", Form::Truth),
+    key("admin", "write", Form::Truth),
+    key("admin", "records", Form::Truth),
+    key("admin", "mask", Form::String),
+    key("admin", "schema_registry", Form::String),
+    key("admin", "partition_metrics", Form::Word(&["auto", "always", "never"])),
+    key("security", "first_users", Form::String),
+    key("validation", "compressed_batches", Form::Word(&["header", "strict"])),
 ];
 
-/// The keys of `[[listener]]`.
-pub static LISTENER_KEYS: &[ListenerKey] = &[
-    ListenerKey { key: "name", default: "PLAINTEXT", name: "listeners", sentence: "The name of the listener." },
-    ListenerKey {
-        key: "protocol",
-        default: "",
-        name: "listener.security.protocol.map",
-        sentence: "PLAINTEXT, SSL (encrypted), SASL_PLAINTEXT (with authentication) or SASL_SSL (both). If it is empty, the name \
-                   determines the protocol, or else it is PLAINTEXT.",
-    },
-    ListenerKey {
-        key: "bind",
-        default: "127.0.0.1:9092",
-        name: "listeners",
-        sentence: "The address to listen on, as HOST:PORT. :9092 means all addresses of the machine, port 0 any free port.",
-    },
-    ListenerKey {
-        key: "advertised",
-        default: "",
-        name: "advertised.listeners",
-        sentence: "The address that clients connect to, as HOST or HOST:PORT. If it is empty, the address in bind.",
-    },
-];
+/// The keys of `[[listener]]`. All values are strings.
+pub const LISTENER_KEYS: [&str; 4] = ["name", "protocol", "bind", "advertised"];
 
 /// All sections of a file.
 pub(in crate::config) static SECTIONS: &[&str] =

@@ -1,8 +1,8 @@
 //! The text of `docs/reference/configuration.md`, rendered from the tables of settings. A test compares it with the committed file.
 
 use klamm::internal::config::{
-    Check, Disposition, GROUP_SETTINGS, LISTENER_KEYS, NATIVE_KEYS, Setting, TOPIC_SETTINGS, Update, Visibility,
-    broker_settings, is_fixed_at_start,
+    Check, Disposition, GROUP_SETTINGS, NATIVE_KEYS, Setting, TOPIC_SETTINGS, Update, Visibility, broker_settings,
+    is_fixed_at_start,
 };
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -10,7 +10,7 @@ use std::fmt::Write;
 const START: &str = "\
 # Configuration
 
-This page is generated from the tables in `src/config`.
+This page is generated from the tables in `src/config`, and from `config/klamm.toml`.
 
 ## Sources
 
@@ -194,13 +194,12 @@ These settings affect safety or security, so Klamm accepts only their defaults:
 /// The text of `docs/reference/configuration.md`.
 pub fn configuration_document() -> String {
     let mut document = String::from(START);
-    for key in NATIVE_KEYS {
-        let kafkas = key.setting().map_or_else(|| "–".into(), |setting| code(setting.name));
-        row(&mut document, &[&format!("`[{}]` `{}`", key.section, key.key), &code(key.default), &kafkas, key.sentence]);
-    }
-    for key in LISTENER_KEYS {
-        let name = format!("`[[listener]]` `{}`", key.key);
-        row(&mut document, &[&name, &code(key.default), &code(key.name), key.sentence]);
+    for key in example_keys() {
+        let kafka_name = key.kafka_name.as_deref().map_or_else(|| "–".into(), code);
+        row(
+            &mut document,
+            &[&format!("`{}` `{}`", key.section, key.name), &code(key.default), &kafka_name, &key.description],
+        );
     }
     document.push_str(EXCEPTIONS_START);
     for (names, difference, reason) in EXCEPTIONS {
@@ -213,6 +212,42 @@ pub fn configuration_document() -> String {
     settings_by_reason(&mut document, IGNORED_START, Disposition::Ignored);
     settings_by_reason(&mut document, REFUSED_START, Disposition::Refused);
     document
+}
+
+/// A key in `config/klamm.toml`, with the comment above it.
+struct ExampleKey {
+    /// With its brackets.
+    section: &'static str,
+    name: &'static str,
+    default: &'static str,
+    kafka_name: Option<String>,
+    description: String,
+}
+
+fn example_keys() -> Vec<ExampleKey> {
+    let mut keys = Vec::new();
+    let mut section = "";
+    let mut comment = Vec::new();
+    for line in include_str!("../../../config/klamm.toml").lines() {
+        if let Some(words) = line.strip_prefix("# ") {
+            comment.push(words);
+            continue;
+        }
+        let whole = std::mem::take(&mut comment).join(" ");
+        if line.starts_with('[') {
+            section = line;
+        } else if let Some((name, default)) = line.split_once(" = ") {
+            let parts = whole.strip_suffix(").").and_then(|rest| rest.rsplit_once(" (Kafka: "));
+            keys.push(ExampleKey {
+                section,
+                name,
+                default: default.trim_matches('"'),
+                kafka_name: parts.map(|(_, kafka_name)| kafka_name.to_owned()),
+                description: parts.map_or_else(|| whole.clone(), |(sentence, _)| format!("{sentence}.")),
+            });
+        }
+    }
+    keys
 }
 
 fn broker_table(document: &mut String, start: &str, disposition: Disposition) {
@@ -307,13 +342,11 @@ fn values(check: Check) -> String {
 }
 
 #[test]
-fn the_example_file_shows_the_defaults() {
-    let shown: toml::Table = include_str!("../../../config/klamm.toml").parse().unwrap();
-    let text = |value: &toml::Value| value.to_string().trim_matches('"').to_owned();
+fn the_example_file_has_kafkas_names_of_the_keys() {
+    let shown = example_keys();
     for key in NATIVE_KEYS {
-        assert_eq!(text(&shown[key.section][key.key]), key.default, "{}.{}", key.section, key.key);
-    }
-    for key in LISTENER_KEYS {
-        assert_eq!(text(&shown["listener"][0][key.key]), key.default, "listener.{}", key.key);
+        let section = format!("[{}]", key.section);
+        let example = shown.iter().find(|example| example.section == section && example.name == key.key).unwrap();
+        assert_eq!(example.kafka_name.as_deref(), key.setting().map(|setting| setting.name), "{section} {}", key.key);
     }
 }
