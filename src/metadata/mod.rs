@@ -26,6 +26,7 @@ pub mod records;
 mod replay;
 mod scram;
 mod snapshot;
+mod timeline;
 
 #[cfg(test)]
 mod tests;
@@ -46,3 +47,4 @@ pub use quota::{EntityName, QuotaEntity, QuotaValue, Quotas};
 pub use replay::{Replay, ReplayError};
 pub use scram::{ScramCredential, ScramMechanism};
 pub use snapshot::{SnapshotWriter, control_batch};
+pub use timeline::{Change, ChangedSettings, Event, PartitionCounts, Timeline};

@@ -2,8 +2,9 @@
 //!
 //! `kraft::quorum` publishes the images of a single broker, `kraft` those of a cluster.
 
-use super::ClusterImage;
+use super::{ClusterImage, Timeline};
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -12,12 +13,14 @@ use tokio::sync::watch;
 pub struct Published {
     current: Arc<ArcSwap<ClusterImage>>,
     changes: watch::Sender<Arc<ClusterImage>>,
+    timeline: Mutex<Timeline>,
 }
 
 impl Published {
     /// Starts with this image.
     pub fn new(image: Arc<ClusterImage>) -> Published {
-        Published { current: Arc::new(ArcSwap::new(image.clone())), changes: watch::Sender::new(image) }
+        let current = Arc::new(ArcSwap::new(image.clone()));
+        Published { current, changes: watch::Sender::new(image), timeline: Mutex::default() }
     }
 
     /// The newest image.
@@ -33,6 +36,16 @@ impl Published {
     /// Subscribes to the images, starting with the current one.
     pub fn subscribe(&self) -> watch::Receiver<Arc<ClusterImage>> {
         self.changes.subscribe()
+    }
+
+    /// The latest events.
+    pub fn timeline(&self) -> Timeline {
+        self.timeline.lock().clone()
+    }
+
+    /// Replaces the events by newer ones.
+    pub fn publish_timeline(&self, timeline: &Timeline) {
+        self.timeline.lock().clone_from(timeline);
     }
 
     /// Replaces the image by a newer one.

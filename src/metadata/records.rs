@@ -125,6 +125,11 @@ impl BrokerRegistrationChangeRecord {
     }
 }
 
+impl NoOpRecord {
+    /// The record as Kafka writes it.
+    pub const EMPTY: NoOpRecord = NoOpRecord { cause: None, user: None, address: None, client_id: None };
+}
+
 impl PartitionChangeRecord {
     /// A record that changes nothing but the partition epoch.
     pub fn new(topic_id: TopicId, partition: PartitionIndex) -> PartitionChangeRecord {
@@ -336,8 +341,16 @@ records! {
         id: Uuid;
     }
 
-    /// Changes nothing. The active controller writes it regularly, so that the log advances (KIP-835).
-    20 NoOp(NoOpRecord) since [] {}
+    /// Changes nothing. Kafka's active controller writes it regularly, so that the log advances (KIP-835). The tagged fields are
+    /// Klamm's, and explain the other records of the batch.
+    20 NoOp(NoOpRecord) since [] {} tagged {
+        /// Why the controller has fenced a broker.
+        10000 => cause: Option<String>;
+        /// The client that has changed settings. An anonymous one has no user.
+        10001 => user: Option<String>;
+        10002 => address: Option<String>;
+        10003 => client_id: Option<String>;
+    }
 
     /// The state of a migration from ZooKeeper. Only logs that began before Kafka 4.0 contain it.
     21 ZkMigrationState(ZkMigrationStateRecord) since [] {

@@ -9,6 +9,7 @@
 
 use super::control::ControlRecord;
 use super::records::{InvalidRecord, MetadataRecord, PartitionRecord};
+use super::timeline::{BatchEvents, Timeline};
 use super::{ClusterImage, Effect, Inconsistent};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed};
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, TimestampMs, TopicId};
@@ -62,6 +63,9 @@ pub struct Replay {
     early: BTreeMap<(TopicId, PartitionIndex), Vec<(TimestampMs, MetadataRecord)>>,
     last_time: TimestampMs,
     is_changed: bool,
+    timeline: Timeline,
+    /// The events of the batch that is being applied.
+    events: BatchEvents,
 }
 
 impl Replay {
@@ -76,6 +80,8 @@ impl Replay {
             early: BTreeMap::new(),
             last_time: TimestampMs(0),
             is_changed: false,
+            timeline: Timeline::default(),
+            events: BatchEvents::default(),
         }
     }
 
@@ -87,6 +93,11 @@ impl Replay {
     /// The image, if it has changed since the last call.
     pub fn changed_image(&mut self) -> Option<ClusterImage> {
         std::mem::take(&mut self.is_changed).then(|| self.image.clone())
+    }
+
+    /// The latest events since the snapshot.
+    pub fn timeline(&self) -> &Timeline {
+        &self.timeline
     }
 
     /// Whether the image lacks the records of a transaction that has not ended.
@@ -132,6 +143,7 @@ impl Replay {
     pub fn snapshot(&mut self, end: OffsetAndEpoch, bytes: &[u8]) -> Result<(), ReplayError> {
         self.batches(bytes)?;
         self.image.position = end;
+        self.timeline = Timeline::default();
         Ok(())
     }
 
@@ -160,16 +172,21 @@ impl Replay {
                 }
             }
             self.image.position = end_of(info);
+            self.timeline.add(info.max_timestamp, std::mem::take(&mut self.events));
             self.last_time = self.last_time.max(info.max_timestamp);
         }
         Ok(())
     }
 
-    /// Handles a control record. Only the list of voters matters here.
+    /// Handles a control record. Only the voters and their leader matter here.
     fn control(&mut self, key: Option<&[u8]>, value: &[u8]) {
-        if let Some(ControlRecord::Voters(record)) = key.and_then(|key| ControlRecord::decode(key, value)) {
-            self.voters = record.voters.iter().map(|voter| BrokerId(voter.voter_id.0)).collect();
-            self.voters_record = Some(record);
+        match key.and_then(|key| ControlRecord::decode(key, value)) {
+            Some(ControlRecord::Voters(record)) => {
+                self.voters = record.voters.iter().map(|voter| BrokerId(voter.voter_id.0)).collect();
+                self.voters_record = Some(record);
+            }
+            Some(ControlRecord::LeaderChange(change)) => self.events.add_election(BrokerId(change.leader_id.0)),
+            Some(_) | None => {}
         }
     }
 
@@ -195,6 +212,7 @@ impl Replay {
         let mut due = vec![(time, record)];
         while let Some((time, record)) = due.pop() {
             let Some(record) = self.hold_back(time, record) else { continue };
+            self.events.add_record(&self.image, &record);
             match self.image.apply_record(time, &record).map_err(inconsistent)? {
                 Effect::Changed => self.is_changed = true,
                 Effect::Unchanged => {}

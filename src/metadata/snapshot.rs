@@ -104,7 +104,7 @@ mod tests {
             &[ControlRecord::SnapshotFooter(SnapshotFooterRecord::default())],
         );
         let times = [None, None, Some(TimestampMs(3)), Some(TimestampMs(3)), Some(TimestampMs(4)), None];
-        writer.add(30, times.map(|time| (time, MetadataRecord::NoOp(NoOpRecord {}))));
+        writer.add(30, times.map(|time| (time, MetadataRecord::NoOp(NoOpRecord::EMPTY))));
         let (snapshot, mut counts) = (writer.finish(), Vec::new());
         let mut rest = &snapshot[..];
         while let Ok(batch) = BatchView::parse(rest) {

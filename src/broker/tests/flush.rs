@@ -50,7 +50,7 @@ async fn alter(broker: &Broker, topic: &str, name: &str, value: &str) {
         operations: vec![(name.into(), controller::ConfigOperation::Set(Some(value.into())))],
         others: controller::OtherOverrides::Keep,
     };
-    let changed = controller.alter_configs(vec![changes], controller::Mode::Apply).await.unwrap();
+    let changed = controller.alter_configs(vec![changes], controller::Mode::Apply, None).await.unwrap();
     changed.reply[0].as_ref().unwrap();
     broker.partitions.wait_applied(changed.end).await;
 }

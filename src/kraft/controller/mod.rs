@@ -50,7 +50,7 @@ pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST
 
 use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings};
 use crate::kraft::quorum::Change;
-use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, RemoveTopicRecord};
+use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, NoOpRecord, RemoveTopicRecord};
 use crate::metadata::{Acl, ClusterImage};
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
@@ -287,15 +287,24 @@ impl Controller {
     }
 
     /// Changes settings. For each resource, either all changes apply or none. Returns one result per resource, in the order of the request.
+    /// `author` is stored with the changes.
     ///
     /// # Errors
     /// The quorum could not commit the change. Errors of a single resource are in its result.
-    pub async fn alter_configs(&self, changes: Vec<ConfigChanges>, mode: Mode) -> Result<Decided<Changed>, Error> {
+    pub async fn alter_configs(
+        &self,
+        changes: Vec<ConfigChanges>,
+        mode: Mode,
+        author: Option<NoOpRecord>,
+    ) -> Result<Decided<Changed>, Error> {
         let now = self.clock.now();
         let decide = |image: &ClusterImage| {
             let decision = configs::decide_changes(image, &changes, &self.config_rules);
             let (mut records, reply) = limits::check_size(image, decision)?;
             records.extend(self.cluster.update_eligible_replicas(image, now, &records));
+            if !records.is_empty() {
+                records.extend(author.clone().map(MetadataRecord::from));
+            }
             Ok(in_mode(mode, (records, reply)))
         };
         self.decide_at(now, decide).await

@@ -4,7 +4,7 @@
 //! Partition 0 of `orders` was reassigned to broker 2 alone, which then shut down cleanly.
 
 use super::*;
-use crate::metadata::{EntityName, QuotaEntity, ScramMechanism, SnapshotWriter};
+use crate::metadata::{Change, EntityName, Event, QuotaEntity, ScramMechanism, SnapshotWriter};
 use crate::record::BatchBuilder;
 
 const LOG: &[u8] = include_bytes!("../../../tests/data/kafka-4.3-cluster-metadata.log");
@@ -137,4 +137,20 @@ fn an_unknown_record_ends_the_replay_with_a_hint() {
     let mut damaged = batch(&[TOPIC]);
     *damaged.last_mut().unwrap() ^= 1;
     assert!(matches!(replay().batches(&damaged).unwrap_err(), ReplayError::Damaged { .. }));
+}
+
+#[test]
+fn the_log_of_a_real_cluster_has_a_timeline_and_a_snapshot_has_none() {
+    let mut replayed = replay();
+    replayed.batches(LOG).unwrap();
+    let of_nodes = replayed.timeline().events().filter(|event| event.change != Change::Partitions);
+    let latest: Vec<&Event> = of_nodes.take(2).collect();
+    assert_eq!(latest[0].change, Change::Fenced(BrokerId(2)));
+    assert_eq!((&latest[1].change, latest[1].partitions.no_leader), (&Change::ShuttingDown(BrokerId(2)), 1));
+
+    let image = replayed.image();
+    let mut restored = replay();
+    let snapshot = SnapshotWriter::write(image, image.position.epoch, replayed.last_time(), &replayed.quorum_records());
+    restored.snapshot(image.position, &snapshot).unwrap();
+    assert_eq!(restored.timeline().events().count(), 0);
 }

@@ -51,7 +51,7 @@ async fn command(world: Arc<World>, process: Arc<Process>) -> Option<()> {
     };
     let mode = world.pick(("mode", process.id), &[Mode::Apply, Mode::Validate]);
     let finished_before = world.ledger.lock().metadata_end;
-    let end = process.serving()?.controller.alter_configs(vec![change], mode).await.ok()?.end;
+    let end = process.serving()?.controller.alter_configs(vec![change], mode, None).await.ok()?.end;
     world.record(format_args!("node {} finished {mode:?} of {name} at {end}", process.id));
     let mut ledger = world.ledger.lock();
     ledger.finish_command(finished_before, end);

@@ -6,6 +6,7 @@
 //! Source: `BootstrapMetadata`, `ActivationRecordsGenerator`.
 
 use crate::kraft::controller::{Controller, Error, check_finalized};
+use crate::metadata::records::NoOpRecord;
 
 impl Controller {
     /// Writes the first records of a new cluster.
@@ -16,11 +17,12 @@ impl Controller {
         let decided = self.decide(|image| {
             let settings = &self.cluster.settings;
             check_finalized(image, settings.features)?;
-            let records = image
-                .features
-                .is_empty()
-                .then(|| self.initial.bootstrap_records(settings.features, settings.min_insync_replicas));
-            Ok((records.unwrap_or_default(), ()))
+            if image.features.is_empty() {
+                return Ok((self.initial.bootstrap_records(settings.features, settings.min_insync_replicas), ()));
+            }
+            // The batch of an election has no timestamp. This one gives the timeline the time of a change of controllers.
+            let has_peers = self.quorum.members().len() > 1;
+            Ok((Vec::from_iter(has_peers.then(|| NoOpRecord::EMPTY.into())), ()))
         });
         decided.await.map(drop)
     }

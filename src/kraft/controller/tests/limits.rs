@@ -86,7 +86,7 @@ async fn requests_for_too_many_or_too_large_records_change_nothing() {
         let set = |number: i32| {
             change(ConfiguredResource::Group(number.to_string()), "a", ConfigOperation::Set(Some("x".repeat(bytes))))
         };
-        let changed = controller.alter_configs((0..count).map(set).collect(), Mode::Apply).await;
+        let changed = controller.alter_configs((0..count).map(set).collect(), Mode::Apply, None).await;
         assert_eq!(changed.err(), Some(Error::RequestTooLarge));
     }
     assert_eq!(controller.image().position, before);

@@ -87,7 +87,7 @@ pub(in crate::kraft::quorum) fn void_proposal() -> Proposal {
 
 fn no_op(at: Offset, epoch: LeaderEpoch) -> Bytes {
     let mut batch = BatchBuilder::new(at).leader_epoch(epoch);
-    let no_op = MetadataRecord::NoOp(NoOpRecord {}).encode(METADATA_VERSION_MIN);
+    let no_op = MetadataRecord::NoOp(NoOpRecord::EMPTY).encode(METADATA_VERSION_MIN);
     batch.append(TimestampMs(0), None, Some(&no_op), &[]);
     batch.build()
 }

@@ -9,6 +9,7 @@
 use super::loggers;
 use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
+use crate::metadata::records::NoOpRecord;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{
     ApiError, CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, controller_error,
@@ -33,6 +34,9 @@ pub(in crate::server) const BROKER: i8 = 4;
 pub(in crate::server) const BROKER_LOGGER: i8 = 8;
 pub(super) const CLIENT_METRICS: i8 = 16;
 pub(in crate::server) const GROUP: i8 = 32;
+
+/// The part of a user name or client id that is stored with a change.
+const AUTHOR_CHARS_MAX: usize = 200;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -168,7 +172,7 @@ async fn alter(
     }
     let is_refused = outcomes.iter().any(|(named, outcome)| named.kind == GROUP && outcome.is_some());
     let count = changes.len();
-    let decided = match decide(handlers, changes, mode).await {
+    let decided = match decide(handlers, call, changes, mode).await {
         Ok(outcomes) => outcomes,
         // A broker can forward only a whole request.
         Err(controller::Error::OnlyControllers) if is_refused => {
@@ -196,12 +200,24 @@ async fn alter(
 
 async fn decide(
     handlers: &Handlers,
+    call: &Call<'_>,
     changes: Vec<ConfigChanges>,
     mode: Mode,
 ) -> Result<Vec<Outcome>, controller::Error> {
-    let changed = handlers.controller()?.alter_configs(changes, mode).await?;
+    let changed = handlers.controller()?.alter_configs(changes, mode, Some(author(call))).await?;
     handlers.wait_for_effect(changed.end).await;
     Ok(changed.reply.into_iter().map(|result| result.map_err(|e| (topic_error(&e), e.to_string()))).collect())
+}
+
+/// The client of a request, for the timeline.
+fn author(call: &Call<'_>) -> NoOpRecord {
+    let shorten = |name: &str| name.chars().take(AUTHOR_CHARS_MAX).collect();
+    NoOpRecord {
+        user: call.client.user().map(shorten),
+        address: Some(call.client.host().to_string()),
+        client_id: call.client_id.map(shorten),
+        ..NoOpRecord::EMPTY
+    }
 }
 
 /// Checks the settings of a group that depend on its state.
