@@ -11,6 +11,7 @@ mod assets;
 mod brokers;
 mod clients;
 mod cluster;
+mod events;
 mod find;
 mod forward;
 mod groups;
@@ -49,6 +50,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/transactions", page(transactions::build))
         .route("/transactions/abort", post(transactions::abort))
         .route("/cluster", get(cluster::show))
+        .route("/events", page(events::build))
         .route("/settings", page(settings::build))
         .merge(assets::routes())
         .fallback(async || HttpError::not_found("page at this address"))

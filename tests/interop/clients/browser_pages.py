@@ -74,6 +74,7 @@ PAGES: Dict[str, str] = {
     "transactions": "/transactions",
     "clients": "/clients",
     "brokers": "/cluster",
+    "events": "/events",
     "ACLs": "/acls",
     "users": "/users",
     "quotas": "/quotas",

@@ -1,6 +1,7 @@
 //! The console: as programs use it. `interop` has the tests in a browser. `src/broker/tests/console.rs` tests it with damaged logs.
 
 pub mod cluster;
+mod events;
 mod guards;
 mod json;
 mod other_brokers;

@@ -11,7 +11,7 @@ use serde_json::json;
 pub const AUTHORIZER: &str = r#""authorizer.class.name" = "org.apache.kafka.metadata.authorizer.StandardAuthorizer""#;
 
 /// A broker with the topics and groups `open` and `closed`, and the users ada, bob and olga. Returns the console for its password.
-fn start_secured(admin: &str) -> (Broker, Console) {
+pub fn start_secured(admin: &str) -> (Broker, Console) {
     let (broker, console) =
         start(&format!("password = \"sesame\"\n{admin}\n[kafka]\n{AUTHORIZER}\n\"super.users\" = \"User:ANONYMOUS\""));
     let (operator, mut client) = (console.log_in(":sesame"), Client::connect(broker.address()));

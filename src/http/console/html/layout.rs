@@ -19,18 +19,20 @@ pub(in crate::http::console) enum Section {
     Transactions,
     Clients,
     Brokers,
+    Events,
     Security,
     Settings,
 }
 
 /// The address and name of each section, and the permission on the cluster that it needs.
-const SECTIONS: [(Section, &str, &str, Option<Operation>); 8] = [
+const SECTIONS: [(Section, &str, &str, Option<Operation>); 9] = [
     (Section::Overview, "./", "Overview", None),
     (Section::Topics, "topics", "Topics", None),
     (Section::Groups, "groups", "Groups", None),
     (Section::Transactions, "transactions", "Transactions", None),
     (Section::Clients, "clients", "Clients", Some(Operation::Describe)),
     (Section::Brokers, "cluster", "Brokers", Some(Operation::Describe)),
+    (Section::Events, "events", "Events", Some(Operation::Describe)),
     (Section::Security, "acls", "Security", Some(Operation::Describe)),
     (Section::Settings, "settings", "Settings", Some(Operation::DescribeConfigs)),
 ];
