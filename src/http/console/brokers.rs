@@ -6,11 +6,11 @@
 //! * a page names each broker whose data it lacks;
 //! * the functions that send requests block the calling thread.
 
-use super::error::HttpError;
 use super::forward::{CLIENT_ID, client};
 use super::request::PageRequest;
 use crate::client::admin::{Admin, LeaderIds, Partial, ask_each, partition_key};
 use crate::client::{Destination, Error};
+use crate::http::error::HttpError;
 use crate::metadata::ClusterImage;
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicPartition};
 use crate::wire::api::NodeRole;

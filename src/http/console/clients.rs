@@ -1,12 +1,12 @@
 //! The clients of all brokers, grouped by address, user, software and listener.
 
-use super::error::HttpError;
 use super::html::layout::{Head, Section, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, name};
 use super::page::Page;
 use super::reports::{Origin, Query, Reports};
 use super::request::PageRequest;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 use serde::Serialize;

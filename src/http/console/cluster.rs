@@ -1,12 +1,12 @@
 //! The nodes of the cluster: their roles, lag and disk use, whether each may restart, and what a rebalance would move.
 
-use super::error::HttpError;
 use super::html::layout::{Head, Section, Tone, badge, live};
 use super::html::table::{Column, first, table};
 use super::html::text::{bytes, count, counted, list};
 use super::overview::cluster_findings::min_isr;
 use super::page::{self, Page};
 use super::request::PageRequest;
+use crate::http::error::HttpError;
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};

@@ -1,13 +1,13 @@
 //! The search in the navigation bar: topics, groups, users and settings by a part of their name.
 
 use super::address::{encoded, group_address};
-use super::error::HttpError;
 use super::groups;
 use super::html::layout::{Head, Section};
 use super::html::text::name;
 use super::page::Page;
 use super::request::PageRequest;
 use crate::config::broker_entries;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 use serde::Serialize;

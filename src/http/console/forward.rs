@@ -3,9 +3,9 @@
 //! The changes are thereby checked and logged like those of any client, and a broker of a cluster forwards them to the controllers, with
 //! the viewer's principal.
 
-use super::error::HttpError;
 use super::request::PageRequest;
 use crate::client::Destination;
+use crate::http::error::HttpError;
 use crate::security::Authorizer;
 use crate::server::api::Client;
 use crate::types::Offset;

@@ -1,10 +1,10 @@
 //! Turns pages and errors into responses, as HTML or JSON.
 
 use super::address::Address;
-use super::error::HttpError;
 use super::html::layout::{Frame, Head, Section, is_live, live};
 use super::request::{Absence, Format, PageRequest};
 use crate::http::AdminState;
+use crate::http::error::HttpError;
 use crate::http::viewer::Viewer;
 use axum::extract::{Path, Request, State};
 use axum::http::header::{

@@ -3,10 +3,10 @@
 //! All functions block the calling thread.
 
 use super::brokers;
-use super::error::HttpError;
 use super::request::PageRequest;
 use crate::client::admin::{BatchRead, partition_key};
 use crate::client::{Isolation, OffsetSpec};
+use crate::http::error::HttpError;
 use crate::http::lag;
 use crate::metadata::Topic;
 use crate::partition::{Bound, Partition, Read, ReadError, ReadOutcome, Replica};

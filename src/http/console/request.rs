@@ -1,13 +1,13 @@
 //! A request to the console: who sends it, for which page, and what they may do.
 
 use super::address::{Address, Fields};
-use super::error::HttpError;
 use crate::client::admin::Admin;
+use crate::http::error::HttpError;
 use crate::http::viewer::Viewer;
 use crate::http::{AdminState, RunningBroker};
 use crate::security::{Operation, Resource};
 use crate::server::api::Services;
-use crate::types::{BrokerId, TimestampMs};
+use crate::types::{BrokerId, TimestampMs, moment};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
@@ -171,4 +171,10 @@ impl PageRequest {
         let done = tokio::task::spawn_blocking(work).await;
         done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
     }
+}
+
+/// Parses a time that was typed into the field `at`. The script has converted a local time to UTC.
+pub(super) fn parse_time(text: &str, now: TimestampMs) -> Result<TimestampMs, HttpError> {
+    moment(text.trim(), now)
+        .ok_or_else(|| HttpError::invalid("at", "Enter a time such as 2026-12-24 18:30, or an age such as 15min."))
 }

@@ -1,12 +1,12 @@
 //! The broker's settings with their sources, and the row that shows a setting of the broker or of a topic.
 
-use super::error::HttpError;
 use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, table};
 use super::html::text::bytes;
 use super::page::Page;
 use super::request::PageRequest;
 use crate::config::{ConfigEntry, ConfigSource, broker_entries};
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 use serde::Serialize;

@@ -3,10 +3,10 @@
 //! Invariant: only forms that this process rendered for this user are accepted. A page of another site cannot know their token.
 
 use super::address::{Address, Fields};
-use super::error::HttpError;
 use super::page::{Page, show};
 use super::request::{Format, PageRequest};
 use crate::http::AdminState;
+use crate::http::error::HttpError;
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::StatusCode;

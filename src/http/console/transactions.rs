@@ -2,7 +2,6 @@
 
 use super::address::Address;
 use super::brokers;
-use super::error::HttpError;
 use super::html::form::{Form, hidden};
 use super::html::layout::{Head, Section, Tone, badge, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
@@ -13,6 +12,7 @@ use super::submission::Submission;
 use crate::client::Destination;
 use crate::client::admin::{OPEN_STATES, Transaction};
 use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
+use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use axum::response::Response;

@@ -1,8 +1,8 @@
 //! The findings about the controllers, brokers and partitions of the whole cluster, from its metadata.
 
-use super::finding::{Finding, Harm};
 use crate::http::console::brokers;
 use crate::http::console::html::text::{counted, list, partitions};
+use crate::http::console::reports::{Finding, Harm};
 use crate::http::console::request::PageRequest;
 use crate::http::snapshot::{Snapshot, has_other_leader};
 use crate::metadata::Topic;

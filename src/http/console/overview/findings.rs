@@ -1,15 +1,14 @@
 //! What needs attention: the findings on the first page, each with its next step.
 //!
 //! To report something new, write a function like those below and call it in [`find`]. What only a broker itself can
-//! check belongs in `local_findings.rs`.
+//! check belongs in `reports/local_findings.rs`.
 
 use super::cluster_findings::{check_nodes, check_partitions};
-use super::finding::{Finding, Harm};
 use crate::client::admin::GroupLag;
 use crate::http::console::address::group_address;
 use crate::http::console::groups;
 use crate::http::console::html::text::{count, counted, duration, name};
-use crate::http::console::reports::Reports;
+use crate::http::console::reports::{Finding, Harm, Reports};
 use crate::http::console::request::PageRequest;
 use crate::http::console::transactions;
 use crate::http::snapshot::Snapshot;

@@ -1,26 +1,21 @@
 //! The first page: what needs attention, key figures, charts, and the busiest topics and slowest groups.
 
 pub(super) mod cluster_findings;
-mod finding;
 mod findings;
-mod local_findings;
 
-use super::error::HttpError;
 use super::groups::{self, GroupRow, Groups};
 use super::html::chart::{Chart, Unit, charts};
 use super::html::layout::{Head, Section, Tone, badge, live, tile};
 use super::html::table::{Column, table};
 use super::html::text::{at_least, bytes, count};
 use super::page::Page;
-use super::reports::{self, Query, Report, Reports};
+use super::reports::{self, Finding, Harm, Query, Report, Reports};
 use super::request::PageRequest;
 use super::topics::{self, TopicRow};
+use crate::http::error::HttpError;
 use crate::http::snapshot::Snapshot;
 use crate::metadata::Topic;
 use crate::security::Resource;
-pub(super) use finding::Finding;
-use finding::Harm;
-pub(super) use local_findings::{broker_findings, share_findings};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::cmp::Reverse;

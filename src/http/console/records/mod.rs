@@ -25,7 +25,6 @@ use super::page::named_page;
 use crate::http::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
-pub(super) use query::parse_time;
 pub(in crate::http) use searches::Searches;
 use std::sync::Arc;
 

@@ -9,11 +9,11 @@ use super::search::{Search, StartAt};
 use crate::http::console::address::{Address, Fields};
 use crate::http::console::html::text::count;
 use crate::http::console::partition::AnyPartition;
-use crate::http::console::request::PageRequest;
+use crate::http::console::request::{PageRequest, parse_time};
 use crate::http::console::topics::find;
 use crate::http::error::HttpError;
 use crate::security::Operation;
-use crate::types::{TimestampMs, moment};
+use crate::types::TimestampMs;
 use axum::http::StatusCode;
 use std::collections::BTreeMap;
 
@@ -118,12 +118,6 @@ fn positions(text: &str) -> Result<BTreeMap<i32, i64>, HttpError> {
     };
     let read = text.split(',').filter(|text| !text.trim().is_empty()).map(position).collect::<Option<_>>();
     read.ok_or_else(|| HttpError::invalid("at", "Choose “from an offset” or “from a time”, or leave this field empty."))
-}
-
-/// Parses a time that was typed into the field `at`. The script has converted a local time to UTC.
-pub(in crate::http::console) fn parse_time(text: &str, now: TimestampMs) -> Result<TimestampMs, HttpError> {
-    moment(text.trim(), now)
-        .ok_or_else(|| HttpError::invalid("at", "Enter a time such as 2026-12-24 18:30, or an age such as 15min."))
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Builds the report of this broker, for its own console and for those of the others.
 
+use super::local_findings::{broker_findings, share_findings};
 use super::report::{Load, Origin, Query, Report, TopicClient, TopicDetails, TopicFigures};
 use crate::http::RunningBroker;
-use crate::http::console::overview::{broker_findings, share_findings};
 use crate::http::history::{History, Sample};
 use crate::metadata::Topic;
 use crate::partition::{HostedTopic, LookupError, Partition};

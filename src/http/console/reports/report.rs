@@ -4,7 +4,7 @@
 //! * brokers of different versions exchange these types as JSON. Fields may be added, with a default, but keep their names and meanings;
 //! * a report is not filtered by permissions. The page does that.
 
-use crate::http::console::overview::Finding;
+use super::finding::Finding;
 use crate::http::history::TopicRates;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};

@@ -1,6 +1,6 @@
 //! The ACLs of the cluster.
 
-use super::{authorize_change, error, head, may_change};
+use super::section::{authorize_change, error, head, may_change};
 use crate::client::text;
 use crate::http::console::address::Address;
 use crate::http::console::forward::{check, send};

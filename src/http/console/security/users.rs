@@ -1,6 +1,6 @@
 //! The SCRAM users of the cluster.
 
-use super::{authorize_change, error, head, may_change};
+use super::section::{authorize_change, error, head, may_change};
 use crate::client::{salted_password, text};
 use crate::http::console::address::{Address, encoded};
 use crate::http::console::clients;

@@ -19,11 +19,11 @@ pub(in crate::http::console) enum Harm {
 /// Something that needs attention.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::http::console) struct Finding {
-    pub(super) harm: Harm,
+    pub(in crate::http::console) harm: Harm,
     /// The name by which programs recognize it.
     kind: String,
     pub(in crate::http::console) problem: String,
-    pub(super) next_step: String,
+    pub(in crate::http::console) next_step: String,
     /// The page with the details.
     pub(in crate::http::console) link: Option<String>,
 }

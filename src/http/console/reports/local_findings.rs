@@ -2,10 +2,10 @@
 //! its report.
 
 use super::finding::{Finding, Harm};
+use super::report::ShareFinding;
 use crate::http::RunningBroker;
 use crate::http::console::address::group_address;
 use crate::http::console::html::text::{bytes, count, counted, duration, name, partitions};
-use crate::http::console::reports::ShareFinding;
 use crate::http::snapshot::{self, PartitionState};
 use crate::runtime::Space;
 use crate::security::ListenerSecurity;
@@ -25,7 +25,7 @@ const UNSYNCED: Duration = Duration::from_secs(10);
 const FREE_PERCENT_MIN: u64 = 10;
 
 /// The findings for viewers who may describe the cluster.
-pub(in crate::http::console) fn broker_findings(running: &RunningBroker) -> Vec<Finding> {
+pub(super) fn broker_findings(running: &RunningBroker) -> Vec<Finding> {
     let services = &running.context.services;
     let space = services.partitions.space().ok();
     let (online, offline) = snapshot::partitions(&running.context);
@@ -41,7 +41,7 @@ pub(in crate::http::console) fn broker_findings(running: &RunningBroker) -> Vec<
 }
 
 /// The findings about the share partitions that this broker leads, once for each group and topic.
-pub(in crate::http::console) fn share_findings(services: &Services) -> Vec<ShareFinding> {
+pub(super) fn share_findings(services: &Services) -> Vec<ShareFinding> {
     let mut findings = BTreeMap::new();
     for LedSharePartition { group, partition, status, .. } in services.shares.led(None) {
         let Some(status) = status else { continue };
