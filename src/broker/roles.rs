@@ -51,7 +51,7 @@ impl Node<'_> {
     /// Opens the data directory, and gets the metadata. `for_nodes` are the listeners of a broker's own controller.
     pub(super) async fn start(self, disk: Disk, for_nodes: Vec<Opened>) -> Result<Roles, Error> {
         let config = self.config;
-        let disk = if membership::allows_other_nodes(config) { self.monitor(disk)? } else { disk };
+        let disk = if config.allows_other_nodes() { self.monitor(disk)? } else { disk };
         if let (Some(cluster), None) = (&config.cluster, &config.controller) {
             return self.join(cluster, disk).await;
         }

@@ -3,7 +3,6 @@
 //! Invariants: existing SCRAM users keep their password, whatever the file contains, and no message contains a password.
 
 use super::Error;
-use super::membership::allows_other_nodes;
 use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, SaslMechanism, read_text};
 use crate::kraft::controller::{self, Controller, ScramChange};
 use crate::metadata::{ClusterImage, ScramMechanism};
@@ -126,7 +125,7 @@ const ACL_WARNINGS_MAX: usize = 10;
 
 /// The super users as which no client of a standalone broker can authenticate. In a cluster, they may be users of other brokers.
 fn unknown_super_users<'a>(config: &'a BrokerConfig, image: &ClusterImage) -> Vec<&'a str> {
-    let Some(authorizer) = config.authorizer.as_ref().filter(|_| !allows_other_nodes(config)) else {
+    let Some(authorizer) = config.authorizer.as_ref().filter(|_| !config.allows_other_nodes()) else {
         return Vec::new();
     };
     let can_be = |name: &str, listener: &Listener| match &listener.sasl {

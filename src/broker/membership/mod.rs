@@ -66,11 +66,6 @@ pub(super) struct StartingBroker<'a> {
     pub(super) supervisor: &'a Supervisor,
 }
 
-/// Whether the settings let this node and others reach each other.
-pub(super) fn allows_other_nodes(config: &BrokerConfig) -> bool {
-    config.cluster.is_some() || config.controller.is_some()
-}
-
 /// Keeps a standalone broker standalone unless `process.roles` is set. In earlier versions, the addresses of controllers had no effect on
 /// it.
 pub(super) fn keep_standalone(mut config: BrokerConfig) -> Result<BrokerConfig, Error> {

@@ -92,6 +92,11 @@ impl BrokerConfig {
         self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)
     }
 
+    /// Whether this node and others can reach each other.
+    pub(crate) fn allows_other_nodes(&self) -> bool {
+        self.cluster.is_some() || self.controller.is_some()
+    }
+
     /// The roles of the node, as in `process.roles`.
     pub fn roles(&self) -> &'static [&'static str] {
         match (&self.cluster, &self.controller) {

@@ -1,6 +1,7 @@
 //! A request without its body, and the client that sent it.
 
 use super::Activity;
+use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;
 use crate::quota::ClientIdentity;
 use crate::security::{Authorizer, Operation, Principal, Resource};
@@ -150,6 +151,17 @@ impl<'a> Call<'a> {
     /// The user and client id that quotas apply to.
     pub fn identity(&self) -> ClientIdentity<'a> {
         self.client.identity(self.client_id)
+    }
+
+    /// The client in the form that controllers expect.
+    pub(super) fn requester(&self) -> Requester<'a> {
+        let principal = &self.client.principal;
+        Requester {
+            kind: principal.kind(),
+            name: principal.name(),
+            host: self.client.host(),
+            client_id: self.client_id,
+        }
     }
 
     /// The endpoint on which the client reaches a broker: the listener with the same name as the one that it uses here.

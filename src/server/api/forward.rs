@@ -8,7 +8,6 @@ use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group};
 use super::finish::{Used, finish};
 use super::response::AnyResponse;
 use super::{Call, ControllerRoute, Handlers, NodeContext, RequestError, respond};
-use crate::kraft::membership::Requester;
 use crate::runtime::Outgoing;
 use crate::wire::api::HandledBy;
 use crate::wire::{self, ApiKey, ErrorCode, parse_header};
@@ -34,12 +33,6 @@ fn has_loggers(call: &Call<'_>, body: &[u8]) -> bool {
     }
 }
 
-/// The client of a request, in the form that controllers expect.
-pub(super) fn requester<'a>(call: &Call<'a>) -> Requester<'a> {
-    let principal = &call.client.principal;
-    Requester { kind: principal.kind(), name: principal.name(), host: call.client.host(), client_id: call.client_id }
-}
-
 /// Forwards a request unchanged to the active controller, and appends its response to `out`.
 ///
 /// # Errors
@@ -55,7 +48,7 @@ pub async fn forward(
     if let ControllerRoute::Forwarded(forwarder) = &handlers.to_controller
         && !Box::pin(has_invalid_group(handlers, &call, body)).await
     {
-        let forwarded = forwarder.forward(frame.clone(), &requester(&call)).await;
+        let forwarded = forwarder.forward(frame.clone(), &call.requester()).await;
         match forwarded {
             Ok(response) => {
                 let pause = finish(handlers, &call, Used::Nothing, Duration::ZERO);

@@ -9,12 +9,10 @@
 
 mod activity;
 mod call;
-pub(super) mod cluster;
+mod cluster;
 mod configs;
 pub mod envelope;
 mod errors;
-pub(super) mod failures;
-pub(super) mod faults;
 pub mod finish;
 pub(crate) mod forward;
 mod groups;
@@ -26,7 +24,7 @@ mod routes;
 mod security;
 mod share;
 mod topics;
-pub(super) mod transactions;
+mod transactions;
 
 use crate::kraft::controller::Controller;
 use crate::quota::{MutationQuota, QuotaKind, QuotaStrictness};
@@ -39,11 +37,10 @@ use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-pub use super::context::{ClusterAccess, ControllerRoute, Forwarder, Handlers, NodeContext, Reporter, Services};
+pub use super::context::{ClusterAccess, ControllerRoute, Fault, Forwarder, Handlers, NodeContext, Reporter, Services};
 pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};
 pub use cluster::describe_quorum::describe_active_quorum;
-pub use faults::Fault;
 pub use forward::{forward, is_forwarded};
 
 /// Why the broker closes a connection instead of responding.

@@ -5,7 +5,7 @@
 use super::{Call, RequestError};
 use crate::runtime::Outgoing;
 use crate::wire::api::each_api;
-use crate::wire::{self, ApiKey, Response, messages, offset_commit};
+use crate::wire::{self, ApiKey, ErrorCode, NONE, Response, messages, offset_commit};
 use bytes::Bytes;
 use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::{Decodable, Message, Request};
@@ -73,6 +73,21 @@ macro_rules! responses {
 each_api!(responses);
 
 impl AnyResponse<'_> {
+    /// Replaces every error code in the response. If there is none, sets the first error code.
+    pub(super) fn refuse(&mut self, error: ErrorCode) {
+        let mut is_set = false;
+        self.each_code(|code| {
+            if *code != NONE {
+                (*code, is_set) = (error.code(), true);
+            }
+        });
+        self.each_code(|code| {
+            if !std::mem::replace(&mut is_set, true) {
+                *code = error.code();
+            }
+        });
+    }
+
     /// The throttle time, or zero.
     pub(super) fn throttle_time(&mut self) -> Duration {
         self.throttle_ms().map_or(Duration::ZERO, |throttle_ms| milliseconds(*throttle_ms))
@@ -98,4 +113,24 @@ pub(super) fn milliseconds(count: i32) -> Duration {
 /// Converts a pause to the wire format.
 pub(super) fn throttle_ms(pause: Duration) -> i32 {
     i32::try_from(pause.as_millis()).unwrap_or(i32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::server::context::Failures;
+    use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+    use kafka_protocol::messages::{HeartbeatResponse, MetadataResponse};
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn each_part_of_a_response_counts_separately() {
+        let partitions = [0, 5, 5].map(|code| MetadataResponsePartition::default().with_error_code(code));
+        let topic = MetadataResponseTopic::default().with_error_code(3).with_partitions(partitions.to_vec());
+        let failures = Failures::default();
+        AnyResponse::Metadata(MetadataResponse::default().with_topics(vec![topic]))
+            .each_code(|code| failures.note(ApiKey::Metadata, *code));
+        AnyResponse::Heartbeat(HeartbeatResponse::default()).each_code(|code| failures.note(ApiKey::Heartbeat, *code));
+        assert_eq!(failures.read(), BTreeMap::from([((ApiKey::Metadata, 3), 1), ((ApiKey::Metadata, 5), 2)]));
+    }
 }

@@ -2,10 +2,11 @@
 //!
 //! * `use` declarations and paths in code count. They are followed through imported modules, re-exports and the imports of other files
 //!   to the file that defines the item.
-//! * `mod`, everything under `#[cfg(test)]`, and a `pub use` that the file itself does not need do not count.
+//! * `mod`, `pub(in …)`, everything under `#[cfg(test)]`, and a `pub use` that the file itself does not need do not count.
 //! * Imports from an ancestor do not count, so that siblings can share types there.
 //!
 //! In the modules of [`STRICT`], imports from an ancestor count too, and a folder must not form a cycle with the files and folders beside it.
+//! In those of [`LAYERED`], only the rule for folders is added.
 
 use super::{TEST_ATTRIBUTE, Token, end_of_item, is_test_attribute, rust_files, tokens};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,8 @@ type Names = Vec<String>;
 /// What each file or folder imports.
 type Imports<'a> = BTreeMap<&'a [String], BTreeSet<&'a [String]>>;
 
-const STRICT: &[&str] = &["coordinator"];
+const STRICT: &[&str] = &["coordinator", "http/console"];
+const LAYERED: &[&str] = &["broker", "server"];
 
 #[test]
 fn no_files_of_a_module_import_each_other() {
@@ -101,6 +103,19 @@ fn a_cycle_between_folders_is_found_in_a_strict_module() {
 }
 
 #[test]
+fn a_strict_folder_may_import_the_module_around_it_and_limit_visibility() {
+    let files = |page| {
+        [
+            ("http/mod.rs", "mod console; use console::f; struct State;"),
+            ("http/console/mod.rs", "mod page; use page::g; fn f() {}"),
+            ("http/console/page.rs", page),
+        ]
+    };
+    assert!(cycles_in(&files("use crate::http::State; pub(in crate::http::console) fn g() {}")).is_empty());
+    assert_eq!(cycles_in(&files("use super::f;")), ["http/console/mod.rs, http/console/page.rs"]);
+}
+
+#[test]
 fn parents_tests_and_re_exports_do_not_form_cycles() {
     let found = cycles_in(&[
         ("log/mod.rs", "mod a; pub mod b; use a::f; struct Shared;"),
@@ -134,15 +149,19 @@ fn cycles(files: impl Iterator<Item = (String, String)>) -> Vec<String> {
     found.into_iter().collect()
 }
 
-fn is_strict(file: &[String]) -> bool {
-    file.first().is_some_and(|module| STRICT.contains(&module.as_str()))
+/// Whether one of these modules contains both files.
+fn are_within(modules: &[&str], files: [&[String]; 2]) -> bool {
+    modules.iter().any(|module| files.iter().all(|file| Path::new(&file.join("/")).starts_with(module)))
 }
 
 /// Each import as one between the two files or folders that lie side by side and contain its ends.
 fn between_folders<'a>(files: &Imports<'a>) -> Imports<'a> {
     let mut folders = Imports::new();
-    for (&file, others) in files.iter().filter(|(file, _)| is_strict(file)) {
+    for (&file, others) in files {
         for &other in others {
+            if !are_within(STRICT, [file, other]) && !are_within(LAYERED, [file, other]) {
+                continue;
+            }
             let Some(depth) = file.iter().zip(other).position(|(one, two)| one != two) else { continue };
             folders.entry(&file[..=depth]).or_default().insert(&other[..=depth]);
             folders.entry(&other[..=depth]).or_default();
@@ -203,6 +222,10 @@ impl Paths {
         let mut words = BTreeSet::new();
         let mut at = 0;
         while at < tokens.len() {
+            if tokens[at] == "(" && tokens[at + 1] == "in" {
+                at += 2 + path_length(&tokens[at + 2..]);
+                continue;
+            }
             // `use<…>` is a bound of a return type.
             let is_use = tokens[at] == "use" && tokens[at + 1] != "<";
             let end = if is_use { end_of_item(tokens, at) } else { at + path_length(&tokens[at..]) };
@@ -236,7 +259,8 @@ impl Tree {
     /// Other files of the same module that `file` imports. Its ancestors count only in a strict module.
     fn imports(&self, file: &Names) -> BTreeSet<&[String]> {
         let defined_in = self.0[file].used.iter().filter_map(|path| self.resolve(file, path, 0));
-        let counts = |other: &Names| if is_strict(file) { other != file } else { !file.starts_with(other) };
+        let counts =
+            |other: &Names| if are_within(STRICT, [file, other]) { other != file } else { !file.starts_with(other) };
         defined_in.filter(|other| other.first() == file.first() && counts(other)).map(Vec::as_slice).collect()
     }
 

@@ -309,7 +309,7 @@ fn check(file: &str, source: &str) -> Vec<String> {
 /// The row of the table that a path belongs to, or else its first name.
 fn layer(path: &[&str]) -> String {
     let nested = path[..path.len().min(2)].join("::");
-    // The context has the state of the handlers, so each of them needs the other.
+    // The context has the state of the handlers, and may import what they may.
     if nested == "server::context" {
         return "server::api".to_owned();
     }

@@ -13,6 +13,7 @@ const EXEMPT_MODULES: &[&str] =
 /// The ways to ask.
 const QUESTIONS: &[&str] = &[
     "ClusterMembership",
+    "allows_other_nodes",
     "has_remote_nodes",
     "config.cluster",
     "config.controller",

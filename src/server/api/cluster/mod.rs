@@ -9,7 +9,6 @@ pub(super) mod elections;
 mod hand_over;
 pub(super) mod members;
 pub(super) mod metadata_log;
-pub(in crate::server) mod observers;
 pub(super) mod raft_voters;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;

@@ -17,7 +17,6 @@ use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::quota::MutationQuota;
 use crate::security::{Operation, Resource};
-use crate::server::api::forward::requester;
 use crate::server::api::{Call, Services};
 use crate::types::{GroupId, TransactionalId};
 use crate::wire::ErrorCode;
@@ -211,7 +210,7 @@ async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Res
     if created.as_ref().is_ok_and(is_unauthorized) {
         // Apache Kafka's brokers give up here. But the client may have the permission that this broker lacks.
         let quota = &mut MutationQuota::unlimited();
-        created = services.membership.create_topics_for(&requester(call), vec![topic], quota).await;
+        created = services.membership.create_topics_for(&call.requester(), vec![topic], quota).await;
     }
     let created = created.map_err(|error| {
         warn!(topic = name, %error, "could not create internal topic");

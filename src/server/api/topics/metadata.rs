@@ -20,7 +20,6 @@ use super::partition_view::partitions_from;
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
-use crate::server::api::forward::requester;
 use crate::server::api::names::wire_name;
 use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::{TopicId, TopicName, is_internal};
@@ -210,7 +209,7 @@ async fn create(services: &Services, call: &Call<'_>, names: Vec<String>) {
     let topics = names.iter().map(|name| NewTopic::automatic(name, &services.config)).collect();
     // Strict in every version, because Kafka's broker uses the newest version of CreateTopics here.
     let mut quota = mutation_quota(services, call, 0);
-    let created = match services.membership.create_topics_for(&requester(call), topics, &mut quota).await {
+    let created = match services.membership.create_topics_for(&call.requester(), topics, &mut quota).await {
         Ok(created) => created,
         Err(error) => {
             warn!(topics = ?names, %error, "could not create topics automatically");

@@ -20,11 +20,9 @@
 //!
 //! Source: `KafkaApis.handleFetchRequest`, `DelayedFetch`, `ReplicaManager.readFromLog`.
 
-mod due;
 mod preferred_read_replica;
 mod read;
 mod response;
-mod session;
 mod throttle;
 mod wait;
 
@@ -33,12 +31,11 @@ use crate::runtime::{Outgoing, polled};
 use crate::security::{Operation, Resource};
 use crate::server::api::finish::{Used, finish};
 use crate::server::api::{Call, RequestError, Services, TopicAccess};
+use crate::server::context::fetch_sessions::Owner;
 pub use crate::wire::fetch::Request;
 use crate::wire::{ErrorCode, NONE};
 use read::{FetchedPartition, Limits};
 use response::{retain_changed, update_session, write, write_empty};
-pub(in crate::server) use session::FetchSessions;
-use session::Owner;
 use std::pin::pin;
 use std::time::Duration;
 use wait::read_enough;

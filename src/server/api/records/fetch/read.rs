@@ -4,7 +4,6 @@
 
 use super::super::leaders::{find_topic, find_topic_for_broker};
 use super::preferred_read_replica::{VERSION_RACK, preferred_read_replica, rack_of};
-use super::session::{Context, Key, SessionPartition};
 use super::throttle;
 use crate::metadata::ClusterImage;
 use crate::partition::{
@@ -16,6 +15,7 @@ use crate::runtime::ReadMode;
 use crate::security::Operation;
 use crate::server::api::errors::{lookup_error, read_error};
 use crate::server::api::{Call, Services, milliseconds};
+use crate::server::context::fetch_sessions::{Context, Key, SessionPartition};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicName};
 use crate::wire::ErrorCode;
 use crate::wire::fetch::{Request, TopicKey};

@@ -1,11 +1,11 @@
 //! Makes a Fetch request wait for `min_bytes`, without polling.
 
-use super::due::Conditions;
 use super::read::{FetchedPartition, Limits, read_once};
 use super::response::retain_busy;
-use super::session::Context;
 use crate::partition::FetchWait;
 use crate::server::api::{Call, Services};
+use crate::server::context::due_partitions::Conditions;
+use crate::server::context::fetch_sessions::Context;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -27,7 +27,6 @@
 //! Source: `KafkaApis.handleProduceRequest`, `ReplicaManager.appendRecords`.
 
 mod append;
-mod append_speed;
 mod blocked;
 mod delayed;
 mod recompression;
@@ -49,10 +48,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub use append_speed::AppendSpeed;
 pub use blocked::{Blocked, Clearance};
 pub use delayed::DelayedProduce;
-pub use recompression::recompression_permits;
 
 /// The first version that allows zstd (KIP-110).
 const VERSION_ZSTD: i16 = 7;

@@ -3,24 +3,15 @@
 //! Invariants:
 //! * a worker thread recompresses only uncompressed batches, 16 KiB for each run of requests, so that other connections wait for a
 //!   few milliseconds at most even at the slowest compression level. The cost of a compressed batch is not known in advance;
-//! * everything else is recompressed on a blocking thread (see [`BlockingPermits`]). There are as many permits as processors: this
+//! * everything else is recompressed on a blocking thread (see [`BlockingPermits`](crate::runtime::BlockingPermits)). There are as many permits as processors: this
 //!   bounds the memory, and leaves the workers at least half of the processor time;
 //! * requests of a connection stay in order, because the same call checks, recompresses and appends them.
 //!
 //! The worker's share is worth its code: with all batches on blocking threads, a single 100-byte record costs the broker 1.2 to
 //! 2.5 times the processor time, and a 1 KB record is acknowledged after 200 µs instead of 140 µs (`compression.type=lz4`).
 
-use crate::runtime::BlockingPermits;
-use std::num::NonZeroUsize;
-use std::thread::available_parallelism;
-
 /// How many uncompressed bytes a run recompresses on a worker thread: the default `batch.size` of the Java producer.
 const WORKER_BYTES_MAX: usize = 16 << 10;
-
-/// The permits to recompress on blocking threads.
-pub fn recompression_permits() -> BlockingPermits {
-    BlockingPermits::new(available_parallelism().map_or(1, NonZeroUsize::get))
-}
 
 /// How much a run of requests may still recompress on its thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@
 //!
 //! Source: `kafka.server.FetchSession`, `FetchManager`.
 
-use super::due::{Conditions, Due};
+use super::due_partitions::{Conditions, Due};
 use crate::types::TimestampMs;
 use crate::wire::ErrorCode;
 use crate::wire::fetch::{self, Request, TopicKey};
@@ -33,11 +33,11 @@ const PARTITIONS_MAX: usize = 1_000_000;
 const SMALL_SESSION: usize = 64;
 
 /// A partition, by the name or id that the client uses for its topic.
-pub(super) type Key = (TopicKey, i32);
+pub(in crate::server) type Key = (TopicKey, i32);
 
 /// The kind of client that has a session, in ascending priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Owner {
+pub(in crate::server) enum Owner {
     Consumer,
     /// Without a session, each of its fetches would read all partitions, and delay `acks=all`.
     Follower,
@@ -45,13 +45,13 @@ pub(super) enum Owner {
 
 /// A partition of a session.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SessionPartition {
+pub(in crate::server) struct SessionPartition {
     /// The client's position and limits.
-    pub(super) wanted: fetch::Partition,
+    pub(in crate::server) wanted: fetch::Partition,
     /// The high watermark of the last response; −1 includes the partition in the next one.
-    pub(super) high_watermark: i64,
+    pub(in crate::server) high_watermark: i64,
     /// The log start offset of the last response.
-    pub(super) log_start: i64,
+    pub(in crate::server) log_start: i64,
 }
 
 impl SessionPartition {
@@ -62,16 +62,16 @@ impl SessionPartition {
 
 /// The partitions that one client fetches.
 #[derive(Debug)]
-pub(super) struct Session {
-    pub(super) id: i32,
+pub(in crate::server) struct Session {
+    pub(in crate::server) id: i32,
     next_epoch: i32,
     uses_topic_ids: bool,
-    pub(super) partitions: IndexMap<Key, SessionPartition>,
+    pub(in crate::server) partitions: IndexMap<Key, SessionPartition>,
     /// The partition with which the next response begins. It rotates, so that the first partitions do not starve the others.
-    pub(super) start: usize,
+    pub(in crate::server) start: usize,
     /// The most partitions that it has had since it last released memory.
     size_max: usize,
-    pub(super) due: Due,
+    pub(in crate::server) due: Due,
 }
 
 /// A cached session, with the data that can be read without its lock.
@@ -86,7 +86,7 @@ struct Slot {
 
 /// The session of a request, and which partitions the response contains.
 #[derive(Debug)]
-pub(super) enum Context {
+pub(in crate::server) enum Context {
     /// No session: all requested partitions.
     Sessionless(IndexMap<Key, SessionPartition>),
     /// A new session: all requested partitions, and the id of the session.
@@ -96,14 +96,14 @@ pub(super) enum Context {
 }
 
 impl Context {
-    pub(super) fn session_id(&self) -> i32 {
+    pub(in crate::server) fn session_id(&self) -> i32 {
         match self {
             Context::Sessionless(_) => 0,
             Context::Full(session) | Context::Incremental(session) => session.id,
         }
     }
 
-    pub(super) fn partitions(&self) -> &IndexMap<Key, SessionPartition> {
+    pub(in crate::server) fn partitions(&self) -> &IndexMap<Key, SessionPartition> {
         match self {
             Context::Sessionless(partitions) => partitions,
             Context::Full(session) | Context::Incremental(session) => &session.partitions,
@@ -111,7 +111,7 @@ impl Context {
     }
 
     /// The partitions to read, if that is not all of them.
-    pub(super) fn due(&self) -> Option<&Due> {
+    pub(in crate::server) fn due(&self) -> Option<&Due> {
         match self {
             Context::Sessionless(_) | Context::Full(_) => None,
             Context::Incremental(session) => Some(&session.due),
@@ -119,7 +119,7 @@ impl Context {
     }
 
     /// Determines the partitions that are [due](Context::due) in the next round of a fetch that needs `bytes`.
-    pub(super) fn begin_round(&mut self, conditions: Conditions, bytes: u32) {
+    pub(in crate::server) fn begin_round(&mut self, conditions: Conditions, bytes: u32) {
         let Context::Incremental(session) = self else { return };
         let Session { partitions, due, start, .. } = &mut **session;
         due.add_all_if_needed(conditions, partitions.len());
@@ -143,7 +143,12 @@ impl FetchSessions {
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
-    pub(super) async fn open(&self, request: Request, owner: Owner, now: TimestampMs) -> Result<Context, ErrorCode> {
+    pub(in crate::server) async fn open(
+        &self,
+        request: Request,
+        owner: Owner,
+        now: TimestampMs,
+    ) -> Result<Context, ErrorCode> {
         if request.session_epoch == EPOCH_INITIAL || request.session_epoch == EPOCH_FINAL {
             if request.session_id != 0 {
                 self.slots.lock().remove(&request.session_id);
@@ -178,7 +183,7 @@ impl FetchSessions {
 
     /// The session id for a response without partitions. A session that this request created is removed, because the client does not
     /// learn its id.
-    pub(super) fn withdraw(&self, context: Context) -> i32 {
+    pub(in crate::server) fn withdraw(&self, context: Context) -> i32 {
         match context {
             Context::Sessionless(_) => 0,
             Context::Full(session) => {

@@ -37,22 +37,3 @@ impl Failures {
         all
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::server::api::response::AnyResponse;
-    use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
-    use kafka_protocol::messages::{HeartbeatResponse, MetadataResponse};
-
-    #[test]
-    fn each_part_of_a_response_counts_separately() {
-        let partitions = [0, 5, 5].map(|code| MetadataResponsePartition::default().with_error_code(code));
-        let topic = MetadataResponseTopic::default().with_error_code(3).with_partitions(partitions.to_vec());
-        let failures = Failures::default();
-        AnyResponse::Metadata(MetadataResponse::default().with_topics(vec![topic]))
-            .each_code(|code| failures.note(ApiKey::Metadata, *code));
-        AnyResponse::Heartbeat(HeartbeatResponse::default()).each_code(|code| failures.note(ApiKey::Heartbeat, *code));
-        assert_eq!(failures.read(), BTreeMap::from([((ApiKey::Metadata, 3), 1), ((ApiKey::Metadata, 5), 2)]));
-    }
-}

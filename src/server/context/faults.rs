@@ -5,8 +5,7 @@
 //! * a request that fails this way changes nothing: it is handled like one of an unauthorized client, with another error code;
 //! * without faults, a request costs one atomic load.
 
-use super::response::AnyResponse;
-use crate::wire::{ApiKey, ErrorCode, NONE};
+use crate::wire::{ApiKey, ErrorCode};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -57,22 +56,5 @@ impl Faults {
         let (_, fault) = waiting.remove(at);
         self.count.store(waiting.len(), Relaxed);
         Some(fault)
-    }
-}
-
-impl AnyResponse<'_> {
-    /// Replaces every error code in the response. If there is none, sets the first error code.
-    pub(in crate::server) fn refuse(&mut self, error: ErrorCode) {
-        let mut is_set = false;
-        self.each_code(|code| {
-            if *code != NONE {
-                (*code, is_set) = (error.code(), true);
-            }
-        });
-        self.each_code(|code| {
-            if !std::mem::replace(&mut is_set, true) {
-                *code = error.code();
-            }
-        });
     }
 }

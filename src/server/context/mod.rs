@@ -1,11 +1,14 @@
-//! The parts of a node that handlers use: those of every role, and those of a broker.
+//! The parts of a node that handlers use: those of every role, and those of a broker. The submodules have the state that
+//! outlives a request. Nothing here imports a handler.
 
-use super::api::cluster::observers::Observers;
-use super::api::failures::Failures;
-use super::api::faults::Faults;
-use super::api::records::fetch::FetchSessions;
-use super::api::records::produce::{AppendSpeed, recompression_permits};
-use super::api::transactions::producer_ids::ProducerIds;
+mod append_speed;
+pub(super) mod due_partitions;
+mod failures;
+mod faults;
+pub(super) mod fetch_sessions;
+mod observers;
+mod producer_ids;
+
 use crate::client::Router;
 use crate::config::{BrokerConfig, QuotasConfig};
 use crate::coordinator::GroupCoordinator;
@@ -22,8 +25,16 @@ use crate::share_partition::SharePartitions;
 use crate::types::{BrokerId, Offset};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
+use append_speed::AppendSpeed;
 use bytes::Bytes;
+pub(super) use failures::Failures;
+pub use faults::Fault;
+use faults::Faults;
+use fetch_sessions::FetchSessions;
 use futures_util::future::BoxFuture;
+use observers::Observers;
+use producer_ids::ProducerIds;
+use std::num::NonZeroUsize;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
@@ -164,7 +175,7 @@ impl Services {
             groups,
             transactions: Arc::new(transactions),
             shares,
-            recompression: recompression_permits(),
+            recompression: BlockingPermits::new(std::thread::available_parallelism().map_or(1, NonZeroUsize::get)),
             append_speed: AppendSpeed::new(),
             replication: Arc::new(ReplicationTraffic::new(replication_windows(config))),
             first_topics: OnceLock::new(),

@@ -60,7 +60,7 @@ impl AppendSpeed {
 
     /// Records the duration of a run of appends.
     #[inline(always)]
-    pub(super) fn record(&self, since: Instant, until: Instant) {
+    pub(in crate::server) fn record(&self, since: Instant, until: Instant) {
         if until - since < SLOW {
             return;
         }

@@ -19,19 +19,19 @@ const POSITIONS_PER_PARTITION_MAX: usize = 8;
 
 /// Everything besides a partition and the client's position that the result of a read depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Conditions {
+pub(in crate::server) struct Conditions {
     /// The connection, and with it the user and the listener.
-    pub(super) peer: SocketAddr,
-    pub(super) version: i16,
-    pub(super) bound: Bound,
-    pub(super) follower: Option<Fetcher>,
+    pub(in crate::server) peer: SocketAddr,
+    pub(in crate::server) version: i16,
+    pub(in crate::server) bound: Bound,
+    pub(in crate::server) follower: Option<Fetcher>,
     /// `replica.lag.time.max.ms`, for a follower.
-    pub(super) lag_max: Option<Duration>,
-    pub(super) rack: Option<Box<str>>,
+    pub(in crate::server) lag_max: Option<Duration>,
+    pub(in crate::server) rack: Option<Box<str>>,
     /// The position of the metadata, if its ACLs or brokers matter.
-    pub(super) metadata: Option<Offset>,
+    pub(in crate::server) metadata: Option<Offset>,
     /// Whether reads fail because the disk is stuck, or because a test has injected an error.
-    pub(super) is_failing: bool,
+    pub(in crate::server) is_failing: bool,
 }
 
 impl Conditions {
@@ -42,16 +42,16 @@ impl Conditions {
 
 /// The partitions of a session that the next round reads.
 #[derive(Debug, Default)]
-pub(super) struct Due {
-    pub(super) wait: SessionWait,
+pub(in crate::server) struct Due {
+    pub(in crate::server) wait: SessionWait,
     /// Their positions in the session. During a round, each occurs once, in the order of the response.
-    pub(super) positions: Vec<usize>,
+    pub(in crate::server) positions: Vec<usize>,
     last_full_pass: Option<(Conditions, Instant)>,
 }
 
 impl Due {
     /// Makes all `count` partitions due, if the conditions have changed or it is time.
-    pub(super) fn add_all_if_needed(&mut self, conditions: Conditions, count: usize) {
+    pub(in crate::server) fn add_all_if_needed(&mut self, conditions: Conditions, count: usize) {
         let now = Instant::now();
         let is_recent = |(before, at): &(Conditions, Instant)| {
             *before == conditions && now.duration_since(*at) < conditions.full_pass_interval()
@@ -65,7 +65,7 @@ impl Due {
 
     /// Begins a round that needs `bytes`, in a session of `count` partitions: adds those that have marked themselves, and lets the order
     /// begin at `start`. After a removal, a position may be beyond the end, or belong to another partition, which is then read needlessly.
-    pub(super) fn begin_round(&mut self, bytes: u32, start: usize, count: usize) {
+    pub(in crate::server) fn begin_round(&mut self, bytes: u32, start: usize, count: usize) {
         self.positions.extend_from_slice(self.wait.begin_round(bytes));
         self.positions.retain(|at| *at < count);
         self.positions.sort_unstable_by_key(|at| (*at < start, *at));
@@ -73,7 +73,7 @@ impl Due {
     }
 
     /// Frees memory that a session of `count` partitions cannot need. A request may name a partition any number of times.
-    pub(super) fn remove_repetitions(&mut self, count: usize) {
+    pub(in crate::server) fn remove_repetitions(&mut self, count: usize) {
         if self.positions.capacity() > POSITIONS_PER_PARTITION_MAX * count {
             self.positions.sort_unstable();
             self.positions.dedup();

@@ -18,9 +18,9 @@ pub(in crate::server) struct Observers(Mutex<BTreeMap<(BrokerId, Uuid), Observer
 #[derive(Clone, Copy, Debug)]
 pub(in crate::server) struct Observer {
     pub(in crate::server) end: Offset,
-    pub(super) fetched_at: TimestampMs,
+    pub(in crate::server) fetched_at: TimestampMs,
     /// When the node last had the whole log.
-    pub(super) caught_up_at: TimestampMs,
+    pub(in crate::server) caught_up_at: TimestampMs,
 }
 
 impl Observers {
