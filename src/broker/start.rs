@@ -9,7 +9,7 @@ use super::listeners::{Opened, bind, listener_security, serve_admin};
 use super::membership::{self, StartingBroker};
 use super::roles::{Node, Roles};
 use super::supervisor::Supervisor;
-use super::{Broker, Error, as_formatted, certificates, housekeeping, users};
+use super::{Broker, Error, as_formatted, certificates, metadata_updates, users};
 use crate::config::BrokerConfig;
 use crate::http::AdminContext;
 use crate::metadata::ClusterImage;
@@ -65,28 +65,28 @@ impl Broker {
     /// Loads the coordinators and the quotas.
     async fn load(&self) {
         // The markers that the coordinator writes at its start may wait for a sync.
-        self.supervisor.run(housekeeping::flush_due(self.maintenance.clone()));
+        self.supervisor.run(self.maintenance.flush_task());
         self.lifecycle.load(self.starting()).await;
         self.services.shares.states().local().host();
         let quotas = self.services.quotas.clone();
         let image = self.services.image();
-        on_blocking_pool(move || quotas.apply(&image, housekeeping::address_of)).await;
+        on_blocking_pool(move || quotas.apply(&image, metadata_updates::address_of)).await;
     }
 
     async fn start_tasks(&self) -> Result<(), Error> {
         let Broker { supervisor, services, .. } = self;
-        supervisor.run(housekeeping::follow_metadata(
+        supervisor.run(metadata_updates::follow_metadata(
             self.subscribe(),
             services.quotas.clone(),
             self.own_controller.as_ref().map(|own| own.quotas.clone()),
             self.partitions.clone(),
         ));
-        supervisor.run_all(housekeeping::periodic_tasks(&self.maintenance, &self.config));
+        supervisor.run_all(self.maintenance.periodic_tasks());
         self.lifecycle.recover(self.starting()).await?;
         supervisor.run_all(services.groups.tasks(self.subscribe()));
         supervisor.run_all(services.transactions.tasks(self.subscribe()));
         supervisor.run_all(services.shares.tasks(self.subscribe()));
-        supervisor.run_all(housekeeping::on_demand_tasks(&self.maintenance));
+        supervisor.run_all(self.maintenance.on_demand_tasks());
         if let Some(controller) = &self.controller {
             let resigning =
                 controller.quorum().clone().resign_while_stuck(self.partitions.disk().subscribe_condition());

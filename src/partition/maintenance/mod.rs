@@ -2,11 +2,12 @@
 //!
 //! Invariant: each task works on the partitions that are online when it starts. An error in one is logged and does not affect the others.
 //!
-//! `broker` schedules the tasks, on threads that may block. Compaction is in `compaction`.
+//! `tasks` schedules the work, on threads that may block. Compaction is in `compaction`.
 
 mod compaction;
 mod compaction_state;
 pub(super) mod flushes;
+mod tasks;
 
 use super::hosted::Partition;
 use super::manager::PartitionManager;

@@ -1,21 +1,17 @@
-//! Background tasks of the broker.
+//! The tasks that schedule the work on partitions.
 //!
 //! Invariants:
 //! * tasks wait for events or timers, and never poll;
 //! * work that blocks on the disk runs on blocking threads;
 //! * tasks only end when the broker stops.
 
-use crate::config::BrokerConfig;
-use crate::metadata::ClusterImage;
-use crate::partition::{Maintenance, PartitionManager};
-use crate::quota::ClientQuotas;
+use super::Maintenance;
 use crate::runtime::{Task, on_blocking_pool, spawn_blocking};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::warn;
 
@@ -35,60 +31,39 @@ const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// At this niceness, a thread gets about a tenth of a busy processor.
 const CLEANER_NICENESS: i32 = 10;
 
-/// The work on logs that repeats at fixed intervals.
-pub(super) fn periodic_tasks(maintenance: &Arc<Maintenance>, config: &BrokerConfig) -> Vec<Task> {
-    let every = |interval: Duration, work: fn(&Maintenance)| -> Task {
-        let maintenance = maintenance.clone();
-        Box::pin(repeat(interval, move || work(&maintenance)))
-    };
-    let storage = &config.storage;
-    let checkpoint_interval = storage.recovery_point_checkpoint_interval.min(storage.log_start_checkpoint_interval);
-    let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
-    vec![
-        every(storage.retention_check_interval, Maintenance::delete_old_segments),
-        every(storage.producer_expiry_check_interval, Maintenance::expire_producers),
-        every(checkpoint_interval, Maintenance::move_recovery_points),
-        every(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk()),
-    ]
-}
-
-/// The work on logs that waits until something is due.
-pub(super) fn on_demand_tasks(maintenance: &Arc<Maintenance>) -> Vec<Task> {
-    vec![
-        Box::pin(delete_due(maintenance.clone())),
-        Box::pin(clean_logs(maintenance.clone())),
-        Box::pin(sync_old(maintenance.clone())),
-        Box::pin(checkpoint_recovery_points(maintenance.clone())),
-    ]
-}
-
-/// Applies each new metadata image to the quotas, then to the partitions. Code that waits for the partitions thus waits for both.
-pub(super) async fn follow_metadata(
-    mut images: watch::Receiver<Arc<ClusterImage>>,
-    quotas: Arc<ClientQuotas>,
-    own_controller_quotas: Option<Arc<ClientQuotas>>,
-    partitions: Arc<PartitionManager>,
-) {
-    loop {
-        let image = images.borrow_and_update().clone();
-        if let Some(quotas) = &own_controller_quotas {
-            quotas.apply_mutation_rates(&image);
-        }
-        let (quotas, partitions) = (quotas.clone(), partitions.clone());
-        on_blocking_pool(move || {
-            quotas.apply(&image, address_of);
-            partitions.apply(&image);
-        })
-        .await;
-        if images.changed().await.is_err() {
-            return;
-        }
+impl Maintenance {
+    /// Flushes partitions when they are due.
+    pub fn flush_task(self: &Arc<Self>) -> Task {
+        Box::pin(flush_due(self.clone()))
     }
-}
 
-/// Resolves a host name or parses an address. Blocks on the resolver.
-pub(super) fn address_of(host: &str) -> Option<IpAddr> {
-    host.parse().ok().or_else(|| (host, 0).to_socket_addrs().ok()?.next().map(|address| address.ip()))
+    /// The work on logs that repeats at fixed intervals.
+    pub fn periodic_tasks(self: &Arc<Self>) -> Vec<Task> {
+        let every = |interval: Duration, work: fn(&Maintenance)| -> Task {
+            let maintenance = self.clone();
+            Box::pin(repeat(interval, move || work(&maintenance)))
+        };
+        let config = self.partitions.config();
+        let storage = &config.storage;
+        let checkpoint_interval = storage.recovery_point_checkpoint_interval.min(storage.log_start_checkpoint_interval);
+        let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
+        vec![
+            every(storage.retention_check_interval, Maintenance::delete_old_segments),
+            every(storage.producer_expiry_check_interval, Maintenance::expire_producers),
+            every(checkpoint_interval, Maintenance::move_recovery_points),
+            every(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk()),
+        ]
+    }
+
+    /// The work on logs that waits until something is due.
+    pub fn on_demand_tasks(self: &Arc<Self>) -> Vec<Task> {
+        vec![
+            Box::pin(delete_due(self.clone())),
+            Box::pin(clean_logs(self.clone())),
+            Box::pin(sync_old(self.clone())),
+            Box::pin(checkpoint_recovery_points(self.clone())),
+        ]
+    }
 }
 
 /// Repeats `work` with a pause of `interval` in between.
@@ -103,7 +78,7 @@ async fn repeat(interval: Duration, work: impl Fn() + Clone + Send + 'static) {
 }
 
 /// Flushes partitions when they are due, several in parallel.
-pub(super) async fn flush_due(maintenance: Arc<Maintenance>) {
+async fn flush_due(maintenance: Arc<Maintenance>) {
     let mut running = FuturesUnordered::new();
     loop {
         let due = maintenance.due_flushes(running.len());
