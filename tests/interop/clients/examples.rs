@@ -62,7 +62,7 @@ fn the_example_for_node_passes() {
 
 #[test]
 fn the_example_for_go_passes() {
-    let program = crate::clients::go::program();
+    let program = crate::external::go::program();
     let (folder, packages) = (paste("go", "orders_test.go"), program.ancestors().nth(2).unwrap());
     for file in ["go.mod", "go.sum"] {
         fs::copy(kept::client_files().join("go").join(file), folder.path().join(file)).unwrap();

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest};
 
-use super::{CONFIG_COMMAND, go};
+use super::CONFIG_COMMAND;
 use crate::external::commands::DUMP_LOG;
+use crate::external::go;
 use crate::external::java::Tools;
 use crate::external::python::run_cases_on;
 use crate::support::batch::Batch;

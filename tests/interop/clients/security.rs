@@ -4,7 +4,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use super::{CONFIG_COMMAND, TOPIC_COMMAND, go, new_topic};
+use super::{CONFIG_COMMAND, TOPIC_COMMAND, new_topic};
+use crate::external::go;
 use crate::external::java::Tools;
 use crate::external::python::program_in;
 use crate::external::require;

@@ -7,6 +7,7 @@ pub mod apache_kafka;
 pub mod apicurio;
 mod class_archive;
 pub mod commands;
+pub mod go;
 pub mod java;
 pub mod kept;
 pub mod python;

@@ -57,6 +57,10 @@ func check(err error) {
 
 func main() {
 	clients := map[string]func(context.Context, *task) error{"franz-go": copyByFranz, "sarama": copyBySarama}
+	if os.Args[1] == "pauses" {
+		reportProgress(os.Args[2:])
+		return
+	}
 	address, name := os.Args[1], os.Args[2]
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
