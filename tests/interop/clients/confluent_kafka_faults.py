@@ -26,6 +26,9 @@ PROTOCOLS = ["classic", "consumer"]
 MEMBER_SECONDS = 8
 ACLS_PER_TOPIC = 40
 HAS_KAFKA = os.environ.get("HAS_KAFKA") == "true"
+# Leaves the processor to others, in measurements and long runs.
+IS_LIGHT = os.environ.get("IS_LIGHT") == "true"
+FETCH_WAIT_MS = 500 if IS_LIGHT else 100
 # The folder of the cluster.
 NODES = Path(os.environ.get("NODES", "."))
 
@@ -55,14 +58,14 @@ class Resets(logging.Handler):
 class Everything(Work):
     """Producers, consumers and an administrator."""
 
-    PAUSE = 0.02
+    PAUSE = 0.2 if IS_LIGHT else 0.02
     # A broker of Apache Kafka that gains a partition can reject one request as a follower and the next one for its sequence number.
     ALLOWS_NEW_EPOCHS = HAS_KAFKA
 
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
         super().__init__(servers, topic, partitions)
         self.reads = anomalies.Reads()
-        self.reading = {**self.common, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.min.bytes": 5000, "fetch.wait.max.ms": 100}
+        self.reading = {**self.common, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.min.bytes": 5000, "fetch.wait.max.ms": FETCH_WAIT_MS}
         self.readers: Dict[str, Consumer] = {}
         self.commits = {protocol: [0] * partitions for protocol in PROTOCOLS}
         self.admin = AdminClient(self.common)
@@ -75,7 +78,7 @@ class Everything(Work):
         if name not in self.readers:
             self.readers[name] = Consumer({**self.reading, "group.id": "unused"})
             self.readers[name].assign([TopicPartition(self.topic, partition, OFFSET_END) for partition in range(self.partitions)])
-        values = [message.value().decode() for message in self.readers[name].consume(10000, 0.1) if message.error() is None]
+        values = [message.value().decode() for message in self.readers[name].consume(10000, 1 if IS_LIGHT else 0.1) if message.error() is None]
         self.reads.sources["%s %d" % (name, number)] = [value for value in values if not value.startswith("plain")]
         if is_commit:
             self.reads.commit_times["%s %d" % (name, number)] = time.monotonic()
@@ -126,7 +129,7 @@ class Everything(Work):
 
     def administer(self) -> None:
         number = 0
-        while not self.is_over.wait(0.3):
+        while not self.is_over.wait(3 if IS_LIGHT else 0.3):
             name, number = "created-%d" % number, number + 1
             acl = AclBinding(ResourceType.TOPIC, name, ResourcePatternType.LITERAL, "User:reader", "*", AclOperation.READ, AclPermissionType.ALLOW)
             try:

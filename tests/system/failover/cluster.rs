@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use crate::external::java::Tools;
 use crate::failover::network::{Network, address, place};
 use crate::failover::nodes::{Node, Program, klamm};
+use crate::failover::proxy::{self, Proxy};
 use crate::support::cluster::{self as builder, Role};
 use crate::support::files::memory_directory;
 use crate::support::raw::Client;
@@ -44,6 +45,14 @@ group.consumer.session.timeout.ms=6000
 group.consumer.min.heartbeat.interval.ms=1000
 group.consumer.heartbeat.interval.ms=1000
 ";
+/// Like [`SETTINGS`], but leaves all timeouts at their defaults.
+const WITH_DEFAULT_TIMEOUTS: &str = "\
+controller.listener.names=CONTROLLER
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
+default.replication.factor=3
+min.insync.replicas=2
+group.initial.rebalance.delay.ms=0
+";
 pub const WITH_ACLS: &str =
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n";
 
@@ -55,6 +64,10 @@ pub struct Layout {
     pub settings: String,
     /// Whether each node has a file system and a clock of its own, for faults.
     pub has_machines: bool,
+    /// Whether the nodes have the timeouts of production, instead of short ones.
+    pub has_default_timeouts: bool,
+    /// The nodes that others reach only through a proxy.
+    pub proxied: Vec<u8>,
 }
 
 impl Layout {
@@ -74,6 +87,7 @@ impl Layout {
 /// A cluster. If a test fails, its files are kept.
 pub struct Cluster {
     pub nodes: Vec<Node>,
+    proxies: Vec<Proxy>,
     pub network: Network,
     pub topic: Topic,
     /// From the start of the processes until all replicas of the topic were in sync.
@@ -133,9 +147,14 @@ impl Cluster {
         let mut cluster = Cluster::without_nodes(&layout.nodes.iter().map(|(id, ..)| *id).collect::<Vec<_>>());
         let ids: Vec<_> =
             layout.nodes.iter().filter(|(_, role, _)| *role != Role::Broker).map(|(id, ..)| *id).collect();
-        let settings = format!("{SETTINGS}{}controller.quorum.voters={}\n", layout.settings, voters(&ids));
+        let common = if layout.has_default_timeouts { WITH_DEFAULT_TIMEOUTS } else { SETTINGS };
+        let settings = format!("{common}{}controller.quorum.voters={}\n", layout.settings, voters(&ids));
         for (id, role, program) in layout.nodes.iter().copied() {
             let mut node = Node::new(id, role, cluster.directory.path(), &settings);
+            if layout.proxied.contains(&id) {
+                node.configure(&format!("{settings}{}", proxy::settings(id)));
+                cluster.proxies.push(Proxy::start(&cluster.network, id));
+            }
             node.set_program(&cluster.network, tools.as_ref().filter(|_| program == Program::Kafka));
             if layout.has_machines {
                 node.add_machine();
@@ -158,7 +177,8 @@ impl Cluster {
         let network = Network::build(&[hosts, &[OUTSIDE]].concat());
         network.enter(OUTSIDE);
         let topic = Topic { name: new_name(), id: Default::default() };
-        Cluster { nodes: Vec::new(), network, topic, start_time: Duration::ZERO, directory: memory_directory::make() }
+        let directory = memory_directory::make();
+        Cluster { nodes: Vec::new(), proxies: Vec::new(), network, topic, start_time: Duration::ZERO, directory }
     }
 
     /// Adds a node of this release of Apache Kafka, or else of Klamm, without starting it.
@@ -221,6 +241,11 @@ impl Cluster {
 
     pub fn brokers(&self) -> Vec<u8> {
         self.nodes.iter().filter(|node| node.role != Role::Controller).map(|node| node.host).collect()
+    }
+
+    /// The value of `bootstrap.servers`.
+    pub fn bootstrap_servers(&self) -> String {
+        self.brokers().into_iter().map(|id| format!("{}:9092", address(id))).collect::<Vec<_>>().join(",")
     }
 
     pub fn node(&mut self, id: u8) -> &mut Node {

@@ -52,7 +52,7 @@ pub fn inject(fault: Fault, cluster: &mut Cluster, random: &mut Random) {
         Stop => while_down(node, pause, Node::stop),
         PowerCut => while_down(node, pause, Node::cut_power),
         LostDisk => while_down(node, pause, Node::lose_disk),
-        SlowDisk => node.write_slowly(pause),
+        SlowDisk => node.write_slowly(pause, Duration::from_millis(20)),
         Freeze => {
             node.signal(Signal::STOP);
             sleep(pause);

@@ -7,7 +7,6 @@ use std::process::Command;
 use crate::external::python::program_in;
 use crate::external::worker::Worker;
 use crate::failover::cluster::{Cluster, OUTSIDE, PARTITIONS, TIMEOUT, partitions};
-use crate::failover::network::address;
 use crate::failover::nodes::{Node, Program};
 use crate::support::batch::Batch;
 
@@ -21,14 +20,25 @@ pub fn program() -> Command {
     program_in("confluent-kafka", "confluent_kafka_faults")
 }
 
-pub fn start(mut program: Command, cluster: &Cluster) -> Worker {
-    let servers: Vec<_> = cluster.brokers().into_iter().map(|id| format!("{}:9092", address(id))).collect();
-    program.args([&servers.join(","), cluster.topic.name.as_str(), &PARTITIONS.to_string()]);
-    let has_kafka = cluster.nodes.iter().any(|node| node.program == Program::Kafka);
-    let mut program = cluster.network.on(OUTSIDE, &program);
-    let clients = Worker::start(program.env("HAS_KAFKA", has_kafka.to_string()).env("NODES", cluster.directory.path()));
+pub fn start(program: Command, cluster: &Cluster) -> Worker {
+    let clients = Worker::start(&mut command(program, cluster));
     clients.expect_progress(300, TIMEOUT);
     clients
+}
+
+/// Like [`start`], with a tenth of the load.
+pub fn start_light(program: Command, cluster: &Cluster) -> Worker {
+    let clients = Worker::start(command(program, cluster).env("IS_LIGHT", "true"));
+    clients.expect_progress(30, TIMEOUT);
+    clients
+}
+
+fn command(mut program: Command, cluster: &Cluster) -> Command {
+    program.args([&cluster.bootstrap_servers(), cluster.topic.name.as_str(), &PARTITIONS.to_string()]);
+    let has_kafka = cluster.nodes.iter().any(|node| node.program == Program::Kafka);
+    let mut program = cluster.network.on(OUTSIDE, &program);
+    program.env("HAS_KAFKA", has_kafka.to_string()).env("NODES", cluster.directory.path());
+    program
 }
 
 /// Ends the clients, which check their ledger. Then compares the replicas and the metadata logs byte for byte.

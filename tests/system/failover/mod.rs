@@ -2,6 +2,7 @@
 //!
 //! * Clients work all the time. At the end, everything that was acknowledged exists once, and all replicas are equal (`ledger.rs`).
 //! * `faults.rs` has faults that are repaired, and `disasters/` those that last, with the actions of operators.
+//! * `pause_table/` measures how long clients wait after a failure, and `soak/` has disturbances that must cause no failover.
 //! * `KLAMM_TEST_ROUNDS` sets the number of faults, and `KLAMM_TEST_SEED` selects them.
 
 mod cluster;
@@ -16,6 +17,8 @@ pub mod network;
 mod nodes;
 mod operating;
 mod pauses;
+mod proxy;
+mod soak;
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};

@@ -95,6 +95,40 @@ impl Network {
         run("tc", &[&["-n", &self.namespace(host)], &limit[..]].concat());
     }
 
+    /// Drops what arrives at this port of `host`, until [`Network::remove_filters`].
+    pub fn block_port(&self, host: u8, port: u16) {
+        self.filter(host, &format!("tcp dport {port}"));
+    }
+
+    /// Drops this share of the packets that arrive from other hosts, until [`Network::remove_filters`].
+    pub fn lose_packets(&self, percent: u8) {
+        for host in &self.hosts {
+            self.filter(*host, &format!("iifname eth0 numgen random mod 100 < {percent}"));
+        }
+    }
+
+    fn filter(&self, host: u8, condition: &str) {
+        require("nft", "nftables");
+        let table =
+            format!("table ip faults {{ chain input {{ type filter hook input priority 0; {condition} drop; }}; }}");
+        self.run_on(host, &["nft", &table]);
+    }
+
+    pub fn remove_filters(&self) {
+        self.hosts.iter().for_each(|host| self.run_on(*host, &["nft", "flush ruleset"]));
+    }
+
+    /// Resets all TCP connections between `host` and `other`.
+    pub fn reset_connections(&self, host: u8, other: u8) {
+        self.run_on(host, &["ss", "--kill", "--tcp", "dst", &address(other)]);
+    }
+
+    #[track_caller]
+    fn run_on(&self, host: u8, command: &[&str]) {
+        let output = self.wrapper(host).args(command).output().expect("nsenter can be run");
+        assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
     /// Restores all links.
     pub fn heal(&self) {
         for host in &self.hosts {

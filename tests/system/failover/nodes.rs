@@ -227,13 +227,13 @@ impl Node {
         fs::write(&new, format!("{seconds:+}\n")).and_then(|()| fs::rename(new, file)).expect("the clock can be set");
     }
 
-    /// Makes the disk slow for this time: each write takes 20 ms longer.
-    pub fn write_slowly(&self, time: Duration) {
+    /// Makes the disk slow for this time: each write and each sync takes `delay` longer.
+    pub fn write_slowly(&self, time: Duration, delay: Duration) {
         let id = self.process_id().to_string();
         // Apache Kafka uses the same system call for files and connections.
         let calls =
             if self.program == Program::Kafka { "write,pwrite64,fsync" } else { "pwrite64,pwritev,fsync,fdatasync" };
-        let slow = format!("inject={calls}:delay_enter=20000");
+        let slow = format!("inject={calls}:delay_enter={}", delay.as_micros());
         let mut tracer = Command::new("strace");
         let tracer =
             tracer.args(["-qq", "-f", "-o", "/dev/null", "-e", &slow, "-p", &id]).stderr(Stdio::null()).spawn();
