@@ -16,6 +16,7 @@ mod migration;
 pub mod network;
 mod nodes;
 mod operating;
+mod pause_table;
 mod pauses;
 mod proxy;
 mod soak;
