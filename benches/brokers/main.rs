@@ -13,6 +13,7 @@ mod cleaning;
 mod controller;
 mod disk;
 mod encryption;
+mod failover;
 mod fetch;
 mod frames;
 #[path = "../../tests/support/group_member.rs"]
@@ -74,6 +75,8 @@ struct Arguments {
     /// Use the Apache Kafka jars in this directory. Without it, rows with Java clients are skipped
     #[arg(long, value_name = "CLASS_PATH")]
     tools: Option<PathBuf>,
+    #[command(flatten)]
+    failover: failover::Options,
     /// List all rows
     #[arg(long)]
     list: bool,
@@ -90,6 +93,11 @@ fn main() -> Result<()> {
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
     if arguments.list {
         chosen.iter().for_each(|row| println!("{}\t{}", row.key, row.title));
+        failover::list(&arguments.rows).for_each(|(key, title)| println!("{key}\t{title}"));
+        return Ok(());
+    }
+    failover::run(&arguments.rows, arguments.runs, &arguments.failover)?;
+    if chosen.is_empty() {
         return Ok(());
     }
     check_congestion_control()?;

@@ -1,0 +1,54 @@
+//! The rows `failover`: the pauses of real clients when a node of a cluster fails, beside Apache Kafka.
+//!
+//! They need the simulated hosts, the faults and the ledger of `tests/system`, so this module runs that suite's measurement. Only the broker
+//! is optimized.
+
+#[path = "../../tests/system/failover/pause_table/rows.rs"]
+#[allow(dead_code)]
+mod table;
+
+use crate::Result;
+use std::path::PathBuf;
+use std::process::Command;
+use table::ROWS;
+
+const PREFIX: &str = "failover";
+const TEST: &str = "failover::pause_table::pauses_of_clients_after_each_failure";
+
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Measure only this side of the rows `failover`
+    #[arg(long, value_parser = ["klamm", "kafka"])]
+    side: Option<String>,
+    /// Use this binary of Klamm for the rows `failover`, instead of the one of this build
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+    /// Run the long rows of `failover` this many times
+    #[arg(long, default_value_t = 1)]
+    long_runs: usize,
+}
+
+/// The keys and titles of the rows that start with one of `keys`; of all rows if there is none.
+pub fn list(keys: &[String]) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let is_chosen = |row: &&table::Row| keys.is_empty() || keys.iter().any(|key| row.key.starts_with(key));
+    ROWS.iter().filter(is_chosen).map(|row| (row.key, row.title))
+}
+
+/// Prints the table for the rows that `keys` name. They need root, so they run only then.
+pub fn run(keys: &[String], runs: usize, options: &Options) -> Result<()> {
+    let keys: Vec<&str> = keys.iter().map(String::as_str).filter(|key| key.starts_with(PREFIX)).collect();
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let binary = options.binary.clone().unwrap_or_else(|| env!("CARGO_BIN_EXE_klamm").into());
+    let status = Command::new(env!("CARGO"))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args(["test", "--test", "system", "--", "--ignored", "--nocapture", "--exact", TEST])
+        .env("KLAMM_TEST_BINARY", std::fs::canonicalize(binary)?)
+        .env("KLAMM_TEST_ROWS", keys.join(","))
+        .env("KLAMM_TEST_ROUNDS", runs.to_string())
+        .env("KLAMM_TEST_LONG_ROUNDS", options.long_runs.to_string())
+        .envs(options.side.iter().map(|side| ("KLAMM_TEST_SIDES", side)))
+        .status()?;
+    if status.success() { Ok(()) } else { Err(format!("the rows `{PREFIX}` failed: {status}").into()) }
+}
