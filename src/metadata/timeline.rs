@@ -168,18 +168,26 @@ impl BatchEvents {
                 }
             }
             MetadataRecord::UnregisterBroker(record) => self.changes.push(Change::Unregistered(record.broker_id)),
-            MetadataRecord::FenceBroker(record) => self.changes.push(Change::Fenced(record.broker_id)),
+            MetadataRecord::FenceBroker(record) => self.add_fence(image, record.broker_id),
             MetadataRecord::UnfenceBroker(record) => self.changes.push(Change::Unfenced(record.broker_id)),
-            MetadataRecord::BrokerRegistrationChange(record) => self.changes.extend(match record.fenced {
-                Some(true) => Some(Change::Fenced(record.broker_id)),
-                Some(false) => Some(Change::Unfenced(record.broker_id)),
-                None => record.in_controlled_shutdown.then_some(Change::ShuttingDown(record.broker_id)),
-            }),
+            MetadataRecord::BrokerRegistrationChange(record) => match record.fenced {
+                Some(true) => self.add_fence(image, record.broker_id),
+                Some(false) => self.changes.push(Change::Unfenced(record.broker_id)),
+                None if record.in_controlled_shutdown => self.changes.push(Change::ShuttingDown(record.broker_id)),
+                None => {}
+            },
             MetadataRecord::Topic(topic) => drop(self.new_topics.insert(topic.name.to_string())),
             MetadataRecord::Config(setting) => self.add_setting(setting),
             MetadataRecord::PartitionChange(change) => self.add_partition(image, change),
             MetadataRecord::NoOp(note) if *note != NoOpRecord::EMPTY => self.note = Some(note.clone()),
             _ => {}
+        }
+    }
+
+    /// Apache Kafka repeats the fence of a broker that shuts down.
+    fn add_fence(&mut self, image: &ClusterImage, id: BrokerId) {
+        if image.brokers.get(&id).is_some_and(|broker| !broker.fenced) {
+            self.changes.push(Change::Fenced(id));
         }
     }
 
