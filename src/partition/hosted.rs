@@ -24,7 +24,7 @@ use crate::metadata;
 use crate::runtime::metrics::{Counter, PerThread};
 use crate::runtime::timeout_at;
 use crate::storage::{self, LeaderBatch, Log, Positions};
-use crate::types::{BrokerId, Offset, TimestampMs, TopicId, TopicPartition};
+use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -177,7 +177,12 @@ impl Partition {
             }
             leadership.is_behind_logs = self.is_behind_own_log(&leadership);
             if leadership.is_local && !leadership.is_behind_logs {
-                log.assign_epoch(leadership.epoch)?;
+                // A failover elects thousands of leaders at once, one after the other.
+                if leadership.is_alone() || before.epoch == LeaderEpoch::NONE {
+                    log.assign_epoch(leadership.epoch)?;
+                } else {
+                    log.assign_epoch_lazily(leadership.epoch)?;
+                }
             }
             self.update_match(metadata, local);
             if leadership.is_eligible || leadership.isr.contains(&local) {

@@ -263,3 +263,44 @@ fn a_replica_in_sync_is_kept_if_its_removal_leaves_fewer_than_min_insync_replica
         assert!(partition.is_redundant_after(&state(5, &[2]), LOCAL), "one replica is all that the partition has");
     }
 }
+
+fn saved_epochs(root: &tempfile::TempDir) -> Vec<String> {
+    let text = std::fs::read_to_string(root.path().join("orders-0/leader-epoch-checkpoint")).unwrap();
+    text.lines().skip(2).map(str::to_owned).collect()
+}
+
+#[test]
+fn an_election_leaves_the_file_of_the_epochs_to_the_first_append() {
+    let (root, partition) = follower();
+    // The second one changes only the ISR, and the third one drops an epoch without records.
+    for elected in [state(5, &[1, 2]), registration(5, &[1, 2], &[1]), state(6, &[1, 2])] {
+        partition.apply_metadata(&elected, LOCAL).unwrap();
+        assert_eq!(partition.log().end_offset_for_epoch(LeaderEpoch(4)), Some((LeaderEpoch(4), Offset(2))));
+        assert_eq!(saved_epochs(&root), ["2 0", "4 1"]);
+    }
+    let bytes = batches(&[0]);
+    let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());
+    partition.append_as_leader(&mut [batch], Acks::Leader, NOW).unwrap();
+    assert_eq!(saved_epochs(&root), ["2 0", "4 1", "6 2"]);
+}
+
+#[test]
+fn an_epoch_without_records_never_reaches_the_file_of_a_later_follower() {
+    let (root, partition) = follower();
+    partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
+    partition.apply_metadata(&state(6, &[2, 1]), LOCAL).unwrap();
+    let records = &batches(&[2, 4, 6])[batches(&[2, 4]).len()..];
+    let fetched = FetchedRecords { records, high_watermark: Offset(3), log_start: Offset(0) };
+    partition.append_as_follower(LeaderEpoch(6), fetched, NOW).unwrap();
+    assert_eq!(saved_epochs(&root), ["2 0", "4 1", "6 2"]);
+}
+
+#[test]
+fn the_epoch_of_a_leader_whose_records_were_all_deleted_is_saved_at_once() {
+    let (root, partition) = follower();
+    partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
+    partition.delete_records(None).unwrap();
+    assert_eq!(saved_epochs(&root), ["5 2"]);
+    partition.apply_metadata(&state(6, &[1, 2]), LOCAL).unwrap();
+    assert_eq!(saved_epochs(&root), ["6 2"]);
+}

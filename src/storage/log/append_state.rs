@@ -32,6 +32,8 @@ pub(in crate::storage) struct AppendState {
     pub(in crate::storage) created: TimestampMs,
     /// This segment's share of `segment.jitter.ms`, in units of 2⁻³².
     pub(super) jitter: u32,
+    /// The checkpoint may lack the current leader epoch, which has no record yet.
+    pub(super) has_unsaved_epoch: bool,
 }
 
 impl AppendState {

@@ -75,6 +75,9 @@ impl<'a> Appender<'a> {
         if let Some(bytes) = sizes.find(|bytes| *bytes > segment_bytes) {
             return Err(AppendError::LargerThanSegment { bytes, segment_bytes });
         }
+        if self.state.has_unsaved_epoch {
+            self.save_epoch()?;
+        }
         let mut rest = batches;
         while !rest.is_empty() {
             let done = self.append_group(rest, now);
@@ -395,6 +398,34 @@ impl<'a> Appender<'a> {
         assigned.inspect_err(|error| self.log.take_offline(error))?;
         self.state.positions.leader_epoch = epoch;
         self.log.published.store(&self.state.positions);
+        Ok(())
+    }
+
+    /// As [`assign_epoch`](Appender::assign_epoch), but leaves the checkpoint to the first append, so that an election writes no file
+    /// for an idle log.
+    ///
+    /// # Errors
+    /// As `assign_epoch`.
+    pub fn assign_epoch_lazily(&mut self, epoch: LeaderEpoch) -> Result<(), Error> {
+        let Positions { log_start, log_end, .. } = self.state.positions;
+        // The file is the only evidence of the epoch of a log whose records were all deleted.
+        let is_emptied = log_start == log_end.offset && log_start > Offset::ZERO;
+        // A lower epoch replaces entries that have records.
+        if is_emptied || Some(epoch) < self.log.latest_epoch() {
+            return self.assign_epoch(epoch);
+        }
+        self.log.check_online()?;
+        self.state.has_unsaved_epoch |= self.log.epochs.write().assign_in_memory(epoch, log_end.offset);
+        self.state.positions.leader_epoch = epoch;
+        self.log.published.store(&self.state.positions);
+        Ok(())
+    }
+
+    #[cold]
+    fn save_epoch(&mut self) -> Result<(), AppendError> {
+        let saved = self.log.epochs.write().save_changes();
+        saved.map_err(|error| self.take_offline(&error))?;
+        self.state.has_unsaved_epoch = false;
         Ok(())
     }
 

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * epochs and start offsets rise;
-//! * a change is written to the file before it is used, and synced together with the log ([`LeaderEpochs::sync`]);
+//! * an epoch is written to the file before its first record, and synced together with the log ([`LeaderEpochs::sync`]). Until then
+//!   the file may lack it: opening a log drops the epochs without records in any case;
 //! * if the disk is full, the file is written later. Until then the recovery point must not move ([`LeaderEpochs::is_saved`]): recovery
 //!   finds newer epochs in the batches above it, and the log start in another checkpoint.
 //!
@@ -69,7 +70,12 @@ impl LeaderEpochs {
     /// Begins `epoch` at `start`, unless it is already the latest (`LeaderEpochFileCache.assign`).
     pub(in crate::storage) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), Error> {
         // After the start, the first leader of an empty log has the epoch that is already in the file.
-        if self.assign_in_memory(epoch, start) && self.entries != self.saved { self.save() } else { Ok(()) }
+        if self.assign_in_memory(epoch, start) { self.save_changes() } else { Ok(()) }
+    }
+
+    /// Replaces the file if it has other entries.
+    pub(super) fn save_changes(&mut self) -> Result<(), Error> {
+        if self.entries == self.saved { Ok(()) } else { self.save() }
     }
 
     /// Whether a follower can append a batch of `epoch` at `log_end` without a change here or in the file.

@@ -158,6 +158,7 @@ impl Log {
             first_timestamp: recovered.first_timestamp,
             created: clock.now(),
             jitter: random_jitter(),
+            has_unsaved_epoch: false,
         };
         Log {
             topic_partition,
