@@ -1,11 +1,11 @@
 //! The timeline of the cluster: nodes that left and returned, elections, and changes of settings with their authors.
 
-use super::error::HttpError;
 use super::html::layout::{Head, Precision, Section, Tone, badge, live, moment};
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, counted, name};
 use super::page::Page;
 use super::request::PageRequest;
+use crate::http::error::HttpError;
 use crate::metadata::records::{ConfigRecord, resource_type};
 use crate::metadata::{Change, ChangedSettings, Event, PartitionCounts};
 use crate::security::{Operation, Resource};
