@@ -193,7 +193,11 @@ impl Connection {
 
     /// Handles the requests that have arrived, sends the responses and waits for more.
     async fn serve_next(&mut self) -> Result<(), CloseReason> {
-        while self.may_take_more() && self.muted_until.is_none() && self.handle_next().await? {
+        while self.input.unread_bytes() > 0
+            && self.may_take_more()
+            && self.muted_until.is_none()
+            && self.handle_next().await?
+        {
             if self.out.waiting_bytes() >= UNSENT_BYTES_MAX {
                 self.flush().await?;
             }

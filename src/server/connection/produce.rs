@@ -1,6 +1,6 @@
 //! Handles the Produce requests at the front of a connection.
 //!
-//! The connection finds their frames, keeps the responses in order, and waits. `handlers::produce` decides the rest.
+//! The connection finds their frames, keeps the responses in order, and waits. `api::records::produce` decides the rest.
 
 use super::{
     Answered, CloseReason, Connection, UNANSWERED_BYTES_MAX, UNANSWERED_MAX, front_answer, keep_parked,
@@ -73,9 +73,12 @@ impl Connection {
     /// own, because the pause of its client begins when it is appended.
     fn handle_produce_run(&mut self, clearance: &mut Clearance<'_>) -> Result<Handled, CloseReason> {
         let mut bytes = 0;
+        // Most runs have one request, which needs no allocation.
+        let mut first = None;
         let mut frames = Vec::new();
+        let mut count = 0;
         let mut is_last = false;
-        while !is_last && frames.len() + self.waiting.len() < UNANSWERED_MAX && bytes < UNANSWERED_BYTES_MAX {
+        while !is_last && count + self.waiting.len() < UNANSWERED_MAX && bytes < UNANSWERED_BYTES_MAX {
             // An invalid length behind valid frames ends the connection once these are handled.
             let Ok(Some(range)) = self.input.frame(bytes) else { break };
             let (frame_bytes, size) = (range.len(), Input::size_bytes(&range));
@@ -85,23 +88,29 @@ impl Connection {
             }
             let call = Call::new(&self.client, &header, self.last_activity, frame_bytes);
             is_last = is_limited(&self.handlers, &call, QuotaKind::Produce);
-            if is_last && !frames.is_empty() {
+            if is_last && count > 0 {
                 break;
             }
-            if frames.is_empty() {
-                // Enough for all frames if they are as large as the first.
-                frames.reserve((self.input.unread_bytes() / size).min(UNANSWERED_MAX));
+            match first {
+                None => first = Some((call, body)),
+                Some(first) if count == 1 => {
+                    // Enough for all frames if they are as large as the first.
+                    frames = Vec::with_capacity((self.input.unread_bytes() / bytes).clamp(2, UNANSWERED_MAX));
+                    frames.extend([first, (call, body)]);
+                }
+                Some(_) => frames.push((call, body)),
             }
-            frames.push((call, body));
+            count += 1;
             bytes += size;
         }
+        let frames = if count > 1 { frames.as_slice() } else { first.as_slice() };
         let Some((first, _)) = frames.first() else { return Ok(Handled::default()) };
         let (api, version) = (first.api, first.version);
         update_client_id(&mut self.client_id, first.client_id);
         let (answered, waiting) = (Answered::new(first, Duration::ZERO), self.waiting.len());
         let (out, unanswered) = (&mut self.out.bytes, &mut self.waiting);
         self.client.is_appending.store(true, Ordering::Relaxed);
-        let handled = produce::handle(self.handlers.services(), &frames, clearance, out, unanswered);
+        let handled = produce::handle(self.handlers.services(), frames, clearance, out, unanswered);
         self.client.is_appending.store(false, Ordering::Relaxed);
         let handled = handled.map_err(|refusal| CloseReason::Refused { api, version, refusal })?;
         if handled.count < frames.len() {

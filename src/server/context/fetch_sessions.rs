@@ -87,6 +87,8 @@ struct Slot {
 /// The session of a request, and which partitions the response contains.
 #[derive(Debug)]
 pub(in crate::server) enum Context {
+    /// No session, and one partition. This saves hashing it, and the allocations of a map.
+    Single(Key, SessionPartition),
     /// No session: all requested partitions.
     Sessionless(IndexMap<Key, SessionPartition>),
     /// A new session: all requested partitions, and the id of the session.
@@ -98,22 +100,34 @@ pub(in crate::server) enum Context {
 impl Context {
     pub(in crate::server) fn session_id(&self) -> i32 {
         match self {
-            Context::Sessionless(_) => 0,
+            Context::Single(..) | Context::Sessionless(_) => 0,
             Context::Full(session) | Context::Incremental(session) => session.id,
         }
     }
 
-    pub(in crate::server) fn partitions(&self) -> &IndexMap<Key, SessionPartition> {
+    pub(in crate::server) fn partition_count(&self) -> usize {
         match self {
+            Context::Single(..) => 1,
+            Context::Sessionless(partitions) => partitions.len(),
+            Context::Full(session) | Context::Incremental(session) => session.partitions.len(),
+        }
+    }
+
+    /// The partition at a position below [`partition_count`](Context::partition_count).
+    #[inline]
+    pub(in crate::server) fn partition(&self, at: usize) -> (&Key, &SessionPartition) {
+        let partitions = match self {
+            Context::Single(key, partition) => return (key, partition),
             Context::Sessionless(partitions) => partitions,
             Context::Full(session) | Context::Incremental(session) => &session.partitions,
-        }
+        };
+        partitions.get_index(at).expect("the index is in range")
     }
 
     /// The partitions to read, if that is not all of them.
     pub(in crate::server) fn due(&self) -> Option<&Due> {
         match self {
-            Context::Sessionless(_) | Context::Full(_) => None,
+            Context::Single(..) | Context::Sessionless(_) | Context::Full(_) => None,
             Context::Incremental(session) => Some(&session.due),
         }
     }
@@ -153,6 +167,12 @@ impl FetchSessions {
             if request.session_id != 0 {
                 self.slots.lock().remove(&request.session_id);
             }
+            if request.session_epoch == EPOCH_FINAL
+                && let [topic] = request.topics.as_slice()
+                && let [partition] = topic.partitions.as_slice()
+            {
+                return Ok(Context::Single((topic.topic.clone(), partition.index), SessionPartition::new(*partition)));
+            }
             let (epoch, uses_topic_ids) = (request.session_epoch, request.version >= VERSION_TOPIC_IDS);
             let partitions: IndexMap<_, _> = wanted(request).map(|(key, p)| (key, SessionPartition::new(p))).collect();
             if epoch == EPOCH_FINAL {
@@ -185,7 +205,7 @@ impl FetchSessions {
     /// learn its id.
     pub(in crate::server) fn withdraw(&self, context: Context) -> i32 {
         match context {
-            Context::Sessionless(_) => 0,
+            Context::Single(..) | Context::Sessionless(_) => 0,
             Context::Full(session) => {
                 self.slots.lock().remove(&session.id);
                 0
@@ -355,10 +375,11 @@ mod tests {
         forgetting.forgotten_topics = vec![fetch::ForgottenTopic { topic, partitions }];
         let context = sessions.open(forgetting, Owner::Consumer, now).await.unwrap();
         assert!(thread_time() - added < 10 * (added - start));
-        let mut left: Vec<_> = context.partitions().keys().map(|key| key.1).collect();
+        let Context::Incremental(session) = &context else { panic!("the session continues") };
+        let mut left: Vec<_> = session.partitions.keys().map(|key| key.1).collect();
         left.sort_unstable();
         assert_eq!(left, [7, 10_007, 20_007]);
-        assert!(context.partitions().capacity() <= SMALL_SESSION);
+        assert!(session.partitions.capacity() <= SMALL_SESSION);
     }
 
     #[tokio::test]
@@ -375,7 +396,7 @@ mod tests {
                 let topic = forgetting.topics[0].topic.clone();
                 forgetting.forgotten_topics = vec![fetch::ForgottenTopic { topic, partitions: vec![index] }];
                 let context = sessions.open(forgetting, Owner::Consumer, now).await.unwrap();
-                assert_eq!(context.partitions().len(), (size - 1 - index) as usize);
+                assert_eq!(context.partition_count(), (size - 1 - index) as usize);
             }
             costs.push(thread_time() - start);
         }
@@ -442,7 +463,7 @@ mod tests {
         }
         assert!(ids.iter().all(|id| *id != 0));
         let without = sessions.open(request(0, EPOCH_INITIAL, 0, 1), Owner::Consumer, now).await.unwrap();
-        assert_eq!((without.session_id(), without.partitions().len()), (0, 1));
+        assert_eq!((without.session_id(), without.partition_count()), (0, 1));
         // A session may change its partitions. One more partition removes the session, which makes room for others.
         assert!(sessions.open(request(ids[0], 1, 5, 1), Owner::Consumer, now).await.is_ok());
         let grown = sessions.open(request(ids[0], 2, share as i32, 1), Owner::Consumer, now).await;

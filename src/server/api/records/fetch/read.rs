@@ -186,9 +186,8 @@ fn read_all(
     read_mode: ReadMode,
 ) -> Result<Vec<FetchedPartition>, NotInMemory> {
     let hosted = services.partitions.hosted();
-    let partitions = context.partitions();
     let due = context.due();
-    let count = due.map_or(partitions.len(), |due| due.positions.len());
+    let count = due.map_or(context.partition_count(), |due| due.positions.len());
     let image = (limits.follower.is_some() || limits.rack.is_some()).then(|| services.image());
     let is_throttled = limits.follower.is_some() && throttle::is_rate_exceeded(services);
     let mut reader = Reader {
@@ -208,7 +207,7 @@ fn read_all(
     let mut found = Vec::with_capacity(count);
     for i in 0..count {
         let at = due.map_or(i, |due| due.positions[i]);
-        let (key, known) = partitions.get_index(at).expect("the index is in range");
+        let (key, known) = context.partition(at);
         found.push(reader.read(at, key, known)?);
     }
     Ok(found)

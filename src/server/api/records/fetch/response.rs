@@ -38,8 +38,7 @@ pub(super) fn write(
     answers: &[FetchedPartition],
     out: &mut Outgoing,
 ) {
-    let partitions = context.partitions();
-    let key = |found: &FetchedPartition| partitions.get_index(found.at).expect("the index is in range").0;
+    let key = |found: &FetchedPartition| context.partition(found.at).0;
     let same_topic = |a: &FetchedPartition, b: &FetchedPartition| key(a).0 == key(b).0;
     let head = Head {
         correlation_id: call.correlation_id,
@@ -105,7 +104,7 @@ fn has_changed(session: &Session, found: &FetchedPartition) -> bool {
 /// Updates the session with the positions that the response contains. Partitions that it leaves out have not changed.
 pub(super) fn update_session(context: Context, answers: &[FetchedPartition]) {
     let mut session = match context {
-        Context::Sessionless(_) => return,
+        Context::Single(..) | Context::Sessionless(_) => return,
         Context::Full(session) | Context::Incremental(session) => session,
     };
     let count = session.partitions.len();
