@@ -40,9 +40,10 @@ groups:
           summary: "Controllers that do not respond to {{ $labels.instance }}: {{ $value }}"
           description: The next failure may stop the quorum. `klamm cluster` names the node; start or replace it.
       - alert: KlammDisksUneven
-        # A quarter above the average of its cluster, and at least 1 GB.
+        # A quarter above the average of its cluster, and at least 1 GB. Single brokers may share a cluster ID.
         expr: >-
           klamm_replica_bytes > on (cluster_id) group_left () 1.25 * avg by (cluster_id) (klamm_replica_bytes) + 1e9
+          unless on (instance) kafka_brokers == 1
         for: 1h
         annotations:
           summary: "{{ $labels.instance }} stores much more than the other brokers"

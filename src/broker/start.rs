@@ -126,7 +126,6 @@ impl Broker {
                 maintenance: self.maintenance.clone(),
                 server: self.server.clone(),
                 listener_security: self.listener_security.clone(),
-                shows_peers: self.services.membership.transport().is_some(),
             });
         }
         // The broker must accept requests before it can lead partitions.

@@ -79,8 +79,6 @@ pub struct AdminContext {
     pub server: Server,
     /// The security settings of each listener.
     pub listener_security: Arc<[Arc<ListenerSecurity>]>,
-    /// Whether pages and metrics have the parts that only matter beside other brokers.
-    pub shows_peers: bool,
 }
 
 impl AdminContext {

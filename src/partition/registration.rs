@@ -41,8 +41,8 @@ impl PartitionManager {
         }
     }
 
-    /// Asks for a checkpoint after a log was opened or removed. By its lines, the next process of a cluster's broker tells whether a directory
-    /// is [missing](crate::storage::DataDirectory::lacks_directories).
+    /// Asks for a checkpoint after a log was opened or removed, as long as the file vouches for the replicas. After a crash, the next process
+    /// trusts it only if no directory of the checkpoint is [missing](crate::storage::DataDirectory::lacks_directories).
     pub(super) fn request_checkpoint_of_directories(&self) {
         if self.registration.lock().is_some() {
             self.background.recovery_points.notify_one();

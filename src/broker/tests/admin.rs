@@ -97,11 +97,10 @@ async fn metrics_report_traffic_and_lag() {
         include_str!("../../../docs/grafana.json"),
     ] {
         let asked = asked.lines().filter(|line| !line.starts_with('#')).flat_map(|line| names.find_iter(line));
-        // These only exist on listeners with TLS or SASL, in a cluster, or with share groups.
+        // These only exist on listeners with TLS or SASL, or with share groups.
         let optional = [
             "klamm_certificate_expiry_seconds",
             "kafka_server_socket_server_metrics_failed_authentication_total",
-            "klamm_replica_bytes",
             "klamm_share_held",
             "klamm_share_deleted_total",
         ];

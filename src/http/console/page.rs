@@ -103,7 +103,7 @@ pub(super) fn whole(request: &PageRequest, head: &Head, content: &Markup) -> Mar
     };
     let content = html! {
         @if let Some(rejection) = rejection { p.problem role="alert" { (rejection.error.message) } }
-        @if is_live(content) && request.running.context.shows_peers { (live("errors", notes)) } @else { (notes) }
+        @if is_live(content) { (live("errors", notes)) } @else { (notes) }
         (content)
     };
     frame.render(head, &content)

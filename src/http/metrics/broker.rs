@@ -120,9 +120,9 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     page.gauge("klamm_disk_free_bytes", "Free bytes on the file system of the data directory", free)?;
     page.gauge("klamm_disk_size_bytes", "Size of the file system of the data directory", total)?;
     let data: u64 = snapshot.partitions.iter().map(|state| state.partition.size_bytes()).sum();
-    if running.context.shows_peers {
+    if running.context.services.broker.is_some() {
         let labels = [("cluster_id", &*snapshot.image.cluster_id.0)];
-        page.gauges("klamm_replica_bytes", "The size of all replicas on this broker of a cluster", [(labels, data)])?;
+        page.gauges("klamm_replica_bytes", "The size of all replicas on this broker", [(labels, data)])?;
     }
     let age = running.context.maintenance.oldest_unsynced().map_or(0.0, |age| age.as_secs_f64());
     page.gauge("klamm_oldest_unsynced_seconds", "The age of the oldest record that is not flushed to disk", age)?;

@@ -22,8 +22,8 @@ pub enum Error {
     /// The controllers of the cluster are unavailable, or have rejected the command.
     #[error("request to the cluster's controllers failed: {0}")]
     ControllerUnavailable(String),
-    /// Only the controllers of the cluster can handle the command. A client must send it as a request.
-    #[error("only the cluster's controllers can make this change; use klamm or Apache Kafka's tools")]
+    /// The command needs the active controller, which this broker reaches only by forwarding whole requests.
+    #[error("only the active controller can make this change, and this broker could not pass it on")]
     OnlyControllers,
     /// A newer version has finalized a feature at a level that this one does not support.
     #[error(

@@ -76,7 +76,7 @@ pub struct Call<'a> {
     pub received_at: Instant,
     /// The size of the frame without its length field.
     pub bytes: usize,
-    /// The error with which the request must fail: injected for tests of clients, or because it could not be forwarded.
+    /// The error with which the request must fail. It is injected for tests of clients.
     pub fault: Option<ErrorCode>,
 }
 

@@ -4,10 +4,10 @@
 //!
 //! Source: `ApiKeys.forwardable`, `ForwardingManager`, `KafkaApis.forwardToController`.
 
-use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group};
+use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group, reword_unknown_brokers};
 use super::finish::{Used, finish};
 use super::response::AnyResponse;
-use super::{Call, ControllerRoute, Handlers, NodeContext, RequestError, respond};
+use super::{Call, ControllerRoute, Handlers, NodeContext, RequestError, complete, handle, respond};
 use crate::runtime::Outgoing;
 use crate::wire::api::HandledBy;
 use crate::wire::{self, ApiKey, ErrorCode, parse_header};
@@ -44,33 +44,49 @@ pub async fn forward(
     out: &mut Outgoing,
 ) -> Result<Option<Duration>, RequestError> {
     let (_, body) = parse_header(&frame).expect("the header was parsed before");
-    let mut call = *call;
-    if let ControllerRoute::Forwarded(forwarder) = &handlers.to_controller
-        && !Box::pin(has_invalid_group(handlers, &call, body)).await
-    {
-        let forwarded = forwarder.forward(frame.clone(), &call.requester()).await;
-        match forwarded {
-            Ok(response) => {
-                let pause = finish(handlers, &call, Used::Nothing, Duration::ZERO);
-                return relay(&call, response, pause, out).map(|()| pause);
-            }
-            Err(error) => {
-                tracing::warn!(api = %call.api, ?error, "could not forward request to the controller");
-                call.fault = Some(if error == ErrorCode::NotController { ErrorCode::RequestTimedOut } else { error });
-            }
-        }
+    let ControllerRoute::Forwarded(forwarder) = &handlers.to_controller else {
+        return Box::pin(respond(handlers, call, body, out)).await;
+    };
+    if Box::pin(has_invalid_group(handlers, call, body)).await {
+        return Box::pin(respond(handlers, call, body, out)).await;
     }
-    // Only the handler can give an error the shape of the response. It has no controller, so it changes no metadata.
-    Box::pin(respond(handlers, &call, body, out)).await
+    let forwarded = forwarder.forward(frame.clone(), &call.requester()).await;
+    let error = match forwarded {
+        Ok(response) => {
+            let pause = finish(handlers, call, Used::Nothing, Duration::ZERO);
+            return relay(handlers, call, response, pause, out).map(|()| pause);
+        }
+        Err(error) => error,
+    };
+    tracing::warn!(api = %call.api, ?error, "could not forward request to the controller");
+    // The handler has no controller here, so it changes nothing, and responds as on a controller that is not active.
+    let mut response = Box::pin(handle(handlers, call, body)).await;
+    if let Ok(response) = &mut response {
+        // The client has chosen the right node, and must not look for another.
+        let error = if error == ErrorCode::NotController { ErrorCode::RequestTimedOut } else { error };
+        let inactive = [ErrorCode::NotController, ErrorCode::NotLeaderOrFollower].map(|error| error.code());
+        response.each_code(|code| {
+            if inactive.contains(code) {
+                *code = error.code();
+            }
+        });
+    }
+    complete(handlers, call, response, Duration::ZERO, out)
 }
 
 /// Appends the controller's response. If this broker pauses the client, the response has the longer of both throttle times.
-fn relay(call: &Call<'_>, response: Bytes, pause: Option<Duration>, out: &mut Outgoing) -> Result<(), RequestError> {
-    if let Some(pause) = pause
-        && let Some(mut decoded) = AnyResponse::decode_forwarded(call, response.clone())
-    {
-        let longer = pause.max(decoded.throttle_time());
+fn relay(
+    context: &NodeContext,
+    call: &Call<'_>,
+    response: Bytes,
+    pause: Option<Duration>,
+    out: &mut Outgoing,
+) -> Result<(), RequestError> {
+    let may_change = pause.is_some() || matches!(call.api, ApiKey::AlterConfigs | ApiKey::IncrementalAlterConfigs);
+    if may_change && let Some(mut decoded) = AnyResponse::decode_forwarded(call, response.clone()) {
+        let longer = decoded.throttle_time().max(pause.unwrap_or_default());
         decoded.set_throttle_time(longer);
+        reword_unknown_brokers(context, &mut decoded);
         return decoded.encode(out, call);
     }
     let length = i32::try_from(response.len()).map_err(|_| RequestError::UnansweredError(-1))?;

@@ -79,6 +79,17 @@ pub async fn respond(
 ) -> Result<Option<Duration>, RequestError> {
     let is_timed = handlers.quotas.has(QuotaKind::Request);
     let (answer, spent) = polled(is_timed, pin!(handle(handlers, call, body))).await;
+    complete(handlers, call, answer, spent, out)
+}
+
+/// Charges a request that has used its thread for `spent` to its client, and appends the response to `out`.
+fn complete(
+    handlers: &Handlers,
+    call: &Call<'_>,
+    answer: Result<AnyResponse<'_>, RequestError>,
+    spent: Duration,
+    out: &mut Outgoing,
+) -> Result<Option<Duration>, RequestError> {
     // As in Kafka, quotas do not apply to the nodes of the cluster.
     let is_for_nodes = handlers.role == NodeRole::Controller
         && (call.api == ApiKey::Fetch || call.api.api().handled_by == HandledBy::OnlyController);
@@ -92,7 +103,7 @@ pub async fn respond(
         answer.refuse(error);
     }
     answer.each_code(|code| handlers.failures.note(call.api, *code));
-    let since = is_timed.then(Instant::now);
+    let since = handlers.quotas.has(QuotaKind::Request).then(Instant::now);
     answer.encode(out, call)?;
     if let Some(since) = since {
         finish_sending(handlers, call.identity(), since.elapsed());

@@ -291,8 +291,8 @@ impl NodeContext {
         self.controller().ok().map(Controller::quorum)
     }
 
-    /// Waits until a committed change is in effect on this node. A single broker waits however long that takes. For a controller, its own
-    /// broker is one of many, and a slow disk there must not make the requests of the whole cluster time out.
+    /// Waits until a committed change is in effect on this node. A client of a broker's listener uses this node next, so it waits however
+    /// long that takes. A controller's listener serves all brokers, and a slow disk here must not make their requests time out.
     pub(super) async fn wait_for_effect(&self, end: Offset) {
         let applied = self.partitions.wait_applied(end);
         match self.role {

@@ -32,13 +32,18 @@ const QUESTIONS: &[&str] = &[
     ".transport().is_some()",
 ];
 
+/// The ways in which a handler could infer the kind of its node from the metadata.
+const INFERENCES: &[&str] = &["brokers.len() == 1", "brokers.len() > 1", "brokers.len() < 2", "controllers.is_empty()"];
+
 #[test]
 fn no_file_asks_for_the_kind_of_its_node() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut asking = BTreeSet::new();
     for path in rust_files(&source) {
         let file = path.strip_prefix(&source).unwrap().to_str().unwrap().replace('\\', "/");
-        if is_checked(&file) && asks(&tokens(&std::fs::read_to_string(&path).unwrap())) {
+        let code = tokens(&std::fs::read_to_string(&path).unwrap());
+        let infers = file.starts_with("server/") && contains_any(&code, INFERENCES);
+        if is_checked(&file) && (asks(&code) || infers) {
             asking.insert(file);
         }
     }

@@ -126,9 +126,10 @@ impl Page for Overview {
     }
 
     fn render(&self, request: &PageRequest) -> Markup {
-        let shows_peers = request.running.context.shows_peers;
-        let here = if shows_peers { " here" } else { "" };
-        let heading = if shows_peers { "All brokers" } else { "This broker" };
+        let node_id = request.services().config.node_id;
+        let has_other_brokers = request.services().image().brokers.keys().any(|id| *id != node_id);
+        let here = if has_other_brokers { " here" } else { "" };
+        let heading = if has_other_brokers { "All brokers" } else { "This broker" };
         html! {
             (live("findings", self.render_findings(request)))
             (live("figures", html! {

@@ -15,8 +15,9 @@ use crate::server::api::errors::{
     ApiError, CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, controller_error,
     topic_error,
 };
+use crate::server::api::response::AnyResponse;
 use crate::server::api::share::check_dead_letter_topic;
-use crate::server::api::{Call, Handlers};
+use crate::server::api::{Call, Handlers, NodeContext};
 use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::BrokerId;
 use crate::wire::{self, ApiKey, ErrorCode};
@@ -302,18 +303,41 @@ fn may_change(
         BROKER_LOGGER if others == OtherOverrides::Keep => Ok(Changeable::Loggers),
         BROKER if name.is_empty() => Ok(Changeable::Settings(ConfiguredResource::Brokers)),
         BROKER if handlers.broker.is_none() => any_node(&handlers.image(), name),
-        BROKER => this_broker(handlers, name).map(|id| Changeable::Settings(ConfiguredResource::Broker(id))).map_err(
-            |reason| {
-                let local = handlers.config.node_id;
-                let text = match reason {
-                    NotThisBroker::Other => format!("Unexpected broker id, expected {local}, but received {name}"),
-                    NotThisBroker::NoNumber => format!("Node id must be an integer, but it is: {name}"),
-                };
-                (ErrorCode::InvalidRequest, text)
-            },
-        ),
+        BROKER => own_id(handlers, name).map(|id| Changeable::Settings(ConfiguredResource::Broker(id))),
         CLIENT_METRICS => Ok(Changeable::Settings(ConfiguredResource::ClientMetrics(name.to_owned()))),
         other => Err((ErrorCode::InvalidRequest, format!("Unexpected resource type {other}."))),
+    }
+}
+
+/// The id of this broker, if a resource has it as its name.
+fn own_id(context: &NodeContext, name: &str) -> Result<BrokerId, ApiError> {
+    this_broker(context, name).map_err(|reason| {
+        let local = context.config.node_id;
+        let text = match reason {
+            NotThisBroker::Other => format!("Unexpected broker id, expected {local}, but received {name}"),
+            NotThisBroker::NoNumber => format!("Node id must be an integer, but it is: {name}"),
+        };
+        (ErrorCode::InvalidRequest, text)
+    })
+}
+
+/// Replaces the controller's error for an unknown node by that of a broker. Apache Kafka's brokers refuse such a change themselves.
+pub(in crate::server) fn reword_unknown_brokers(context: &NodeContext, response: &mut AnyResponse<'_>) {
+    let reword = |name: &StrBytes, code: &mut i16, message: &mut Option<StrBytes>| {
+        if *code == ErrorCode::BrokerIdNotRegistered.code()
+            && let Err(error) = own_id(context, name.as_str())
+        {
+            (*code, *message) = coded(Err(error));
+        }
+    };
+    if let AnyResponse::AlterConfigs(response) = response {
+        for result in &mut response.responses {
+            reword(&result.resource_name, &mut result.error_code, &mut result.error_message);
+        }
+    } else if let AnyResponse::IncrementalAlterConfigs(response) = response {
+        for result in &mut response.responses {
+            reword(&result.resource_name, &mut result.error_code, &mut result.error_message);
+        }
     }
 }
 

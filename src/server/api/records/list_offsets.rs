@@ -72,7 +72,7 @@ pub(in crate::server) async fn handle(
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
     // Followers and debugging consumers also see the records that other brokers have not copied yet.
-    let bound = if request.replica_id.0 != CONSUMER && services.image().brokers.len() > 1 {
+    let bound = if request.replica_id.0 != CONSUMER {
         Bound::LogEnd
     } else if request.isolation_level == READ_COMMITTED && call.version >= 2 {
         Bound::LastStable

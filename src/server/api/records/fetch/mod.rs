@@ -15,8 +15,8 @@
 //! * 13: topic ids
 //! * 16: current leader
 //!
-//! Followers (replica id 0 or higher) need ClusterAction on the cluster. The only broker of a cluster returns
-//! NOT_LEADER_OR_FOLLOWER to them, as Kafka does to a broker that is not a replica.
+//! Followers (replica id 0 or higher) need ClusterAction on the cluster. As in Kafka, one that is not a replica gets
+//! UNKNOWN_LEADER_EPOCH if it sends a leader epoch, and otherwise NOT_LEADER_OR_FOLLOWER.
 //!
 //! Source: `KafkaApis.handleFetchRequest`, `DelayedFetch`, `ReplicaManager.readFromLog`.
 

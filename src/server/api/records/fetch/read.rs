@@ -248,17 +248,9 @@ impl<'a> Reader<'a> {
         let (_, found) = self.topic.as_ref().expect("the topic was just looked up");
         let partition = found.and_then(|topic| topic.partition(PartitionIndex(*index)).cloned().map_err(lookup_error));
         match partition {
-            Ok(partition) if self.limits.is_follower && self.lacks_followers(&partition) => {
-                Ok(FetchedPartition::failed(at, ErrorCode::NotLeaderOrFollower, Some(partition)))
-            }
             Ok(partition) => self.read_partition(at, partition, known),
             Err(code) => Ok(self.failed(at, code, None)),
         }
-    }
-
-    /// Whether no other broker exists that could follow the partition.
-    fn lacks_followers(&self, partition: &Partition) -> bool {
-        self.image.as_ref().is_some_and(|image| image.brokers.len() == 1) && partition.leadership().replicas.len() == 1
     }
 
     /// Whether a follower fetches with the epoch of an earlier registration, from before its last restart.
