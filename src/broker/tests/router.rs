@@ -124,3 +124,12 @@ async fn a_router_does_not_keep_a_stopped_broker_alive() {
     let error = router.retry(|| async { ask().await.err().ok_or(()) }, |()| true).await.unwrap();
     assert!(error.to_string().ends_with("the broker has stopped"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_broker_has_coordinators_whatever_its_default_replication_factor() {
+    let broker = Broker::builder().ephemeral().setting("default.replication.factor", "3").start().await.unwrap();
+    let [_, client] = routers(&broker).await;
+    for coordinator in [Destination::Group("g"), Destination::Transaction("t")] {
+        assert_eq!(client.find(coordinator).await, Ok(broker.config().node_id.0));
+    }
+}

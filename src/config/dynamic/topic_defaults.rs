@@ -24,8 +24,8 @@ impl BrokerConfig {
         self.settings.is_explicit(name).then(|| self.settings.short(name))
     }
 
-    /// The replication factor of a coordinator's topic with this `configured` one, while so many brokers are registered. `None`: the
-    /// controller's default, because this node ignores the setting.
+    /// The replication factor of a coordinator's topic with this `configured` one, while so many brokers are registered. `None`: one
+    /// replica, because no other broker can join this one.
     pub fn internal_replication_factor(&self, configured: i16, brokers: usize) -> Option<i16> {
         self.cluster.as_ref()?;
         // A broker with its own controller may be meant to stay alone, whatever its file says about replicas.

@@ -193,13 +193,13 @@ async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Res
     let settings = [("compression.type", "producer".to_owned()), ("segment.bytes", segment_bytes.to_string())];
     let settings = cleanup.iter().map(|(name, value)| (*name, (*value).to_owned())).chain(settings);
     let replication_factor = services.config.internal_replication_factor(replicas, services.image().brokers.len());
-    // The minimum belongs to the configured factor, and may exceed the default one.
+    // The minimum belongs to the configured factor, and may exceed one replica.
     let insync_replicas_min = replication_factor.and(insync_replicas_min);
     let settings = settings.chain(insync_replicas_min.map(|count| ("min.insync.replicas", count.to_string())));
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: Some(i32::try_from(partitions).expect("the setting is an INT")),
-        replication_factor,
+        replication_factor: Some(replication_factor.unwrap_or(1)),
         configs: settings.map(|(name, value)| (name.to_owned(), Some(value))).collect(),
         ..NewTopic::default()
     };
