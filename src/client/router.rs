@@ -25,6 +25,8 @@ pub struct Router {
     topology: Arc<dyn Topology>,
     transport: Arc<dyn Transport>,
     timeout: Duration,
+    /// Whether the requests are those of a broker itself, and not of a client.
+    pub(super) is_internal: bool,
 }
 
 /// The broker that a request is sent to.
@@ -71,7 +73,13 @@ pub struct Leaders {
 impl Router {
     /// A router that waits at most `timeout` for a response.
     pub fn new(topology: Arc<dyn Topology>, transport: Arc<dyn Transport>, timeout: Duration) -> Router {
-        Router { topology, transport, timeout }
+        Router { topology, transport, timeout, is_internal: false }
+    }
+
+    /// The same router for a broker's own requests. Their reads do not count as those of a consumer.
+    #[must_use]
+    pub fn internal(self) -> Router {
+        Router { is_internal: true, ..self }
     }
 
     /// The same router with another timeout.

@@ -31,6 +31,9 @@ use crate::types::TopicId;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+/// Klamm's tagged field, without content, in a request by which a broker reads records for its console. Other brokers skip it.
+pub const INTERNAL_READ_TAG: u16 = 10_007;
+
 const VERSION_FLEXIBLE: i16 = 12;
 const VERSION_TOPIC_IDS: i16 = 13;
 
@@ -67,6 +70,8 @@ pub struct Request {
     pub forgotten_topics: Vec<ForgottenTopic>,
     /// The rack of a consumer, or empty; from version 11 on.
     pub rack_id: Box<str>,
+    /// Whether the request has the field [`INTERNAL_READ_TAG`]; from version 12 on.
+    pub is_internal: bool,
 }
 
 /// A topic, by name or id.
@@ -163,6 +168,7 @@ impl Request {
             topics: parse_topics(reader, version)?,
             forgotten_topics: if version >= 7 { parse_forgotten(reader, version)? } else { Vec::new() },
             rack_id: if version >= 11 { reader.string("the rack")?.into() } else { "".into() },
+            is_internal: false,
         };
         reader.tagged_fields("the request", |tag, field| {
             match tag {
@@ -172,7 +178,10 @@ impl Request {
                     request.replica_epoch = field.int64("the replica epoch")?;
                     field.skip_tagged_fields("the replica state")?;
                 }
-                _ => field.skip_rest(),
+                _ => {
+                    request.is_internal |= tag == u32::from(INTERNAL_READ_TAG);
+                    field.skip_rest();
+                }
             }
             Ok(())
         })?;

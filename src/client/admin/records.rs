@@ -5,6 +5,7 @@ use super::{Admin, LeaderIds, Partial, ask_each, by_topic};
 use crate::client::{Chunk, Destination, Error, Isolation, Partition, check};
 use crate::record::BatchInfo;
 use crate::wire::ErrorCode;
+use crate::wire::fetch::INTERNAL_READ_TAG;
 use bytes::Bytes;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -84,7 +85,10 @@ impl Admin {
 
     /// Repeats a request while the client exceeds its quota. Such a response has no topics and no error, as if the records were gone.
     /// Fails if the throttling outlasts `quota_wait`.
-    async fn fetch_within_quota(&self, leader: i32, request: FetchRequest) -> Result<FetchResponse, Error> {
+    async fn fetch_within_quota(&self, leader: i32, mut request: FetchRequest) -> Result<FetchResponse, Error> {
+        if self.router.is_internal {
+            request.unknown_tagged_fields.insert(i32::from(INTERNAL_READ_TAG), Bytes::new());
+        }
         let since = Instant::now();
         loop {
             let attempt = request.clone();

@@ -23,7 +23,7 @@ pub enum Used {
     ProducedUnanswered(u64),
     /// The bytes of the response to a consumer's Fetch request.
     Fetched(u64),
-    /// A follower's Fetch request, which is exempt from quotas.
+    /// The request of another node, which is exempt from quotas.
     Replicated,
 }
 

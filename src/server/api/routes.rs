@@ -43,7 +43,7 @@ impl Services {
             };
             let client_id = text(&format!("broker-{}", config.node_id));
             let local = InProcess { services: services.clone(), client, client_id };
-            let router = router(&config, &*access.membership, local);
+            let router = router(&config, &*access.membership, local).internal();
             Services::with_router(config, clock, partitions, access, router)
         })
     }

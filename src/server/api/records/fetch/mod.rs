@@ -18,6 +18,8 @@
 //! Followers (replica id 0 or higher) need ClusterAction on the cluster. As in Kafka, one that is not a replica gets
 //! UNKNOWN_LEADER_EPOCH if it sends a leader epoch, and otherwise NOT_LEADER_OR_FOLLOWER.
 //!
+//! A broker that reads for its console marks the request. With ClusterAction, it then reads like a consumer, but does not count as one.
+//!
 //! Source: `KafkaApis.handleFetchRequest`, `DelayedFetch`, `ReplicaManager.readFromLog`.
 
 mod preferred_read_replica;
@@ -63,7 +65,7 @@ pub struct Handled {
 /// its quota gets a response without records, and its connection must be muted for the returned time.
 pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out: &mut Outgoing) -> Handled {
     let is_limited = services.quotas.has(QuotaKind::Fetch) || services.quotas.has(QuotaKind::Request);
-    let mut limits = Limits::of(services, &request);
+    let mut limits = Limits::new(services, call, &request);
     let read = async {
         limits.bound_by_quota(services, call);
         let mut context = services.sessions.open(request, owner(call, &limits), services.clock.steady()).await?;
@@ -81,7 +83,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
         }
     };
     found.iter().for_each(|found| {
-        if !limits.is_follower {
+        if limits.is_consumer {
             found.count_read();
         }
         services.failures.note(call.api, found.code);
@@ -90,7 +92,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
     let mark = out.mark();
     write(services, call, &context, &limits, &found, out);
     let bytes = out.bytes_since(mark).saturating_sub(header_bytes(call.version));
-    let used = if limits.is_follower { Used::Replicated } else { Used::Fetched(bytes) };
+    let used = if limits.is_consumer { Used::Fetched(bytes) } else { Used::Replicated };
     let pause = finish(services, call, used, spent);
     if pause.is_some() {
         out.take_back(mark);
@@ -99,7 +101,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
         if limits.is_follower {
             let sent = found.iter().filter_map(|found| Some((found.partition.as_deref()?, found.bytes())));
             throttle::record_sent(services, sent);
-        } else {
+        } else if limits.is_consumer {
             found.iter().for_each(FetchedPartition::count_sent);
             let bytes = found.iter().map(|found| found.bytes() as u64).sum();
             let by_topic = || found.iter().filter_map(FetchedPartition::topic_and_bytes);

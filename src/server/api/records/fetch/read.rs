@@ -12,7 +12,7 @@ use crate::partition::{
 };
 use crate::quota::QuotaKind;
 use crate::runtime::ReadMode;
-use crate::security::Operation;
+use crate::security::{Operation, Resource};
 use crate::server::api::errors::{lookup_error, read_error};
 use crate::server::api::{Call, Services, milliseconds};
 use crate::server::context::fetch_sessions::{Context, Key, SessionPartition};
@@ -32,6 +32,8 @@ const DEBUGGING_CONSUMER: i32 = -2;
 pub(super) struct Limits {
     pub(super) version: i16,
     pub(super) is_follower: bool,
+    /// Whether the read counts for quotas, rates and the list of clients. Those of followers and of a broker's console do not.
+    pub(super) is_consumer: bool,
     /// The follower that fetches.
     pub(super) follower: Option<Fetcher>,
     /// The rack of a consumer that may be redirected to a follower.
@@ -44,15 +46,18 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn of(services: &Services, request: &Request) -> Limits {
+    pub(super) fn new(services: &Services, call: &Call<'_>, request: &Request) -> Limits {
         let bytes_max = u32::try_from(request.max_bytes).unwrap_or(0).min(services.config.answers.fetch_bytes_max);
         let wait = milliseconds(request.max_wait_ms);
         let is_follower = !matches!(request.replica_id, CONSUMER | DEBUGGING_CONSUMER);
+        // Any client can send the field, so it needs the permission of a broker.
+        let is_internal = request.is_internal && call.allows(Operation::ClusterAction, Resource::Cluster);
         let epoch = Some(BrokerEpoch(request.replica_epoch)).filter(|epoch| epoch.0 >= 0);
         let follower = Fetcher { id: BrokerId(request.replica_id), epoch };
         Limits {
             version: request.version,
             is_follower,
+            is_consumer: !is_follower && !is_internal,
             follower: is_follower.then_some(follower),
             rack: rack_of(services, request).filter(|_| !is_follower),
             replica: if !is_follower && request.version >= VERSION_RACK { Replica::Any } else { Replica::Leader },
@@ -69,7 +74,7 @@ impl Limits {
 
     /// Limits the response to the bytes that the quota allows in all its windows together. A larger one could never be sent.
     pub(super) fn bound_by_quota(&mut self, services: &Services, call: &Call<'_>) {
-        if self.is_follower || !call.client.has_quotas {
+        if !self.is_consumer {
             return;
         }
         let Some(most) = services.quotas.most_in_windows(QuotaKind::Fetch, call.identity()) else { return };

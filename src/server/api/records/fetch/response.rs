@@ -84,7 +84,7 @@ pub(super) fn retain_busy(context: &mut Context, limits: &Limits, found: &mut Ve
     let Context::Incremental(session) = context else { return };
     found.retain(|found| {
         let is_busy = !found.is_caught_up || has_changed(session, found);
-        if !is_busy && !limits.is_follower {
+        if !is_busy && limits.is_consumer {
             found.count_read();
         }
         is_busy
