@@ -44,7 +44,7 @@ use crate::partition::{Maintenance, PartitionManager};
 use crate::runtime::on_blocking_pool;
 use crate::security::ListenerSecurity;
 use crate::server::Server;
-use crate::server::api::Services;
+use crate::server::api::Handlers;
 use controllers::own_controller::OwnController;
 use error::add_hint;
 use membership::Lifecycle;
@@ -76,7 +76,8 @@ pub struct Broker {
     own_controller: Option<OwnController>,
     partitions: Arc<PartitionManager>,
     maintenance: Arc<Maintenance>,
-    services: Arc<Services>,
+    /// What the main listeners serve with. A node that is only a controller has no coordinators.
+    services: Handlers,
     server: Server,
     listener_security: Arc<[Arc<ListenerSecurity>]>,
     admin: Option<Admin>,
@@ -114,6 +115,11 @@ impl Broker {
     #[cfg(test)]
     fn quorum(&self) -> &Quorum {
         self.controller.as_ref().expect("the broker has the metadata log").quorum()
+    }
+
+    #[cfg(test)]
+    fn broker_services(&self) -> &Arc<crate::server::api::Services> {
+        self.services.broker.as_ref().expect("the node is a broker")
     }
 
     /// The ID of the cluster to which the broker belongs.

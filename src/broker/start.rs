@@ -17,9 +17,8 @@ use crate::partition::{Maintenance, PartitionManager};
 use crate::runtime::{Clock, Disk, on_blocking_pool};
 use crate::security::Sasl;
 use crate::server::Server;
-use crate::server::api::Services;
+use crate::server::api::Handlers;
 use std::sync::Arc;
-use tokio::sync::watch;
 use tracing::warn;
 
 impl Broker {
@@ -35,7 +34,7 @@ impl Broker {
         let node = Node { config: &config, clock: &clock, listeners: &listeners, first_users, supervisor: &supervisor };
         let Roles { partitions, access, lifecycle, controller, own_controller } = node.start(disk, for_nodes).await?;
         open_partitions(&partitions, access.membership.image()).await?;
-        let services = Services::new(config.clone(), clock, partitions.clone(), access);
+        let services = Handlers::new(config.clone(), clock, partitions.clone(), access);
         let broker = Broker {
             config,
             cluster_id: services.image().cluster_id.clone(),
@@ -44,7 +43,7 @@ impl Broker {
             controller,
             own_controller,
             maintenance: Arc::new(Maintenance::new(partitions.clone())),
-            server: Server::new(services.handlers(), partitions.subscribe_config(), supervisor.stop.clone()),
+            server: Server::new(services.clone(), partitions.subscribe_config(), supervisor.stop.clone()),
             partitions,
             services,
             listener_security,
@@ -66,8 +65,10 @@ impl Broker {
     async fn load(&self) {
         // The markers that the coordinator writes at its start may wait for a sync.
         self.supervisor.run(self.maintenance.flush_task());
-        self.lifecycle.load(self.starting()).await;
-        self.services.shares.states().local().host();
+        if let Some(broker) = self.starting() {
+            self.lifecycle.load(broker).await;
+            broker.services.shares.states().local().host();
+        }
         let quotas = self.services.quotas.clone();
         let image = self.services.image();
         on_blocking_pool(move || quotas.apply(&image, metadata_updates::address_of)).await;
@@ -76,16 +77,16 @@ impl Broker {
     async fn start_tasks(&self) -> Result<(), Error> {
         let Broker { supervisor, services, .. } = self;
         supervisor.run(metadata_updates::follow_metadata(
-            self.subscribe(),
+            services.membership.published().subscribe(),
             services.quotas.clone(),
             self.own_controller.as_ref().map(|own| own.quotas.clone()),
             self.partitions.clone(),
         ));
         supervisor.run_all(self.maintenance.periodic_tasks());
-        self.lifecycle.recover(self.starting()).await?;
-        supervisor.run_all(services.groups.tasks(self.subscribe()));
-        supervisor.run_all(services.transactions.tasks(self.subscribe()));
-        supervisor.run_all(services.shares.tasks(self.subscribe()));
+        if let Some(broker) = self.starting() {
+            self.lifecycle.recover(broker).await?;
+            supervisor.run_all(broker.services.tasks());
+        }
         supervisor.run_all(self.maintenance.on_demand_tasks());
         if let Some(controller) = &self.controller {
             let resigning =
@@ -128,17 +129,15 @@ impl Broker {
                 listener_security: self.listener_security.clone(),
             });
         }
+        let Some(broker) = self.starting() else { return Ok(()) };
         // The broker must accept requests before it can lead partitions.
-        self.lifecycle.serve(self.starting()).await
+        self.lifecycle.serve(broker).await
     }
 
-    fn starting(&self) -> StartingBroker<'_> {
-        StartingBroker { services: &self.services, server: &self.server, supervisor: &self.supervisor }
-    }
-
-    /// Subscribes to the images of the cluster.
-    fn subscribe(&self) -> watch::Receiver<Arc<ClusterImage>> {
-        self.services.membership.published().subscribe()
+    /// `None` on a node that is only a controller.
+    fn starting(&self) -> Option<StartingBroker<'_>> {
+        let services = self.services.broker.as_deref()?;
+        Some(StartingBroker { services, server: &self.server, supervisor: &self.supervisor })
     }
 }
 

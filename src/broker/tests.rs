@@ -5,6 +5,7 @@ mod background;
 mod console;
 mod faults;
 mod flush;
+mod forwarding;
 mod jumps;
 mod reset;
 mod router;

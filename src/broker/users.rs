@@ -9,7 +9,7 @@ use crate::metadata::{ClusterImage, ScramMechanism};
 use crate::runtime::spawn_blocking;
 use crate::security::sasl::scram::{derive_credential, is_password};
 use crate::security::{ListenerSecurity, Principal, unmatched_acls};
-use crate::server::api::Services;
+use crate::server::api::NodeContext;
 use std::sync::Arc;
 use tracing::{info, warn};
 
@@ -42,8 +42,8 @@ pub(super) async fn create(controller: &Controller, users: Vec<(String, Password
 }
 
 /// As [`create`], on a running broker. One that forwards changes to its controllers only accepts users that exist.
-pub(super) async fn create_on_broker(services: &Services, users: Vec<(String, Password)>) -> Result<(), Error> {
-    create_missing(services.controller(), services.image(), users).await
+pub(super) async fn create_on_broker(context: &NodeContext, users: Vec<(String, Password)>) -> Result<(), Error> {
+    create_missing(context.controller(), context.image(), users).await
 }
 
 async fn create_missing(

@@ -33,7 +33,7 @@ use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
 use crate::security::ListenerSecurity;
 use crate::server::Server;
-use crate::server::api::Services;
+use crate::server::api::Handlers;
 #[cfg(feature = "console")]
 use crate::tools::schema::{self, Registry, RegistryConfig};
 use access::{Access, guard, only_operators};
@@ -70,7 +70,7 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The parts of a broker that the console and metrics read.
 pub struct AdminContext {
     /// The request handlers' services.
-    pub services: Arc<Services>,
+    pub services: Handlers,
     /// The controller in this process.
     pub controller: Option<Arc<Controller>>,
     /// Background work on partitions.
@@ -199,7 +199,9 @@ impl Admin {
             runtime: Handle::current(),
         });
         #[cfg(feature = "console")]
-        let _ = running.context.services.reporter.set(Arc::<RunningBroker>::downgrade(&running));
+        if let Some(services) = &running.context.services.broker {
+            let _ = services.reporter.set(Arc::<RunningBroker>::downgrade(&running));
+        }
         let _ = self.state.running.set(running.clone());
         tokio::spawn(sample_history(running, self.state.stop.clone()));
     }

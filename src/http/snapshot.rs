@@ -79,7 +79,7 @@ pub(super) fn has_other_leader(image: &ClusterImage, name: &TopicPartition, node
 
 /// All groups with their lag, ordered by name.
 pub(super) fn groups(running: &RunningBroker) -> Vec<GroupLag> {
-    let services = &running.context.services;
+    let Some(services) = &running.context.services.broker else { return Vec::new() };
     running.history.lock().lags.update(&services.groups, &services.partitions.hosted(), services.config.node_id)
 }
 

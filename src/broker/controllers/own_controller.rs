@@ -10,7 +10,7 @@ use crate::partition::PartitionManager;
 use crate::quota::ClientQuotas;
 use crate::runtime::Clock;
 use crate::server::Server;
-use crate::server::api::{Handlers, NodeContext};
+use crate::server::api::Handlers;
 use crate::wire::api::NodeRole;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -33,13 +33,8 @@ impl OwnController {
         let quorum = controller.quorum().clone();
         let followed = partitions.subscribe_config();
         let access = DirectMembership::new(config, clock, controller, NodeRole::Controller).access();
-        let context = NodeContext::new(config.clone(), clock.clone(), partitions, access);
-        let quotas = context.quotas.clone();
-        OwnController {
-            quorum,
-            quotas,
-            server: Server::new(Handlers { context, broker: None }, followed, stop.clone()),
-        }
+        let handlers = Handlers::new(config.clone(), clock.clone(), partitions, access);
+        OwnController { quorum, quotas: handlers.quotas.clone(), server: Server::new(handlers, followed, stop.clone()) }
     }
 
     /// Registers the broker of this process.

@@ -29,7 +29,7 @@ pub(super) fn value(page: &str, series: &str) -> Option<i64> {
 
 /// Commits an offset like a consumer with manual assignment, as soon as the group has a coordinator.
 pub(super) async fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
-    let groups = broker.services.groups.clone();
+    let groups = broker.broker_services().groups.clone();
     let claim = Claim { member_id: MemberId::default(), instance_id: None, generation: Generation::NONE };
     let committed = CommittedOffset {
         offset: Offset(offset),

@@ -144,7 +144,7 @@ async fn a_response_that_waited_for_the_disk_does_not_wait_for_a_recompression_p
     let data = tempfile::tempdir().unwrap();
     let (broker, safe) = broker(&data).await;
     create(&broker, "packed", &[("compression.type", "gzip")]).await;
-    let services = broker.services.clone();
+    let services = broker.broker_services().clone();
     let permits: Vec<_> = std::iter::from_fn(|| services.recompression.try_take()).collect();
     let mut stream = connect(&broker).await;
     {

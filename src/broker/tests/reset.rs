@@ -37,7 +37,7 @@ async fn join(broker: &Broker) -> Option<GroupError> {
         may_skip_assignment: false,
         reason: None,
     };
-    broker.services.groups.join(&"g".into(), request).await.error
+    broker.broker_services().groups.join(&"g".into(), request).await.error
 }
 
 /// A heartbeat of the new consumer protocol.
@@ -62,7 +62,7 @@ fn heartbeat(action: HeartbeatAction) -> HeartbeatRequest {
 async fn a_reset_broker_has_its_initial_topics_and_clients_continue() {
     let builder = Broker::builder().ephemeral().setting("group.initial.rebalance.delay.ms", 60_000);
     let broker = builder.topic("orders", 3).topic("payments", None).start().await.unwrap();
-    let (groups, transactions) = (&broker.services.groups, &broker.services.transactions);
+    let (groups, transactions) = (&broker.broker_services().groups, &broker.broker_services().transactions);
     let orders = TopicPartition { topic: TopicName::new("orders").unwrap(), partition: PartitionIndex(0) };
     broker.create_topic(TRANSACTIONS_TOPIC, Some(1)).await.unwrap();
     transactions.host().await;

@@ -17,7 +17,7 @@ async fn start_transactional(data: &tempfile::TempDir, log_timeout: Duration) ->
     let mut config = config(data);
     config.transactions.log_timeout = log_timeout;
     let broker = start_with_a_silent_replica(config, &[("orders", &[1]), (TRANSACTIONS_TOPIC, &[1, 2])]).await;
-    let (transactions, id) = (broker.services.transactions.clone(), TransactionalId::from(ID));
+    let (transactions, id) = (broker.broker_services().transactions.clone(), TransactionalId::from(ID));
     until("there is a coordinator", || transactions.describe(&id).is_ok()).await;
     let begin = transactions.begin(&id, 60_000, None, Some(ProducerId(7)));
     let producer = replicated(&broker, begin).await.unwrap();
@@ -81,7 +81,7 @@ async fn a_transaction_ends_even_if_its_producer_gets_no_response_in_time() {
     let mut stream = connect(&broker).await;
     stream.write_all(&first_batch(producer)).await.unwrap();
     replicated(&broker, answer(&mut stream)).await;
-    let (transactions, id) = (&broker.services.transactions, TransactionalId::from(ID));
+    let (transactions, id) = (&broker.broker_services().transactions, TransactionalId::from(ID));
     let ended = transactions.end(&id, producer, TransactionEnd::Commit, TransactionProtocol::V2, None).await;
     assert_eq!(ended, Err(TransactionError::Unavailable(Unavailable::NotAvailable)));
     assert_eq!(end_of(&orders), Offset(1), "another coordinator could still abort the transaction");

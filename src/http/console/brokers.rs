@@ -13,7 +13,6 @@ use crate::client::{Destination, Error};
 use crate::http::error::HttpError;
 use crate::metadata::ClusterImage;
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicPartition};
-use crate::wire::api::NodeRole;
 use crate::wire::{ErrorCode, name_of};
 use axum::http::StatusCode;
 use std::collections::{BTreeSet, HashMap};
@@ -152,12 +151,20 @@ pub(super) fn change_error(broker: i32, error: &Error) -> HttpError {
 
 /// Turns the error of a page's request to a broker into one of the console.
 pub(super) fn read_error(request: &PageRequest, broker: i32, error: &Error) -> HttpError {
-    if request.services().role == NodeRole::Controller {
-        let message =
-            format!("This node is only a controller and cannot ask broker {broker}. Open a broker's console.");
-        return HttpError::new(StatusCode::BAD_GATEWAY, message);
-    }
-    http_error(broker, error)
+    if request.services().broker.is_none() { only_a_controller(request) } else { http_error(broker, error) }
+}
+
+/// Says where to find what a controller cannot show, because it has no login for the listeners of brokers.
+pub(super) fn only_a_controller(request: &PageRequest) -> HttpError {
+    let image = request.services().image();
+    let mut running = image.brokers.values().filter(|broker| !broker.fenced);
+    let example =
+        running.find_map(|broker| Some(format!(", such as {} on {}", broker.id, broker.endpoints.first()?.host)));
+    let message = format!(
+        "This node is only a controller, and has no login for brokers. For records, groups, rates and sizes, open the console of any broker{}.",
+        example.unwrap_or_default()
+    );
+    HttpError::new(StatusCode::BAD_GATEWAY, message)
 }
 
 fn http_error(broker: i32, error: &Error) -> HttpError {

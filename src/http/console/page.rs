@@ -110,7 +110,9 @@ pub(super) fn whole(request: &PageRequest, head: &Head, content: &Markup) -> Mar
 }
 
 fn errors(request: &PageRequest) -> Vec<String> {
-    request.failed_brokers.lock().values().map(|error| error.message.clone()).collect()
+    let mut errors: Vec<String> = request.failed_brokers.lock().values().map(|error| error.message.clone()).collect();
+    errors.dedup();
+    errors
 }
 
 /// Names the brokers that are missing from rates, clients and history. Those that have failed are among the errors.

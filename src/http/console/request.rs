@@ -6,7 +6,7 @@ use crate::http::error::HttpError;
 use crate::http::viewer::Viewer;
 use crate::http::{AdminState, RunningBroker};
 use crate::security::{Operation, Resource};
-use crate::server::api::Services;
+use crate::server::api::Handlers;
 use crate::types::{BrokerId, TimestampMs, moment};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
@@ -101,7 +101,7 @@ impl FromRequestParts<Arc<AdminState>> for PageRequest {
 }
 
 impl PageRequest {
-    pub(super) fn services(&self) -> &Arc<Services> {
+    pub(super) fn services(&self) -> &Handlers {
         &self.running.context.services
     }
 

@@ -50,7 +50,8 @@ fn set_aside(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
 /// Replication between brokers. All values are 0 on a single broker.
 fn traffic(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
     let services = &running.context.services;
-    let (changes, traffic) = (services.partitions.isr_changes(), &services.replication);
+    let changes = services.partitions.isr_changes();
+    let traffic = services.broker.as_ref().map(|broker| &broker.replication);
     for (name, help, count) in [
         (
             "replicamanager_isrshrinks",
@@ -63,8 +64,16 @@ fn traffic(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
             changes.expands.get(),
         ),
         ("replicamanager_failedisrupdates", "ISR changes that the controllers did not make", changes.failures.get()),
-        ("brokertopicmetrics_replicationbytesin", "Bytes replicated from leaders", traffic.copied.bytes()),
-        ("brokertopicmetrics_replicationbytesout", "Bytes sent to followers", traffic.sent.bytes()),
+        (
+            "brokertopicmetrics_replicationbytesin",
+            "Bytes replicated from leaders",
+            traffic.map_or(0, |traffic| traffic.copied.bytes()),
+        ),
+        (
+            "brokertopicmetrics_replicationbytesout",
+            "Bytes sent to followers",
+            traffic.map_or(0, |traffic| traffic.sent.bytes()),
+        ),
     ] {
         page.counter(&format!("kafka_server_{name}"), help, count)?;
     }

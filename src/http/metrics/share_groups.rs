@@ -33,14 +33,12 @@ const COUNTERS: [Row<ShareTotals, u64>; 10] = [
 ];
 
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
-    let shares = &running.context.services.shares;
-    page.gauge("klamm_share_sessions", "Share consumers that fetch from this broker", shares.session_count())?;
-    page.gauge(
-        "klamm_share_waiting_bytes",
-        "Memory for the waiting records of all share groups",
-        shares.waiting_bytes(),
-    )?;
-    let led = shares.led(None);
+    let shares = running.context.services.broker.as_ref().map(|broker| &broker.shares);
+    let sessions = shares.map_or(0, |shares| shares.session_count());
+    page.gauge("klamm_share_sessions", "Share consumers that fetch from this broker", sessions)?;
+    let waiting_bytes = shares.map_or(0, |shares| shares.waiting_bytes());
+    page.gauge("klamm_share_waiting_bytes", "Memory for the waiting records of all share groups", waiting_bytes)?;
+    let led = shares.map(|shares| shares.led(None)).unwrap_or_default();
     let mut by_topic: BTreeMap<_, Vec<&LedSharePartition>> = BTreeMap::new();
     for one in &led {
         by_topic.entry([("group", one.group.as_str()), ("topic", one.partition.topic.as_str())]).or_default().push(one);

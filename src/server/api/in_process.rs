@@ -9,7 +9,7 @@
 use super::forward::{forward, is_forwarded};
 use super::records::produce::Clearance;
 use super::records::{fetch, produce};
-use super::{Call, Client, RequestError, Services, respond};
+use super::{Call, Client, Handlers, NodeContext, RequestError, Services, respond};
 use crate::client::{Error, Header, RawRequest, RawResponse, common_version};
 use crate::runtime::{Next, Outgoing};
 use crate::wire::api::NodeRole;
@@ -33,6 +33,8 @@ const NEED_CONNECTION: [ApiKey; 3] = [ApiKey::SaslHandshake, ApiKey::SaslAuthent
 /// A client of this broker inside its process.
 #[derive(Debug)]
 pub(in crate::server) struct InProcess {
+    pub(in crate::server) context: Weak<NodeContext>,
+    /// Empty on a controller.
     pub(in crate::server) services: Weak<Services>,
     pub(in crate::server) client: Client,
     pub(in crate::server) client_id: StrBytes,
@@ -44,39 +46,49 @@ impl InProcess {
         timeout: Duration,
         request: RawRequest<'_>,
     ) -> Result<RawResponse, Error> {
-        let services = self.services.upgrade().ok_or_else(|| unreachable("the broker has stopped"))?;
+        let handlers = self.handlers().ok_or_else(|| unreachable("the broker has stopped"))?;
         let api = ApiKey::from_code(request.api_key).filter(|api| !NEED_CONNECTION.contains(api));
-        let served = api.map(ApiKey::api).filter(|api| api.is_served_by(services.role)).map(|api| &api.versions);
+        let served = api.map(ApiKey::api).filter(|api| api.is_served_by(handlers.role)).map(|api| &api.versions);
         let version = common_version(request.api_key, request.versions, served, ADDRESS)?;
         let correlation_id = 0;
         let frame = request.encode(Header { version, correlation_id, client_id: self.client_id.clone() })?;
-        let handled = tokio::time::timeout(timeout, self.handle(&services, frame.freeze().slice(LENGTH_BYTES..))).await;
+        let handled = tokio::time::timeout(timeout, self.handle(&handlers, frame.freeze().slice(LENGTH_BYTES..))).await;
         let frame = handled.map_err(|_| unreachable("there was no response before the timeout"))??;
         Ok(RawResponse { address: StrBytes::from_static_str(ADDRESS), version, correlation_id, frame })
     }
 
-    async fn handle(&self, services: &Arc<Services>, frame: Bytes) -> Result<Bytes, Error> {
+    /// `None` after the node has stopped.
+    fn handlers(&self) -> Option<Handlers> {
+        let context = self.context.upgrade()?;
+        match context.role {
+            NodeRole::Broker => Some(self.services.upgrade()?.into_handlers()),
+            NodeRole::Controller => Some(Handlers { context, broker: None }),
+        }
+    }
+
+    async fn handle(&self, handlers: &Handlers, frame: Bytes) -> Result<Bytes, Error> {
         let invalid = |error: &dyn Display| Error::Usage(error.to_string());
         let (header, body) = parse_header(&frame).map_err(|error| invalid(&error))?;
         let call = Call::new(&self.client, &header, Instant::now(), frame.len());
-        let handlers = services.handlers();
         let mut out = Outgoing::default();
         let handled = if call.api == ApiKey::Produce {
-            Box::pin(append(services, call, body, &mut out.bytes)).await
-        } else if call.api == ApiKey::Fetch && services.role == NodeRole::Broker {
+            Box::pin(append(handlers.services(), call, body, &mut out.bytes)).await
+        } else if call.api == ApiKey::Fetch
+            && let Some(services) = &handlers.broker
+        {
             let request = fetch::parse(call.version, body).map_err(|error| invalid(&error))?;
             Box::pin(fetch::handle(services, &call, request, &mut out)).await;
             Ok(())
-        } else if is_forwarded(services, &call, body) {
-            Box::pin(forward(&handlers, &call, frame.clone(), &mut out)).await.map(drop)
+        } else if is_forwarded(handlers, &call, body) {
+            Box::pin(forward(handlers, &call, frame.clone(), &mut out)).await.map(drop)
         } else {
-            Box::pin(respond(&handlers, &call, body, &mut out)).await.map(drop)
+            Box::pin(respond(handlers, &call, body, &mut out)).await.map(drop)
         };
         handled.map_err(|error| invalid(&error))?;
         if out.is_empty() {
             return Err(invalid(&"a Produce request with acks=0 has no response"));
         }
-        let response = collect(services, out).await.map_err(|error| unreachable(&error.to_string()))?;
+        let response = collect(handlers, out).await.map_err(|error| unreachable(&error.to_string()))?;
         Ok(Bytes::from(response).slice(LENGTH_BYTES..))
     }
 }
@@ -97,14 +109,14 @@ async fn append(services: &Services, call: Call<'_>, body: &[u8], out: &mut Vec<
 }
 
 /// The bytes of a response, with the slices of segments that a socket would get from their files.
-async fn collect(services: &Services, mut out: Outgoing) -> io::Result<Vec<u8>> {
+async fn collect(context: &NodeContext, mut out: Outgoing) -> io::Result<Vec<u8>> {
     let mut response = Vec::new();
     loop {
         let before = response.len();
         match out.next() {
             Next::Bytes { bytes, .. } => response.extend_from_slice(bytes),
             Next::File { slice, .. } => {
-                services.cold_reads.take().await.run_blocking(|| slice.read_into(&mut response))?
+                context.cold_reads.take().await.run_blocking(|| slice.read_into(&mut response))?
             }
             Next::Nothing => return Ok(response),
         }

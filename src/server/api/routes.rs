@@ -6,7 +6,7 @@
 //! * this broker stands for the controller, because it forwards requests to it.
 
 use super::in_process::InProcess;
-use super::{Client, ClusterAccess, Services};
+use super::{Client, ClusterAccess, Handlers, NodeContext, Services};
 use crate::client::{Destination, Error, Leaders, RawRequest, RawResponse, Refused, Router, Topology, Transport, text};
 use crate::config::BrokerConfig;
 use crate::coordinator::OFFSETS_TOPIC;
@@ -18,40 +18,52 @@ use crate::runtime::Clock;
 use crate::security::Authorizer;
 use crate::types::PartitionIndex;
 use crate::wire::ErrorCode;
+use crate::wire::api::NodeRole;
 use arc_swap::ArcSwap;
 use futures_util::future::{BoxFuture, ready};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// The default timeout of a broker's requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Services {
-    /// Creates the services of a broker, with a router that leads back to them.
+impl Handlers {
+    /// Creates the handlers of some listeners, with a router that leads back to them. Only those of a broker get its services.
     pub fn new(
         config: Arc<BrokerConfig>,
         clock: Clock,
         partitions: Arc<PartitionManager>,
         access: ClusterAccess,
-    ) -> Arc<Services> {
-        Arc::new_cyclic(|services| {
-            let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-            let client = Client {
-                has_quotas: false,
-                ..Client::new(config.inter_broker_listener(), peer, Arc::new(Authorizer::off()))
-            };
-            let client_id = text(&format!("broker-{}", config.node_id));
-            let local = InProcess { services: services.clone(), client, client_id };
-            let router = router(&config, &*access.membership, local).internal();
-            Services::with_router(config, clock, partitions, access, router)
-        })
+    ) -> Handlers {
+        let role = access.role;
+        let new_context = |services: &Weak<Services>| {
+            Arc::new_cyclic(|context| {
+                let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+                let client = Client {
+                    has_quotas: false,
+                    ..Client::new(config.inter_broker_listener(), peer, Arc::new(Authorizer::off()))
+                };
+                let client_id = text(&format!("broker-{}", config.node_id));
+                let local = InProcess { context: context.clone(), services: services.clone(), client, client_id };
+                let router = router(&config, &*access.membership, local).internal();
+                NodeContext::new(config, clock, partitions, access, router)
+            })
+        };
+        match role {
+            NodeRole::Broker => Arc::new_cyclic(|services| Services::new(new_context(services))).into_handlers(),
+            NodeRole::Controller => Handlers { context: new_context(&Weak::new()), broker: None },
+        }
     }
 
-    /// A router whose requests to this broker have the principal, the permissions and the quotas of `client`.
-    pub fn router_for(self: &Arc<Self>, client: Client, client_id: &str) -> Router {
-        let client = Client { listener: self.config.inter_broker_listener().to_owned(), ..client };
-        let local = InProcess { services: Arc::downgrade(self), client, client_id: text(client_id) };
+    /// A router whose requests to this node have the principal, the permissions and the quotas of `client`.
+    pub fn router_for(&self, client: Client, client_id: &str) -> Router {
+        let local = InProcess {
+            context: Arc::downgrade(&self.context),
+            services: self.broker.as_ref().map(Arc::downgrade).unwrap_or_default(),
+            client: Client { listener: self.config.inter_broker_listener().to_owned(), ..client },
+            client_id: text(client_id),
+        };
         router(&self.config, &*self.membership, local)
     }
 }
@@ -68,7 +80,7 @@ struct Routes {
     node_id: i32,
     images: Arc<ArcSwap<ClusterImage>>,
     local: InProcess,
-    /// `None` for a single broker.
+    /// `None` for a single broker, and for a controller, which has no login for brokers.
     network: Option<Arc<dyn Transport>>,
 }
 

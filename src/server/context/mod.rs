@@ -19,7 +19,7 @@ use crate::kraft::membership::{NewerLeaders, Requester};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
-use crate::runtime::{BlockingPermits, Clock};
+use crate::runtime::{BlockingPermits, Clock, Task};
 use crate::security::Authorizer;
 use crate::share_partition::SharePartitions;
 use crate::types::{BrokerId, Offset};
@@ -101,6 +101,8 @@ pub struct NodeContext {
     pub membership: Arc<dyn Membership>,
     /// The way to the controller that decides the requests of clients.
     pub to_controller: ControllerRoute,
+    /// Sends requests to this node, without ACLs and quotas, and to the brokers that it can reach.
+    pub router: Router,
     /// Permits to read from the disk on blocking threads.
     pub cold_reads: BlockingPermits,
     /// The quotas of clients, and what they have used.
@@ -111,14 +113,14 @@ pub struct NodeContext {
     pub failures: Failures,
     /// Errors and delays that tests of clients have injected.
     pub faults: Faults,
+    /// The topics that [`reset`](Handlers::reset) creates again; set only for an ephemeral broker.
+    pub first_topics: OnceLock<Vec<NewTopic>>,
     pub(super) observers: Observers,
 }
 
 /// The parts of a broker that its handlers use besides the [`NodeContext`].
 pub struct Services {
     context: Arc<NodeContext>,
-    /// Sends requests to this broker, without ACLs and quotas, and to the others.
-    pub router: Router,
     /// The groups that this broker coordinates.
     pub groups: Arc<GroupCoordinator>,
     /// The transactions that this broker coordinates.
@@ -131,8 +133,6 @@ pub struct Services {
     pub append_speed: AppendSpeed,
     /// The traffic of throttled replicas.
     pub replication: Arc<ReplicationTraffic>,
-    /// The topics that [`reset`](Services::reset) creates again; set only for an ephemeral broker.
-    pub first_topics: OnceLock<Vec<NewTopic>>,
     /// Builds the reports for other brokers; set only if this broker has a console.
     pub reporter: OnceLock<Weak<dyn Reporter>>,
     pub(super) sessions: FetchSessions,
@@ -140,16 +140,9 @@ pub struct Services {
 }
 
 impl Services {
-    /// Creates the coordinators, quotas and other services of a broker.
-    pub(super) fn with_router(
-        config: Arc<BrokerConfig>,
-        clock: Clock,
-        partitions: Arc<PartitionManager>,
-        access: ClusterAccess,
-        router: Router,
-    ) -> Services {
-        let context = NodeContext::new(config, clock, partitions, access);
-        let NodeContext { config, clock, partitions, membership, .. } = &*context;
+    /// Creates the coordinators and other services of a broker.
+    pub(super) fn new(context: Arc<NodeContext>) -> Services {
+        let NodeContext { config, clock, partitions, membership, router, .. } = &*context;
         let images = membership.published().images();
         let sessions = FetchSessions::new(config.answers.fetch_sessions_max as usize);
         let groups = GroupCoordinator::new(config.groups.clone(), clock.clone(), partitions.clone(), images.clone());
@@ -162,7 +155,7 @@ impl Services {
             router.clone(),
         );
         let states = ShareCoordinator::new(config.groups.share.clone(), clock.clone(), partitions.clone(), images);
-        let states = StateStore::new(Arc::new(states), &router);
+        let states = StateStore::new(Arc::new(states), router);
         let shares = Arc::new(SharePartitions::new(
             clock.clone(),
             partitions.clone(),
@@ -171,14 +164,12 @@ impl Services {
             states,
         ));
         Services {
-            router,
             groups,
             transactions: Arc::new(transactions),
             shares,
             recompression: BlockingPermits::new(std::thread::available_parallelism().map_or(1, NonZeroUsize::get)),
             append_speed: AppendSpeed::new(),
             replication: Arc::new(ReplicationTraffic::new(replication_windows(config))),
-            first_topics: OnceLock::new(),
             reporter: OnceLock::new(),
             sessions,
             producer_ids: ProducerIds::default(),
@@ -186,41 +177,18 @@ impl Services {
         }
     }
 
-    /// The handlers for the role in which this node receives requests.
-    pub fn handlers(self: &Arc<Self>) -> Handlers {
-        Handlers { context: self.context.clone(), broker: (self.role == NodeRole::Broker).then(|| self.clone()) }
+    /// The handlers of this broker.
+    pub(super) fn into_handlers(self: Arc<Self>) -> Handlers {
+        Handlers { context: self.context.clone(), broker: Some(self) }
     }
 
-    /// Creates a topic on behalf of the broker itself. Returns once the topic accepts records.
-    ///
-    /// # Errors
-    /// Kafka's error message.
-    pub async fn create_topic(&self, topic: NewTopic) -> Result<(), String> {
-        let created = self.membership.create_topics(vec![topic]).await;
-        let created = created.map_err(|error| error.to_string())?;
-        self.partitions.wait_applied(created.end).await;
-        created.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
-    }
-
-    /// Deletes all topics, groups, offsets and open transactions, and creates the first topics again. Returns once these accept
-    /// records.
-    ///
-    /// Clients may stay connected: transactional ids keep their producer ids, and group members have to join again.
-    ///
-    /// # Errors
-    /// The reason why nothing was deleted.
-    pub async fn reset(&self) -> Result<(), String> {
-        let topics = self.first_topics.get().ok_or("only an ephemeral broker can be reset")?;
-        let controller = self.controller().map_err(|error| error.to_string())?;
-        self.faults.clear();
-        self.groups.let_unknown_members_rejoin();
-        let replaced = controller.replace_topics(topics, TRANSACTIONS_TOPIC).await;
-        let replaced = replaced.map_err(|error| error.to_string())?;
-        self.partitions.wait_applied(replaced.end).await;
-        self.transactions.remove_partitions();
-        // The coordinator removes its groups when their topic is deleted.
-        self.groups.wait_followed(replaced.end).await;
-        replaced.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
+    /// The background work of the coordinators and share partitions.
+    pub fn tasks(&self) -> Vec<Task> {
+        let images = || self.membership.published().subscribe();
+        [self.groups.tasks(images()), self.transactions.tasks(images()), self.shares.tasks(images())]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }
 
@@ -239,6 +207,29 @@ impl Handlers {
     pub(super) fn services(&self) -> &Arc<Services> {
         self.broker.as_ref().expect("a controller rejects the APIs of brokers by their header")
     }
+
+    /// Deletes all topics, groups, offsets and open transactions, and creates the first topics again. Returns once these accept
+    /// records.
+    ///
+    /// Clients may stay connected: transactional ids keep their producer ids, and group members have to join again.
+    ///
+    /// # Errors
+    /// The reason why nothing was deleted.
+    pub async fn reset(&self) -> Result<(), String> {
+        let (Some(services), Some(topics)) = (&self.broker, self.first_topics.get()) else {
+            return Err("only an ephemeral broker can be reset".into());
+        };
+        let controller = self.controller().map_err(|error| error.to_string())?;
+        self.faults.clear();
+        services.groups.let_unknown_members_rejoin();
+        let replaced = controller.replace_topics(topics, TRANSACTIONS_TOPIC).await;
+        let replaced = replaced.map_err(|error| error.to_string())?;
+        self.partitions.wait_applied(replaced.end).await;
+        services.transactions.remove_partitions();
+        // The coordinator removes its groups when their topic is deleted.
+        services.groups.wait_followed(replaced.end).await;
+        replaced.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
+    }
 }
 
 impl Deref for Handlers {
@@ -252,14 +243,16 @@ impl Deref for Handlers {
 
 impl NodeContext {
     /// Creates the quotas, the authorizer and the counters of some listeners.
-    pub fn new(
+    pub(super) fn new(
         config: Arc<BrokerConfig>,
         clock: Clock,
         partitions: Arc<PartitionManager>,
         access: ClusterAccess,
-    ) -> Arc<NodeContext> {
+        router: Router,
+    ) -> NodeContext {
         let ClusterAccess { role, membership, to_controller } = access;
-        Arc::new(NodeContext {
+        NodeContext {
+            first_topics: OnceLock::new(),
             cold_reads: BlockingPermits::new(COLD_READS_AT_ONCE_MAX),
             quotas: Arc::new(client_quotas(&config.quotas)),
             authorizer: Arc::new(Authorizer::new(config.authorizer.as_ref(), membership.published().images())),
@@ -272,7 +265,19 @@ impl NodeContext {
             partitions,
             membership,
             to_controller,
-        })
+            router,
+        }
+    }
+
+    /// Creates a topic on behalf of the broker itself. Returns once the topic accepts records.
+    ///
+    /// # Errors
+    /// Kafka's error message.
+    pub async fn create_topic(&self, topic: NewTopic) -> Result<(), String> {
+        let created = self.membership.create_topics(vec![topic]).await;
+        let created = created.map_err(|error| error.to_string())?;
+        self.partitions.wait_applied(created.end).await;
+        created.reply.into_iter().try_for_each(|(_, made)| made.map(drop)).map_err(|error| error.to_string())
     }
 
     /// The controller that decides the requests of clients.

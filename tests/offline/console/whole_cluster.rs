@@ -138,6 +138,9 @@ fn a_broker_without_reports_is_named_and_its_sizes_still_count() {
     let page = Console::of(&controller).json("/topics");
     assert_eq!(page["missing_brokers"], json!([1, 2]));
     assert!(page["errors"][0].as_str().unwrap().starts_with("This node is only a controller"), "{page}");
+    assert!(page["errors"][0].as_str().unwrap().contains("any broker, such as 1 on "), "{page}");
+    assert_eq!(page["errors"].as_array().unwrap().len(), 1, "{page}");
+    assert!(Console::of(&controller).get("/group?id=g").1.contains("This node is only a controller"));
 }
 
 #[test]

@@ -133,7 +133,8 @@ fn add_local_state(request: &PageRequest, group: &mut GroupLag) {
         // If a share coordinator is down, the positions are missing. The lag is then unknown, and not 0.
         GroupKind::Share if group.partitions.is_empty() => {
             let image = request.services().image();
-            let Ok(described) = request.services().groups.describe_share_group(&group.id) else { return };
+            let Some(services) = &request.services().broker else { return };
+            let Ok(described) = services.groups.describe_share_group(&group.id) else { return };
             for (topic, indexes) in described.partitions {
                 let Some(topic) = image.topic_by_id(topic) else { continue };
                 let names =

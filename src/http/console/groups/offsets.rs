@@ -14,7 +14,8 @@ use axum::http::StatusCode;
 /// The partition that stores the group has no leader, so it is unknown whether the group exists.
 pub(in crate::http::console) fn coordinator(request: &PageRequest, id: &str) -> Result<Option<i32>, HttpError> {
     let image = request.services().image();
-    let Some(index) = request.services().groups.partition_of(&id.into()) else { return Ok(None) };
+    let services = request.services().broker.as_ref().ok_or_else(|| brokers::only_a_controller(request))?;
+    let Some(index) = services.groups.partition_of(&id.into()) else { return Ok(None) };
     let partition = image.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index));
     if partition.is_none_or(|partition| partition.leader.is_some()) {
         return Ok(brokers::leader(request, OFFSETS_TOPIC, index));

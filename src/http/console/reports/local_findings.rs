@@ -9,7 +9,7 @@ use crate::http::console::html::text::{bytes, count, counted, duration, name, pa
 use crate::http::snapshot::{self, PartitionState};
 use crate::runtime::Space;
 use crate::security::ListenerSecurity;
-use crate::server::api::Services;
+use crate::server::api::{Handlers, NodeContext};
 use crate::share_partition::LedSharePartition;
 use crate::storage::StrayFiles;
 use crate::types::{TimestampMs, TopicPartition};
@@ -41,9 +41,11 @@ pub(super) fn broker_findings(running: &RunningBroker) -> Vec<Finding> {
 }
 
 /// The findings about the share partitions that this broker leads, once for each group and topic.
-pub(super) fn share_findings(services: &Services) -> Vec<ShareFinding> {
+pub(super) fn share_findings(services: &Handlers) -> Vec<ShareFinding> {
     let mut findings = BTreeMap::new();
-    for LedSharePartition { group, partition, status, .. } in services.shares.led(None) {
+    for LedSharePartition { group, partition, status, .. } in
+        services.broker.iter().flat_map(|broker| broker.shares.led(None))
+    {
         let Some(status) = status else { continue };
         let id = group.as_str();
         let topic = partition.topic.as_str();
@@ -69,7 +71,7 @@ pub(super) fn share_findings(services: &Services) -> Vec<ShareFinding> {
 }
 
 /// Logs that this broker cannot open. If other brokers lead all their partitions, only replicas are missing.
-fn check_offline(services: &Services, offline: &[TopicPartition]) -> Option<Finding> {
+fn check_offline(services: &NodeContext, offline: &[TopicPartition]) -> Option<Finding> {
     let first = offline.first()?;
     let image = services.image();
     let is_outage = offline.iter().any(|name| !snapshot::has_other_leader(&image, name, services.config.node_id));
