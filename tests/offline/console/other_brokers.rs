@@ -228,6 +228,19 @@ fn dead_letters_are_sent_back_once_by_any_console() {
 }
 
 #[test]
+fn reads_from_another_broker_have_no_quota_and_are_not_those_of_a_consumer() {
+    let cluster = Fixture::start();
+    topic_with(&cluster.holder, "dlq.t", vec![record("k", "again", &[])]);
+    cluster.local.change("/quotas", "user=*&quota=consumer_byte_rate&value=1");
+    let (_other, console) = cluster.join();
+    assert_eq!(redrive(&console, "to=t")["targets"], json!({"t": 1}));
+    assert_eq!(console.json("/topics/t/0/4")["payload"], "again");
+    let clients = &cluster.local.json("/topics/dlq.t")["clients"];
+    assert!(clients.is_array());
+    assert!(!clients.to_string().contains("broker-2"), "{clients}");
+}
+
+#[test]
 fn a_page_names_the_broker_whose_data_it_lacks() {
     let mut cluster = Fixture::start();
     cluster.client.call(&commit_request(&GroupId(text("idle")), &cluster.topic, 1), 8);

@@ -325,13 +325,14 @@ fn produce_without_a_response_is_throttled_too() {
 
 #[test]
 fn a_muted_connection_is_not_idle() {
-    let broker = Broker::start_ours(&["connections.max.idle.ms=300"]);
+    let broker = Broker::start_ours(&["connections.max.idle.ms=1000"]);
     let topic = topic_with_records(&broker, 10);
-    let (mut client, id) = connect_with_random_id(&broker);
-    limit(&mut Client::connect(broker.address()), &id, &[(PRODUCER, Some(1_000.0))]);
-    let request = produce_request(9, &topic, &[(0, Batch::of(&[&"x".repeat(11_000)]).build())]);
+    limit(&mut Client::connect(broker.address()), "muted", &[(PRODUCER, Some(1_000.0))]);
+    let request = produce_request(9, &topic, &[(0, Batch::of(&[&"x".repeat(12_000)]).build())]);
+    // Only now, because a cluster can take longer than the idle time to apply the quota.
+    let mut client = Client::connect_as(broker.address(), "muted");
     let first = client.call(&request, 9);
-    assert!(first.throttle_time_ms > 900, "{}", first.throttle_time_ms);
+    assert!(first.throttle_time_ms > 1_900, "{}", first.throttle_time_ms);
     client.call(&metadata_request(&[&topic.name]), 9);
     // Once it is no longer muted, it becomes idle.
     client.expect_close();
