@@ -19,7 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::Instant;
 
