@@ -29,7 +29,7 @@ mod topics;
 mod transactions;
 
 use super::AdminState;
-use super::error::HttpError;
+use crate::http::error::HttpError;
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use page::finish;
