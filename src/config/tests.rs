@@ -334,85 +334,39 @@ fn values_that_contradict_each_other_are_rejected() {
 #[test]
 fn invalid_topic_configs_cause_kafkas_errors() {
     let message = |name: &str, value: &str| check_topic_configs(&configs(&[(name, value)])).err();
-    let refused = [
-        ("x.y", "1", "Unknown topic config name: x.y"),
-        (
-            "preallocate",
-            "x",
-            "Invalid value x for configuration preallocate: Expected value to be either true or false",
-        ),
-        (
-            "min.cleanable.dirty.ratio",
-            "1.5",
-            "Invalid value 1.5 for configuration min.cleanable.dirty.ratio: Value must be no more than 1",
-        ),
-        (
-            "min.cleanable.dirty.ratio",
-            "nan",
-            "Invalid value nan for configuration min.cleanable.dirty.ratio: Not a number of type DOUBLE",
-        ),
-        (
-            "compression.gzip.level",
-            "0",
-            "Invalid value 0 for configuration compression.gzip.level: Value must be between 1 and 9 or equal to -1",
-        ),
-        (
-            "leader.replication.throttled.replicas",
-            "*,1:1",
-            "Invalid value [*, 1:1] for configuration leader.replication.throttled.replicas: \
-             leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: \
-             [partitionId]:[brokerId],[partitionId]:[brokerId],...",
-        ),
-        ("retention.ms", "abc", "Invalid value abc for configuration retention.ms: Not a number of type LONG"),
-        ("retention.ms", "-2", "Invalid value -2 for configuration retention.ms: Value must be at least -1"),
-        ("retention.ms", "1L", "Invalid value 1L for configuration retention.ms: Not a number of type LONG"),
-        ("retention.bytes", "", "Invalid value  for configuration retention.bytes: Not a number of type LONG"),
-        ("segment.bytes", "0", "Invalid value 0 for configuration segment.bytes: Value must be at least 1048576"),
-        (
-            "segment.bytes",
-            "99999999999",
-            "Invalid value 99999999999 for configuration segment.bytes: Not a number of type INT",
-        ),
-        ("segment.ms", "0", "Invalid value 0 for configuration segment.ms: Value must be at least 1"),
-        ("segment.jitter.ms", "-1", "Invalid value -1 for configuration segment.jitter.ms: Value must be at least 0"),
-        ("segment.index.bytes", "3", "Invalid value 3 for configuration segment.index.bytes: Value must be at least 4"),
-        (
-            "index.interval.bytes",
-            "-1",
-            "Invalid value -1 for configuration index.interval.bytes: Value must be at least 0",
-        ),
-        ("max.message.bytes", "-1", "Invalid value -1 for configuration max.message.bytes: Value must be at least 0"),
-        (
-            "file.delete.delay.ms",
-            "-1",
-            "Invalid value -1 for configuration file.delete.delay.ms: Value must be at least 0",
-        ),
-        ("min.insync.replicas", "0", "Invalid value 0 for configuration min.insync.replicas: Value must be at least 1"),
-        (
-            "message.timestamp.type",
-            "foo",
-            "Invalid value foo for configuration message.timestamp.type: String must be one of: CreateTime, LogAppendTime",
-        ),
-        (
-            "message.timestamp.after.max.ms",
-            "9223372036854775808",
-            "Invalid value 9223372036854775808 for configuration message.timestamp.after.max.ms: Not a number of type LONG",
-        ),
-        (
-            "cleanup.policy",
-            "foo",
-            "Invalid value foo for configuration cleanup.policy: String must be one of: compact, delete",
-        ),
-        (
-            "compression.type",
-            "foo",
-            "Invalid value foo for configuration compression.type: String must be one of: uncompressed, zstd, lz4, snappy, \
-             gzip, producer",
-        ),
+    let invalid = [
+        ("preallocate", "x", "Expected value to be either true or false"),
+        ("min.cleanable.dirty.ratio", "1.5", "Value must be no more than 1"),
+        ("min.cleanable.dirty.ratio", "nan", "Not a number of type DOUBLE"),
+        ("compression.gzip.level", "0", "Value must be between 1 and 9 or equal to -1"),
+        ("retention.ms", "abc", "Not a number of type LONG"),
+        ("retention.ms", "-2", "Value must be at least -1"),
+        ("retention.ms", "1L", "Not a number of type LONG"),
+        ("retention.bytes", "", "Not a number of type LONG"),
+        ("segment.bytes", "0", "Value must be at least 1048576"),
+        ("segment.bytes", "99999999999", "Not a number of type INT"),
+        ("segment.ms", "0", "Value must be at least 1"),
+        ("segment.jitter.ms", "-1", "Value must be at least 0"),
+        ("segment.index.bytes", "3", "Value must be at least 4"),
+        ("index.interval.bytes", "-1", "Value must be at least 0"),
+        ("max.message.bytes", "-1", "Value must be at least 0"),
+        ("file.delete.delay.ms", "-1", "Value must be at least 0"),
+        ("min.insync.replicas", "0", "Value must be at least 1"),
+        ("message.timestamp.type", "foo", "String must be one of: CreateTime, LogAppendTime"),
+        ("message.timestamp.after.max.ms", "9223372036854775808", "Not a number of type LONG"),
+        ("cleanup.policy", "foo", "String must be one of: compact, delete"),
+        ("compression.type", "foo", "String must be one of: uncompressed, zstd, lz4, snappy, gzip, producer"),
     ];
-    for (name, value, sentence) in refused {
-        assert_eq!(message(name, value).as_deref(), Some(sentence));
+    for (name, value, reason) in invalid {
+        assert_eq!(message(name, value), Some(format!("Invalid value {value} for configuration {name}: {reason}")));
     }
+    assert_eq!(message("x.y", "1").unwrap(), "Unknown topic config name: x.y");
+    assert_eq!(
+        message("leader.replication.throttled.replicas", "*,1:1").unwrap(),
+        "Invalid value [*, 1:1] for configuration leader.replication.throttled.replicas: \
+         leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: \
+         [partitionId]:[brokerId],[partitionId]:[brokerId],..."
+    );
     let taken = [
         ("cleanup.policy", ""),
         ("cleanup.policy", "delete,delete"),
