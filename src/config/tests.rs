@@ -35,8 +35,16 @@ pub(super) fn from_overrides(overrides: &[&str]) -> Result<BrokerConfig, String>
     BrokerConfig::parse("", "", &Flags { overrides, ..Flags::default() }).map_err(|error| error.to_string())
 }
 
-fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+pub(super) fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+}
+
+pub(super) fn environment(variables: &[(&str, &str)]) -> Environment {
+    variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+}
+
+fn warnings(config: &BrokerConfig) -> Vec<String> {
+    config.warnings.iter().map(Warning::to_string).collect()
 }
 
 #[test]

@@ -218,6 +218,7 @@ fn setting_name(rest: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::tests::environment;
     use crate::config::{BrokerConfig, Flags};
 
     #[test]
@@ -228,13 +229,9 @@ mod tests {
         assert_eq!(setting_name("A____B_"), "a____b.");
     }
 
-    fn variables(pairs: &[(&str, &str)]) -> Environment {
-        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
-    }
-
     #[test]
     fn keys_without_a_name_in_kafka_have_klamm_variables() {
-        let load = |pairs: &[(&str, &str)], flags: &Flags| BrokerConfig::load_in(&variables(pairs), None, flags);
+        let load = |pairs: &[(&str, &str)], flags: &Flags| BrokerConfig::load_in(&environment(pairs), None, flags);
         let config = load(
             &[
                 ("KLAMM_ADMIN_LISTEN", ":9644"),
@@ -267,7 +264,7 @@ mod tests {
     #[test]
     fn the_admin_address_is_found_despite_other_errors() {
         let environment =
-            variables(&[("KLAMM_ADMIN_LISTEN", ":1"), ("KLAMM_ADMIN_TLS", "true"), ("KAFKA_LISTENERS", "?")]);
+            environment(&[("KLAMM_ADMIN_LISTEN", ":1"), ("KLAMM_ADMIN_TLS", "true"), ("KAFKA_LISTENERS", "?")]);
         let (address, speaks_tls) = BrokerConfig::admin_address(&environment, None).unwrap();
         assert_eq!((address.unwrap().port, speaks_tls), (1, true));
     }

@@ -177,13 +177,12 @@ impl BrokerConfig {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{BrokerConfig, Environment, Error, Flags};
+    use crate::config::tests::environment;
+    use crate::config::{BrokerConfig, Error, Flags};
 
     fn load(id: &str, roles: &str, list: &str) -> Result<BrokerConfig, Error> {
         let variables = [("KAFKA_NODE_ID", id), ("KAFKA_PROCESS_ROLES", roles), ("KAFKA_INITIAL_CONTROLLERS", list)];
-        let environment: Environment =
-            variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        BrokerConfig::load_in(&environment, None, &Flags::default())
+        BrokerConfig::load_in(&environment(&variables), None, &Flags::default())
     }
 
     #[test]
@@ -209,9 +208,7 @@ mod tests {
                 ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "b:9093"),
                 ("STORAGE_FORMAT_ARGS", arguments),
             ];
-            let environment: Environment =
-                variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-            BrokerConfig::load_in(&environment, None, &Flags::default())
+            BrokerConfig::load_in(&environment(&variables), None, &Flags::default())
         };
         let voters = |arguments| load(arguments).unwrap().controller.unwrap().voters.into_values().collect::<Vec<_>>();
         assert_eq!(voters("--initial-controllers 1@a:9093:dir,2@b:9093:dir"), ["a:9093", "b:9093"]);
@@ -244,9 +241,7 @@ mod tests {
                 ("KAFKA_UNKNOWN", ""),
                 more,
             ];
-            let environment: Environment =
-                variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-            BrokerConfig::load_in(&environment, None, &Flags::default()).unwrap()
+            BrokerConfig::load_in(&environment(&variables), None, &Flags::default()).unwrap()
         };
         let unformatted = load(("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "a:9093"));
         assert!(unformatted.controller.as_ref().unwrap().bootstrap.is_empty());

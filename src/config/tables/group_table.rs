@@ -108,10 +108,7 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn overrides_from(settings: &[(&str, &str)]) -> BTreeMap<String, String> {
-        settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
-    }
+    use crate::config::tests::configs;
 
     /// From Apache Kafka 4.4.0: `Admin#incrementalAlterConfigs` of a group, with one setting each.
     #[test]
@@ -142,7 +139,7 @@ mod tests {
             ("share.auto.offset.reset", "earliest", None),
             ("streams.num.standby.replicas", "2", None),
         ] {
-            assert_eq!(check(&overrides_from(&[(name, value)]), &broker).err(), message, "{name}={value}");
+            assert_eq!(check(&configs(&[(name, value)]), &broker).err(), message, "{name}={value}");
         }
     }
 
@@ -150,8 +147,7 @@ mod tests {
     fn the_broker_limits_the_timeouts_of_a_group() {
         let broker = BrokerConfig::default();
         assert_eq!(broker.consumer_times(None), broker.groups.consumer.times);
-        let own =
-            overrides_from(&[(SESSION_TIMEOUT, " 50000 "), (HEARTBEAT_INTERVAL, "1"), (ASSIGNMENT_INTERVAL, "0")]);
+        let own = configs(&[(SESSION_TIMEOUT, " 50000 "), (HEARTBEAT_INTERVAL, "1"), (ASSIGNMENT_INTERVAL, "0")]);
         let times = broker.consumer_times(Some(&own));
         assert_eq!(times.session_timeout, Duration::from_secs(50));
         assert_eq!(times.heartbeat_interval, Duration::from_secs(5), "the broker's minimum");

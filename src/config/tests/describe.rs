@@ -1,6 +1,6 @@
 //! That DescribeConfigs shows what a running Apache Kafka shows.
 
-use super::{AFTER_KAFKA_4_3, configs, from_overrides};
+use super::{AFTER_KAFKA_4_3, configs, environment, from_overrides};
 use crate::config::*;
 use std::collections::BTreeMap;
 
@@ -135,12 +135,10 @@ fn values_from_file_environment_and_flags_are_static() {
         ("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:9092"),
         ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:9092"),
     ];
-    let environment: Environment =
-        variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     for broker in [
         BrokerConfig::parse("k", file, &Flags::default()).unwrap(),
         BrokerConfig::parse("k", "", &flags).unwrap(),
-        BrokerConfig::load_in(&environment, None, &Flags::default()).unwrap(),
+        BrokerConfig::load_in(&environment(&variables), None, &Flags::default()).unwrap(),
     ] {
         let entries = broker_entries(&broker);
         for (name, value) in [

@@ -1,6 +1,6 @@
 //! Tests of files in common encodings and formats, with common mistakes.
 
-use super::{from_file, from_overrides};
+use super::{from_file, from_overrides, warnings};
 use crate::config::sources::import::import_properties;
 use crate::config::*;
 use std::path::PathBuf;
@@ -16,10 +16,6 @@ fn saved(directory: &tempfile::TempDir, name: &str, bytes: impl AsRef<[u8]>) -> 
     let path = directory.path().join(name);
     std::fs::write(&path, bytes).unwrap();
     path
-}
-
-fn warnings(config: &BrokerConfig) -> Vec<String> {
-    config.warnings.iter().map(Warning::to_string).collect()
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Checks that the tables contain all of Kafka's settings, and how Klamm treats their values.
 
-use super::{AFTER_KAFKA_4_3, from_overrides};
+use super::{AFTER_KAFKA_4_3, environment, from_overrides, warnings};
 use crate::config::sources::import::import_properties;
 use crate::config::*;
 
@@ -29,14 +29,8 @@ const OTHER_CHECKS: &[&str] = &[
     "log.roll.ms",
 ];
 
-fn warnings(config: &BrokerConfig) -> Vec<String> {
-    config.warnings.iter().map(Warning::to_string).collect()
-}
-
 fn in_environment(variables: &[(&str, &str)], flags: &Flags) -> Result<BrokerConfig, String> {
-    let environment: Environment =
-        variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-    BrokerConfig::load_in(&environment, None, flags).map_err(|error| error.to_string())
+    BrokerConfig::load_in(&environment(variables), None, flags).map_err(|error| error.to_string())
 }
 
 fn known(kind: &str) -> &'static [Setting] {
@@ -344,7 +338,7 @@ fn the_environment_takes_precedence_over_the_file_and_flags_over_both() {
     let file = directory.path().join("klamm.toml");
     let text = "topics.partitions = 2\n[kafka]\nlog.retention.ms = 1000\nmax.connections = 7";
     std::fs::write(&file, text).unwrap();
-    let environment: Environment = [
+    let environment = environment(&[
         ("KAFKA_NUM_PARTITIONS", "3"),
         ("KAFKA_LOG_RETENTION_HOURS", "1"),
         ("KAFKA_LOG_ROLL_HOURS", "1"),
@@ -352,10 +346,7 @@ fn the_environment_takes_precedence_over_the_file_and_flags_over_both() {
         ("KAFKA_HEAP_OPTS", "-Xmx1G"),
         ("KAFKA_NUM_PARTITION", "4"),
         ("PATH", "/bin"),
-    ]
-    .into_iter()
-    .map(|(name, value)| (name.to_owned(), value.to_owned()))
-    .collect();
+    ]);
     let config = BrokerConfig::load_in(&environment, Some(&file), &Flags::default()).unwrap();
     assert_eq!((config.topics.partitions, config.network.connections_max), (3, 7));
     assert_eq!(config.log.retention, Some(std::time::Duration::from_secs(3600)));
