@@ -18,33 +18,25 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
     /// The topic's configuration.
-    DynamicTopic,
+    DynamicTopic = 1,
     /// Set at run time for this broker.
-    DynamicBroker,
+    DynamicBroker = 2,
     /// Set at run time for all brokers.
-    DynamicDefaultBroker,
+    DynamicDefaultBroker = 3,
     /// The file, the environment or the command line.
-    StaticBroker,
+    StaticBroker = 4,
     /// The default.
-    Default,
+    Default = 5,
     /// A client metrics subscription.
-    ClientMetrics,
+    ClientMetrics = 7,
     /// The group's configuration.
-    Group,
+    Group = 8,
 }
 
 impl ConfigSource {
     /// The source's number in the protocol.
     pub fn code(self) -> i8 {
-        match self {
-            ConfigSource::DynamicTopic => 1,
-            ConfigSource::DynamicBroker => 2,
-            ConfigSource::DynamicDefaultBroker => 3,
-            ConfigSource::StaticBroker => 4,
-            ConfigSource::Default => 5,
-            ConfigSource::ClientMetrics => 7,
-            ConfigSource::Group => 8,
-        }
+        self as i8
     }
 }
 

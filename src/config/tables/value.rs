@@ -8,23 +8,23 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// `true` or `false`.
-    Boolean,
+    Boolean = 1,
     /// Any text.
-    String,
+    String = 2,
     /// A whole number of 32 bits.
-    Int,
+    Int = 3,
     /// A whole number of 16 bits.
-    Short,
+    Short = 4,
     /// A whole number of 64 bits.
-    Long,
+    Long = 5,
     /// A number with a fraction.
-    Double,
+    Double = 6,
     /// Texts, separated by commas.
-    List,
+    List = 7,
     /// The name of a Java class.
-    Class,
+    Class = 8,
     /// A secret text.
-    Password,
+    Password = 9,
 }
 
 impl Kind {
@@ -39,19 +39,10 @@ impl Kind {
         Kind::Class,
         Kind::Password,
     ];
+
     /// The type's number in DescribeConfigs (`DescribeConfigsResponse.ConfigType`).
     pub fn code(self) -> i8 {
-        match self {
-            Kind::Boolean => 1,
-            Kind::String => 2,
-            Kind::Int => 3,
-            Kind::Short => 4,
-            Kind::Long => 5,
-            Kind::Double => 6,
-            Kind::List => 7,
-            Kind::Class => 8,
-            Kind::Password => 9,
-        }
+        self as i8
     }
 
     /// The type's name in our tables and documents.
