@@ -60,5 +60,5 @@ pub mod types {
 }
 
 pub mod wire {
-    pub use crate::wire::{ApiKey, TopicRef, api, api_table, decode, fetch, guard, messages, produce, share_status};
+    pub use crate::wire::{ApiKey, TopicRef, api, decode, fetch, guard, messages, produce, share_status};
 }

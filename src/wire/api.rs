@@ -15,7 +15,7 @@ use super::definitions::{self, Definition};
 use super::messages;
 use super::shape::Shape;
 use kafka_protocol::protocol::{Decodable, Message};
-use std::fmt::{self, Write};
+use std::fmt;
 use std::ops::RangeInclusive;
 
 /// The contents of an Envelope begin with these bytes if they are a message between Klamm's controllers. No API has this key.
@@ -324,26 +324,6 @@ impl ApiKey {
 impl fmt::Display for ApiKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
-    }
-}
-
-/// The table of a broker's APIs in `docs/reference/compatibility.md`.
-#[must_use]
-pub fn api_table() -> String {
-    let mut table = String::from("| Key | API | Versions advertised | Versions served |\n|---:|---|---|---|\n");
-    for api in APIS.iter().filter(|api| api.is_served_by(NodeRole::Broker)) {
-        let (code, name) = (api.key.code(), api.key.name());
-        let (advertised, served) = (display(&api.advertised()), display(&api.versions));
-        writeln!(table, "| {code} | {name} | {advertised} | {served} |").expect("writing to a String cannot fail");
-    }
-    table
-}
-
-fn display(versions: &RangeInclusive<i16>) -> String {
-    if versions.start() == versions.end() {
-        versions.start().to_string()
-    } else {
-        format!("{}–{}", versions.start(), versions.end())
     }
 }
 

@@ -36,7 +36,7 @@ pub mod replica_logs;
 mod shape;
 pub mod share_status;
 
-pub use api::{ApiKey, api_table};
+pub use api::ApiKey;
 pub use assignment::assigned_partitions;
 pub use definitions::Response;
 pub use error::{ErrorCode, NONE, name_of};

@@ -10,8 +10,9 @@
 //! `tests/offline/source/` checks the table of modules.
 
 use klamm::internal::config::{BrokerConfig, Flags, GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings};
-use klamm::internal::wire::api_table;
+use klamm::internal::wire::api::{APIS, NodeRole};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -330,6 +331,25 @@ fn rendered_documents_match_the_tables() {
             committed == text,
             "docs/reference/{name} differs at {differs:?}: update it with KLAMM_DOCUMENTS=write"
         );
+    }
+}
+
+/// The table of a broker's APIs.
+fn api_table() -> String {
+    let mut table = String::from("| Key | API | Versions advertised | Versions served |\n|---:|---|---|---|\n");
+    for api in APIS.iter().filter(|api| api.is_served_by(NodeRole::Broker)) {
+        let advertised = version_range(&api.advertised());
+        let served = version_range(&api.versions);
+        table += &format!("| {} | {} | {advertised} | {served} |\n", api.key.code(), api.key.name());
+    }
+    table
+}
+
+fn version_range(versions: &RangeInclusive<i16>) -> String {
+    if versions.start() == versions.end() {
+        versions.start().to_string()
+    } else {
+        format!("{}–{}", versions.start(), versions.end())
     }
 }
 
