@@ -34,18 +34,10 @@ struct Cluster {
 
 #[derive(Serialize)]
 struct Node {
-    id: i32,
-    roles: &'static str,
-    state: &'static str,
+    #[serde(flatten)]
+    summary: NodeSummary,
     listeners: Vec<String>,
     rack: Option<String>,
-    metadata_lag: Option<i64>,
-    replicas: usize,
-    leaders: usize,
-    out_of_sync: usize,
-    lag_bytes: Option<u64>,
-    data_bytes: Option<u64>,
-    free_bytes: Option<u64>,
     /// The first thing that would stop working if the node stopped now.
     restart_obstacle: Option<String>,
 }
@@ -115,42 +107,18 @@ impl Cluster {
     fn new(overview: &Overview, image: &ClusterImage) -> Cluster {
         let is_alone = image.brokers.len() == 1;
         let node = |summary: NodeSummary| {
-            let NodeSummary {
-                id,
-                roles,
-                state,
-                metadata_lag,
-                replicas,
-                leaders,
-                out_of_sync,
-                lag_bytes,
-                data_bytes,
-                free_bytes,
-            } = summary;
-            let (broker, controller) = (image.brokers.get(&BrokerId(id)), image.controllers.get(&BrokerId(id)));
+            let broker = image.brokers.get(&BrokerId(summary.id));
+            let controller = image.controllers.get(&BrokerId(summary.id));
             let controller_endpoints = controller.iter().flat_map(|controller| &controller.endpoints);
             let endpoints = broker.iter().flat_map(|broker| &broker.endpoints).chain(controller_endpoints);
             let listeners = endpoints.map(|at| format!("{}://{}:{}", at.name, at.host, at.port)).collect();
             let rack = broker.and_then(|broker| broker.rack.clone());
-            let restart_obstacle = match is_alone && broker.is_some() {
-                true => Some("it is the only broker".to_owned()),
-                false => overview.restart_obstacles(id).into_iter().next(),
+            let restart_obstacle = if is_alone && broker.is_some() {
+                Some("it is the only broker".to_owned())
+            } else {
+                overview.restart_obstacles(summary.id).into_iter().next()
             };
-            Node {
-                id,
-                roles,
-                state,
-                listeners,
-                rack,
-                metadata_lag,
-                replicas,
-                leaders,
-                out_of_sync,
-                lag_bytes,
-                data_bytes,
-                free_bytes,
-                restart_obstacle,
-            }
+            Node { summary, listeners, rack, restart_obstacle }
         };
 
         let planned = if is_alone { Ok(Vec::new()) } else { plan(overview, &Goals::default()) };
@@ -184,18 +152,18 @@ impl Cluster {
         table(
             "Nodes",
             &COLUMNS,
-            html! { @for node in &self.nodes { tr {
+            html! { @for Node { summary: node, listeners, rack, restart_obstacle } in &self.nodes { tr {
                 th scope="row" {
                     (node.id)
-                    small { (node.roles.replace(',', ", ")) @if let Some(rack) = &node.rack { " in rack " (rack) } }
+                    small { (node.roles.replace(',', ", ")) @if let Some(rack) = rack { " in rack " (rack) } }
                 }
                 td { (badge(if node.state == "down" { Tone::Bad } else { Tone::Good }, node.state)) }
-                td { @for listener in &node.listeners { div { code { (listener) } } } }
+                td { @for listener in listeners { div { code { (listener) } } } }
                 @for number in [node.replicas, node.leaders, node.out_of_sync] { td.number { (count(number)) } }
                 td.number { (size(node.lag_bytes)) }
                 td.number { (node.metadata_lag.map_or("–".into(), count)) }
                 @for number in [node.data_bytes, node.free_bytes] { td.number { (size(number)) } }
-                td.name { @match &node.restart_obstacle {
+                td.name { @match restart_obstacle {
                     None => (badge(Tone::Good, "yes")),
                     Some(obstacle) => { (badge(Tone::Warning, "no")) small { (obstacle) } }
                 } }

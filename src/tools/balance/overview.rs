@@ -2,6 +2,7 @@
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
 use kafka_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState};
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A controller that was last caught up this long before its leader counts as missing.
@@ -44,8 +45,8 @@ pub struct PartitionState {
     pub bytes_per_second: u64,
 }
 
-/// One node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// One node. The console shows these fields in its JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct NodeSummary {
     /// Its id.
     pub id: i32,
