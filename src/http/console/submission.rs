@@ -60,10 +60,10 @@ impl Submission {
 
     /// Checks that the user typed the name of what is about to be deleted.
     pub(super) fn confirm(&self, name: &str) -> Result<(), HttpError> {
-        match self.text("name") == name.trim() {
-            true => Ok(()),
-            false => Err(HttpError::invalid("name", format!("The name does not match. Type {name} to confirm."))),
+        if self.text("name") != name.trim() {
+            return Err(HttpError::invalid("name", format!("The name does not match. Type {name} to confirm.")));
         }
+        Ok(())
     }
 
     /// Runs `work` on a thread that may block.

@@ -192,9 +192,10 @@ fn visible(text: &str) -> String {
     };
     let mut written = String::with_capacity(text.len());
     for letter in text.chars() {
-        match is_hidden(letter) {
-            true => written.extend(letter.escape_unicode()),
-            false => written.push(letter),
+        if is_hidden(letter) {
+            written.extend(letter.escape_unicode());
+        } else {
+            written.push(letter);
         }
     }
     written

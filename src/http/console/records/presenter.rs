@@ -97,22 +97,20 @@ impl Presenter {
 
     /// Rejects an action that needs the content of records, if that is hidden. `action` completes “you cannot …”.
     pub(super) fn check_visible(&self, action: &str) -> Result<(), HttpError> {
-        match self.hides_records {
-            true => Err(HttpError::forbidden(format!(
-                "Records are hidden (records = false under [admin]), so you cannot {action}."
-            ))),
-            false => Ok(()),
+        if self.hides_records {
+            let sentence = format!("Records are hidden (records = false under [admin]), so you cannot {action}.");
+            return Err(HttpError::forbidden(sentence));
         }
+        Ok(())
     }
 
     /// Rejects an action that needs the stored bytes, if parts of them are masked.
     pub(super) fn check_unmasked(&self, action: &str) -> Result<(), HttpError> {
-        match self.has_masks() {
-            true => Err(HttpError::forbidden(format!(
-                "These records have masked fields (mask under [admin]), so you cannot {action}."
-            ))),
-            false => Ok(()),
+        if self.has_masks() {
+            let sentence = format!("These records have masked fields (mask under [admin]), so you cannot {action}.");
+            return Err(HttpError::forbidden(sentence));
         }
+        Ok(())
     }
 
     /// Rejects an action that would show the stored bytes, unless viewers may see all of them.

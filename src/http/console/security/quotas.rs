@@ -176,9 +176,10 @@ fn parse_entity(submission: &Submission, quota: &str) -> Result<Entity, HttpErro
 }
 
 fn parse_limit(quota: &str, typed: &str) -> Result<f64, HttpError> {
-    match quota.ends_with("byte_rate") {
-        true => (typed.trim_end_matches("/s").parse::<ByteSize>().map(|size| size.as_u64() as f64))
-            .map_err(|_| HttpError::invalid("value", "Enter a number of bytes, or a size such as 10MiB.")),
-        false => typed.parse().map_err(|_| HttpError::invalid("value", "Enter a number.")),
+    if !quota.ends_with("byte_rate") {
+        return typed.parse().map_err(|_| HttpError::invalid("value", "Enter a number."));
     }
+    let size = typed.trim_end_matches("/s").parse::<ByteSize>();
+    let size = size.map_err(|_| HttpError::invalid("value", "Enter a number of bytes, or a size such as 10MiB."))?;
+    Ok(size.as_u64() as f64)
 }
