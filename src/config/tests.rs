@@ -407,15 +407,15 @@ fn invalid_topic_configs_cause_kafkas_errors() {
 fn kip_390_compression_levels_come_from_the_topic_or_the_broker() {
     let broker =
         from_overrides(&["compression.type=lz4", "compression.lz4.level=12", "compression.zstd.level=-7"]).unwrap();
-    let of = |pairs: &[(&str, &str)]| LogConfig::resolve(&configs(pairs), &broker).unwrap().compression;
+    let compression = |pairs: &[(&str, &str)]| LogConfig::resolve(&configs(pairs), &broker).unwrap().compression;
     assert_eq!(LogConfig::default().compression, None);
-    assert_eq!(of(&[]), Some(TargetCompression::Lz4 { level: 12 }));
-    assert_eq!(of(&[("compression.lz4.level", "17")]), Some(TargetCompression::Lz4 { level: 17 }));
-    assert_eq!(of(&[("compression.type", "zstd")]), Some(TargetCompression::Zstd { level: -7 }));
-    assert_eq!(of(&[("compression.type", "gzip")]), Some(TargetCompression::Gzip { level: -1 }));
-    assert_eq!(of(&[("compression.type", "snappy")]), Some(TargetCompression::Snappy));
-    assert_eq!(of(&[("compression.type", "uncompressed")]), Some(TargetCompression::None));
-    assert_eq!(of(&[("compression.type", "producer"), ("compression.gzip.level", "9")]), None);
+    assert_eq!(compression(&[]), Some(TargetCompression::Lz4 { level: 12 }));
+    assert_eq!(compression(&[("compression.lz4.level", "17")]), Some(TargetCompression::Lz4 { level: 17 }));
+    assert_eq!(compression(&[("compression.type", "zstd")]), Some(TargetCompression::Zstd { level: -7 }));
+    assert_eq!(compression(&[("compression.type", "gzip")]), Some(TargetCompression::Gzip { level: -1 }));
+    assert_eq!(compression(&[("compression.type", "snappy")]), Some(TargetCompression::Snappy));
+    assert_eq!(compression(&[("compression.type", "uncompressed")]), Some(TargetCompression::None));
+    assert_eq!(compression(&[("compression.type", "producer"), ("compression.gzip.level", "9")]), None);
 }
 
 #[test]
@@ -429,18 +429,19 @@ fn compaction_settings_come_from_the_topic_or_the_broker() {
     let broker =
         from_overrides(&["log.cleaner.min.cleanable.ratio=0.25", "log.cleaner.delete.retention.ms=7"]).unwrap();
     assert_eq!(LogConfig::resolve(&configs(&[]), &broker).unwrap().compaction, None);
-    let of = |pairs: &[(&str, &str)]| LogConfig::resolve(&configs(pairs), &broker).unwrap();
+    let resolve = |pairs: &[(&str, &str)]| LogConfig::resolve(&configs(pairs), &broker).unwrap();
     let expected = Compaction {
         dirty_millionths_min: 250_000,
         lag_min: Duration::ZERO,
         lag_max: None,
         tombstone_retention: Duration::from_millis(7),
     };
-    let (compact, both) = (of(&[("cleanup.policy", "compact")]), of(&[("cleanup.policy", "compact, delete")]));
+    let compact = resolve(&[("cleanup.policy", "compact")]);
+    let both = resolve(&[("cleanup.policy", "compact, delete")]);
     assert_eq!((compact.compaction, compact.retention), (Some(expected), None));
     assert_eq!((both.compaction, both.retention), (Some(expected), broker.log.retention));
     let late = [("cleanup.policy", "compact"), ("max.compaction.lag.ms", "5000"), ("min.compaction.lag.ms", "100")];
-    let late = of(&late);
+    let late = resolve(&late);
     assert_eq!(late.segment_age_max, Duration::from_secs(5), "KIP-354: what is not closed cannot be compacted");
     assert_eq!(late.compaction.unwrap().lag_max, Some(Duration::from_secs(5)));
     let conflict = configs(&[("max.compaction.lag.ms", "5"), ("min.compaction.lag.ms", "6")]);

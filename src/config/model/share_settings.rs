@@ -112,13 +112,13 @@ impl BrokerConfig {
     pub fn share_group(&self, own: Option<&Configs>) -> ShareGroupSettings {
         let none = Configs::new();
         let own = own.unwrap_or(&none);
-        let of_broker = |name: &str| self.effective.number(name).unsigned_abs();
-        let number = |name| self.chosen_number(own, name).unwrap_or_else(|| of_broker(&format!("group.{name}")));
+        let broker_value = |name: &str| self.effective.number(name).unsigned_abs();
+        let number = |name| self.chosen_number(own, name).unwrap_or_else(|| broker_value(&format!("group.{name}")));
         let is_true = |name| text(own, name).eq_ignore_ascii_case("true");
         let backoff = |is_exponential| {
             let time = |name| self.chosen_number(own, name).or_else(|| text(own, name).parse().ok());
             let time =
-                |name| Duration::from_millis(time(name).unwrap_or(of_broker("group.share.max.release.backoff.ms")));
+                |name| Duration::from_millis(time(name).unwrap_or(broker_value("group.share.max.release.backoff.ms")));
             Backoff {
                 first: time("share.release.backoff.ms"),
                 is_exponential,

@@ -167,10 +167,10 @@ impl BrokerConfig {
             return Ok(self);
         }
         let mut settings = self.settings.clone();
-        let of_settings = BrokerConfig::resolve(settings.clone(), self.native())?.warnings;
+        let earlier_warnings = BrokerConfig::resolve(settings.clone(), self.native())?.warnings;
         settings.only_joins = true;
         let mut joining = BrokerConfig::resolve(settings, self.native())?;
-        joining.warnings.extend(self.warnings.into_iter().filter(|warning| !of_settings.contains(warning)));
+        joining.warnings.extend(self.warnings.into_iter().filter(|warning| !earlier_warnings.contains(warning)));
         Ok(BrokerConfig { cluster_id: self.cluster_id, proposed_cluster_id: self.proposed_cluster_id, ..joining })
     }
 }

@@ -130,8 +130,8 @@ mod tests {
         for option in [path.display().to_string(), format!("file://{}", path.display())] {
             let options = format!("-Xmx1g -Djava.security.auth.login.config={option} -Dalice=alice-secret");
             let config = load(&[("KAFKA_OPTS", options.clone())]).unwrap();
-            let of_clients = vec![("admin", "admin-secret"), ("alice", "alice-secret")];
-            assert_eq!(users(&config), [of_clients.clone(), vec![("bob", "bob 'secret")]]);
+            let client_users = vec![("admin", "admin-secret"), ("alice", "alice-secret")];
+            assert_eq!(users(&config), [client_users.clone(), vec![("bob", "bob 'secret")]]);
             assert!(
                 !config.warnings.iter().any(|warning| warning.message.contains("no effect")),
                 "{:?}",
@@ -140,7 +140,7 @@ mod tests {
             assert!(!format!("{config:?}").contains("secret"));
             let own = ("KAFKA_LISTENER_NAME_INSIDE_PLAIN_SASL_JAAS_CONFIG", format!("{PLAIN} user_carol='c';"));
             let config = load(&[("KAFKA_OPTS", options), own]).unwrap();
-            assert_eq!(users(&config), [of_clients, vec![("carol", "c")]]);
+            assert_eq!(users(&config), [client_users, vec![("carol", "c")]]);
         }
     }
 

@@ -122,8 +122,8 @@ mod tests {
             let marked = [UTF8_MARK, TEXT.as_bytes()].concat();
             assert_eq!(read("f", marked).unwrap(), TEXT);
             assert_eq!(read("f", TEXT.replace('\n', "\r").into_bytes()).unwrap(), TEXT);
-            let of_windows = TEXT.replace('\n', "\r\n");
-            assert_eq!(read("f", of_windows.clone().into_bytes()).unwrap(), of_windows);
+            let windows_text = TEXT.replace('\n', "\r\n");
+            assert_eq!(read("f", windows_text.clone().into_bytes()).unwrap(), windows_text);
         }
     }
 

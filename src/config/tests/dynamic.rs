@@ -110,8 +110,8 @@ fn unsupported_values_are_rejected_at_run_time() {
     let message = |name: &str, value: &str| message(DynamicLevel::Own, &[(name, value)]).unwrap();
     let unknown = DynamicConfigError::InvalidConfig("Unknown config name: nosuch.name".into());
     assert_eq!(message("nosuch.name", "1"), unknown, "Kafka keeps it for plug-ins");
-    let of_one_listener = message("listener.name.plaintext.max.connections", "10").to_string();
-    assert!(of_one_listener.contains("applies to a single listener"), "{of_one_listener}");
+    let listener_error = message("listener.name.plaintext.max.connections", "10").to_string();
+    assert!(listener_error.contains("applies to a single listener"), "{listener_error}");
     for (name, value, advice) in [
         ("sasl.jaas.config", "sesame", "only when it starts"),
         ("listeners", "PLAINTEXT://127.0.0.1:1", "only when it starts"),

@@ -309,26 +309,26 @@ fn push_small(bytes: &mut Vec<u8>, number: usize) {
 
 /// A random schema that is no union, the kind of its type, and data for it. Its names end with `#`. Types often have the same JSON.
 fn avro_branch() -> impl Strategy<Value = (String, &'static str, Vec<u8>)> {
-    let of = |kind: &'static str, logical: &str, data: &[u8]| {
+    let leaf = |kind: &'static str, logical: &str, data: &[u8]| {
         (format!(r#"{{"type":"{kind}"{logical}}}"#), kind, data.to_vec())
     };
     let leaves = vec![
-        of("null", "", b""),
-        of("boolean", "", b"\x01"),
-        of("int", "", b"\x03"),
-        of("int", r#","logicalType":"date""#, b"\x03"),
-        of("long", "", b"\x03"),
-        of("long", r#","logicalType":"timestamp-millis""#, b"\x03"),
-        of("long", r#","logicalType":"local-timestamp-micros""#, b"\x03"),
-        of("float", "", &0.1_f32.to_le_bytes()),
-        of("double", "", &0.1_f64.to_le_bytes()),
-        of("double", "", &f64::NAN.to_le_bytes()),
-        of("string", "", b"\x08AAAA"),
-        of("string", "", b"\x141970-01-01"),
-        of("bytes", "", b"\x06\0\0\0"),
-        of("bytes", r#","logicalType":"decimal","precision":4,"scale":1"#, b"\x02\x01"),
-        of("enum", r#","name":"E#","symbols":["NaN","AAAA"]"#, b"\x02"),
-        of("fixed", r#","name":"F#","size":3"#, b"\0\0\0"),
+        leaf("null", "", b""),
+        leaf("boolean", "", b"\x01"),
+        leaf("int", "", b"\x03"),
+        leaf("int", r#","logicalType":"date""#, b"\x03"),
+        leaf("long", "", b"\x03"),
+        leaf("long", r#","logicalType":"timestamp-millis""#, b"\x03"),
+        leaf("long", r#","logicalType":"local-timestamp-micros""#, b"\x03"),
+        leaf("float", "", &0.1_f32.to_le_bytes()),
+        leaf("double", "", &0.1_f64.to_le_bytes()),
+        leaf("double", "", &f64::NAN.to_le_bytes()),
+        leaf("string", "", b"\x08AAAA"),
+        leaf("string", "", b"\x141970-01-01"),
+        leaf("bytes", "", b"\x06\0\0\0"),
+        leaf("bytes", r#","logicalType":"decimal","precision":4,"scale":1"#, b"\x02\x01"),
+        leaf("enum", r#","name":"E#","symbols":["NaN","AAAA"]"#, b"\x02"),
+        leaf("fixed", r#","name":"F#","size":3"#, b"\0\0\0"),
     ];
     prop::sample::select(leaves).prop_recursive(4, 24, 3, |inner| {
         (avro_union(inner), 0..3_u8, prop::sample::select(vec!["a", "int", "map"])).prop_map(

@@ -180,7 +180,7 @@ fn expected(request: &FetchRequest, version: i16) -> Request {
 }
 
 #[derive(Clone, Debug)]
-struct Answer {
+struct OwnedResponse {
     numbers: ([i64; 3], i32, i16),
     diverging_epoch: Option<(i32, i64)>,
     current_leader: Option<CurrentLeader>,
@@ -189,7 +189,7 @@ struct Answer {
     records: Vec<u8>,
 }
 
-impl Answer {
+impl OwnedResponse {
     fn borrowed(&self) -> PartitionResponse<'_> {
         PartitionResponse {
             index: self.numbers.1,
@@ -234,13 +234,13 @@ impl Answer {
     }
 }
 
-fn any_answer() -> impl Strategy<Value = Answer> {
+fn any_response() -> impl Strategy<Value = OwnedResponse> {
     let numbers = (any::<[i64; 3]>(), any::<i32>(), any::<i16>());
     let diverging = option::of((0..i32::MAX, 0..i64::MAX));
     let leader = option::of((0..i32::MAX, 0..i32::MAX));
     let aborted = option::of(vec(any::<(i64, i64)>(), 0..3));
     (numbers, diverging, leader, aborted, any::<i32>(), vec(any::<u8>(), 0..200)).prop_map(
-        |(numbers, diverging_epoch, leader, aborted, replica, records)| Answer {
+        |(numbers, diverging_epoch, leader, aborted, replica, records)| OwnedResponse {
             numbers,
             diverging_epoch,
             current_leader: leader.map(|(leader_id, leader_epoch)| CurrentLeader { leader_id, leader_epoch }),
@@ -259,7 +259,12 @@ enum RecordsLie {
 }
 
 /// Writes a response, and inserts the records as the sender would.
-fn written(head: &Head, topics: &[(TopicKey, Vec<Answer>)], endpoints: &[NodeEndpoint<'_>], lie: RecordsLie) -> Bytes {
+fn written(
+    head: &Head,
+    topics: &[(TopicKey, Vec<OwnedResponse>)],
+    endpoints: &[NodeEndpoint<'_>],
+    lie: RecordsLie,
+) -> Bytes {
     let mut out = Vec::new();
     let mut elsewhere = Vec::new();
     let mut writer = ResponseWriter::new(&mut out, head);
@@ -297,7 +302,7 @@ proptest! {
 
     #[test]
     fn every_version_of_a_response_is_written_as_the_crate_reads_it(
-        topics in vec((text(), any::<u128>(), vec(any_answer(), 0..4)), 0..4),
+        topics in vec((text(), any::<u128>(), vec(any_response(), 0..4)), 0..4),
         numbers in any::<(i32, i16, i32)>(),
         with_endpoint in any::<bool>(),
     ) {

@@ -114,7 +114,7 @@ fn expected(answer: &PartitionResponse, index: i32, version: i16) -> PartitionPr
     }
 }
 
-fn any_answer() -> impl Strategy<Value = PartitionResponse> {
+fn any_response() -> impl Strategy<Value = PartitionResponse> {
     let error = (any::<i32>(), option::of("[a-zü ]{0,200}"));
     let leader = option::of((0..i32::MAX, 0..i32::MAX));
     let explanation = (vec(error, 0..4), option::of("[a-zü ]{0,200}"), leader).prop_map(|(errors, message, leader)| {
@@ -164,7 +164,7 @@ proptest! {
     #[test]
     fn every_version_of_a_response_is_written_as_the_crate_reads_it(
         request in any_request(),
-        answers in vec(any_answer(), 16),
+        answers in vec(any_response(), 16),
         node_endpoints in any::<bool>(),
     ) {
         for version in VERSIONS {

@@ -229,15 +229,15 @@ fn protobuf_field() -> impl Strategy<Value = (String, u8, Vec<Vec<u8>>)> {
     let float = prop::num::f32::ANY.prop_map(|number| number.to_le_bytes().to_vec());
     let double = prop::num::f64::ANY.prop_map(|number| number.to_le_bytes().to_vec());
     let sized = select(vec![vec![0_u8], vec![2, 0x78, 0], vec![2, 0x78, 7]]);
-    let of = |kinds: &'static [&'static str], wire_type: u8, value: BoxedStrategy<Vec<u8>>| {
+    let field = |kinds: &'static [&'static str], wire_type: u8, value: BoxedStrategy<Vec<u8>>| {
         (select(vec!["", "optional", "repeated"]), select(kinds), prop::collection::vec(value, 0..2))
             .prop_map(move |(label, kind, values)| (format!("{label} {kind}"), wire_type, values))
     };
     prop_oneof![
-        of(&["int32", "int64", "uint32", "uint64", "sint32", "sint64", "bool", "E"], 0, varint.boxed()),
-        of(&["double", "fixed64", "sfixed64"], 1, double.boxed()),
-        of(&["string", "bytes", "M"], 2, sized.boxed()),
-        of(&["float", "fixed32", "sfixed32"], 5, float.boxed()),
+        field(&["int32", "int64", "uint32", "uint64", "sint32", "sint64", "bool", "E"], 0, varint.boxed()),
+        field(&["double", "fixed64", "sfixed64"], 1, double.boxed()),
+        field(&["string", "bytes", "M"], 2, sized.boxed()),
+        field(&["float", "fixed32", "sfixed32"], 5, float.boxed()),
     ]
 }
 

@@ -41,7 +41,7 @@ fn measure(api: ApiKey, version: i16, body: &[u8]) -> Result<(), Malformed> {
 }
 
 fn request(api: &Api, version: i16, counts: [usize; 3], length: usize) -> Vec<u8> {
-    generate(&mut Random::seeded(), Size::Of(counts, length), api, version)
+    generate(&mut Random::seeded(), Size::Exact(counts, length), api, version)
 }
 
 #[test]

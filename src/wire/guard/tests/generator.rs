@@ -36,7 +36,7 @@ pub(super) enum Size {
     /// A few elements and short strings.
     Any,
     /// The number of elements in arrays at the first, second and third level, and the length of strings. Deeper arrays have one element.
-    Of([usize; 3], usize),
+    Exact([usize; 3], usize),
 }
 
 struct Generator<'a> {
@@ -126,7 +126,7 @@ impl Generator<'_> {
                     Size::Any => {
                         (0..self.random.below(6)).map(|_| ['a', '.', 'é', '峡'][self.random.below(4)]).collect()
                     }
-                    Size::Of(_, length) => "n".repeat(length),
+                    Size::Exact(_, length) => "n".repeat(length),
                 };
                 self.length(kind, text.len());
                 self.body.extend(text.bytes());
@@ -134,7 +134,7 @@ impl Generator<'_> {
             Kind::Bytes => {
                 let length = match self.size {
                     Size::Any => self.random.below(200),
-                    Size::Of(_, length) => length,
+                    Size::Exact(_, length) => length,
                 };
                 self.length(kind, length);
                 self.body.extend((0..length).map(|at| at as u8));
@@ -142,7 +142,7 @@ impl Generator<'_> {
             Kind::Array(element) => {
                 let count = match self.size {
                     Size::Any => self.random.below(4),
-                    Size::Of(counts, _) => counts.get(self.depth).copied().unwrap_or(1),
+                    Size::Exact(counts, _) => counts.get(self.depth).copied().unwrap_or(1),
                 };
                 self.length(kind, count);
                 self.depth += 1;
