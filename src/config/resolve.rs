@@ -37,7 +37,8 @@ impl BrokerConfig {
         let StorageConfig { reserve_bytes, flush_delay, .. } = self.storage;
         let (admin, compressed_batches) = (self.admin.clone(), self.compressed_batches);
         let (first_users, admin_speaks_tls) = (self.first_users.clone(), admin.tls.is_some());
-        Native { admin, compressed_batches, reserve_bytes, flush_delay, first_users, admin_speaks_tls }
+        let fast_failover = self.fast_failover;
+        Native { admin, compressed_batches, reserve_bytes, flush_delay, fast_failover, first_users, admin_speaks_tls }
     }
 
     /// The configuration with these settings.
@@ -126,6 +127,7 @@ impl BrokerConfig {
                 ..native.admin
             },
             compressed_batches: native.compressed_batches,
+            fast_failover: native.fast_failover,
             first_users: native.first_users,
             warnings: Vec::new(),
             cluster,

@@ -58,6 +58,8 @@ pub struct BrokerConfig {
     pub log: LogConfig,
     /// How thoroughly compressed batches are validated. Not a setting of Kafka's.
     pub compressed_batches: CompressedBatches,
+    /// Whether failed nodes are detected before their sessions expire. Not a setting of Kafka's.
+    pub fast_failover: bool,
     /// A file with SCRAM users to create at the first start. Not a setting of Kafka's.
     pub first_users: Option<PathBuf>,
     /// The cluster to join. `None`: a standalone broker, or a controller.

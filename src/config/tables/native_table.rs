@@ -21,6 +21,7 @@ pub(in crate::config) struct Native {
     pub(in crate::config) compressed_batches: CompressedBatches,
     pub(in crate::config) reserve_bytes: u64,
     pub(in crate::config) flush_delay: Option<Duration>,
+    pub(in crate::config) fast_failover: bool,
     pub(in crate::config) first_users: Option<PathBuf>,
     pub(in crate::config) admin_speaks_tls: bool,
 }
@@ -32,6 +33,7 @@ impl Default for Native {
             compressed_batches: CompressedBatches::default(),
             reserve_bytes: 64 << 20,
             flush_delay: Some(Duration::from_millis(100)),
+            fast_failover: true,
             first_users: None,
             admin_speaks_tls: false,
         }
@@ -99,6 +101,7 @@ impl Native {
                     text.parse().map_err(|_| "write a duration, or 0 to disable background flushes")?;
                 self.flush_delay = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
             }
+            ("cluster", "fast_failover") => self.fast_failover = text == "true",
             ("security", "first_users") => {
                 self.first_users = Some(text).filter(|path| !path.is_empty()).map(PathBuf::from);
             }
@@ -219,6 +222,7 @@ pub static KEYS: &[NativeKey] = &[
     key("topics", "segment", Form::Size).sets("log.segment.bytes"),
     key("storage", "reserve", Form::Size),
     key("storage", "flush_delay", Form::Duration),
+    key("cluster", "fast_failover", Form::Truth),
     key("admin", "listen", Form::String),
     key("admin", "password", Form::String),
     key("admin", "users", Form::String),
@@ -238,4 +242,4 @@ pub const LISTENER_KEYS: [&str; 4] = ["name", "protocol", "bind", "advertised"];
 
 /// All sections of a file.
 pub(in crate::config) static SECTIONS: &[&str] =
-    &["node", "listener", "topics", "storage", "admin", "security", "validation", "kafka"];
+    &["node", "listener", "topics", "storage", "cluster", "admin", "security", "validation", "kafka"];
