@@ -37,7 +37,7 @@ pub use control::ControlRecord;
 pub use directories::directory_id;
 pub use feature::{
     CLUSTER_FEATURES, ELR_VERSION, Feature, IGNORES_CASE, KRAFT_VERSION, LOG_REPORTS, METADATA_VERSION,
-    METADATA_VERSION_4_2, METADATA_VERSION_4_3, METADATA_VERSION_MIN, RECORD_SELECTION, SHARE_VERSION,
+    METADATA_VERSION_4_2, METADATA_VERSION_4_3, METADATA_VERSION_MIN, PINGS, RECORD_SELECTION, SHARE_VERSION,
     SHARE_VERSION_DEAD_LETTERS, SupportedFeature,
 };
 pub use image::{ClusterImage, Effect, Inconsistent, topic_records};

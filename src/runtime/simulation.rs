@@ -23,6 +23,17 @@ pub(crate) trait Simulation: Send + Sync {
     /// Opens a connection for the node that has this client id.
     fn connect(self: Arc<Self>, client_id: &str, address: &str) -> DuplexStream;
 
+    /// Opens a connection and closes it. `ConnectionRefused` means that no process listens.
+    fn probe(self: Arc<Self>, _client_id: &str, _address: &str) -> BoxFuture<'static, std::io::Result<()>> {
+        Box::pin(std::future::pending())
+    }
+
+    /// Waits until the failure detector of this node should lie, and returns the accused node. The active controller then fails over from
+    /// that broker, as if it had died or were silent; a follower stops following that leader.
+    fn false_accusation(self: Arc<Self>, _accuser: BrokerId) -> BoxFuture<'static, BrokerId> {
+        Box::pin(std::future::pending())
+    }
+
     /// Waits for the next connection to an address.
     fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)>;
 

@@ -22,6 +22,8 @@ use std::ops::RangeInclusive;
 pub const QUORUM_MESSAGE: &[u8] = b"KLQ1";
 /// As [`QUORUM_MESSAGE`], for the temporary quorum of a takeover from Apache Kafka.
 pub const TAKEOVER_MESSAGE: &[u8] = b"KLT1";
+/// As [`QUORUM_MESSAGE`], for a ping of any node to the active controller.
+pub const PING_MESSAGE: &[u8] = b"KLP1";
 /// The contents of an Envelope that forces a takeover. The response is empty, or the reason for a refusal.
 pub const FORCE_TAKEOVER: &[u8] = b"KLF1";
 /// Klamm's tagged field of AddRaftVoter: the ids of the controllers of Apache Kafka that replace all voters, with four bytes each.

@@ -1,0 +1,34 @@
+//! Finds out whether a process listens at an address. A bare connection needs neither TLS nor a login.
+
+use std::io;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// The result of a [`probe`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Probe {
+    /// A process listens, or a proxy does.
+    Accepted,
+    /// No process listens, or a firewall rejects the connection.
+    Refused,
+    /// A timeout or another error, which proves nothing.
+    Unknown,
+}
+
+/// Opens a connection and closes it.
+pub async fn probe(client_id: &str, address: &str, limit: Duration) -> Probe {
+    match timeout(limit, connect(client_id, address)).await {
+        Ok(Ok(())) => Probe::Accepted,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Probe::Refused,
+        Ok(Err(_)) | Err(_) => Probe::Unknown,
+    }
+}
+
+async fn connect(#[cfg_attr(not(test), allow(unused))] client_id: &str, address: &str) -> io::Result<()> {
+    #[cfg(test)]
+    if let Some(simulation) = crate::runtime::simulation::current() {
+        return simulation.probe(client_id, address).await;
+    }
+    TcpStream::connect(address).await.map(drop)
+}

@@ -1,0 +1,72 @@
+//! The thread on which a process sends and answers pings.
+
+use std::sync::OnceLock;
+use tokio::runtime::{Builder, Handle};
+use tokio::task::AbortHandle;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+use uuid::Uuid;
+
+/// The thread for signs of life, and the identity of the process. The thread ends when this is dropped.
+#[derive(Debug)]
+pub struct Liveness {
+    process: u64,
+    thread: OnceLock<Option<Handle>>,
+    stop: CancellationToken,
+}
+
+/// Aborts a task when it is dropped.
+pub(super) struct OwnedTask(pub(super) AbortHandle);
+
+impl Default for Liveness {
+    fn default() -> Liveness {
+        // The leading bit gives all messages the same length, which a repeatable simulation needs.
+        let process = Uuid::new_v4().as_u64_pair().1 >> 2 | 1 << 62;
+        Liveness { process, thread: OnceLock::new(), stop: CancellationToken::new() }
+    }
+}
+
+impl Liveness {
+    /// A number that differs between the processes of a node.
+    pub fn process(&self) -> u64 {
+        self.process
+    }
+
+    /// The runtime of the thread, which the first call starts. `None` if there is no thread, and the caller's runtime must do.
+    pub fn thread(&self) -> Option<&Handle> {
+        #[cfg(test)]
+        if crate::runtime::simulation::current().is_some() {
+            return None;
+        }
+        let start = || self.start().inspect_err(|error| warn!(%error, "could not start the thread for pings")).ok();
+        self.thread.get_or_init(start).as_ref()
+    }
+
+    fn start(&self) -> std::io::Result<Handle> {
+        let (started, start) = std::sync::mpsc::sync_channel(1);
+        let stop = self.stop.clone();
+        std::thread::Builder::new().name("liveness".into()).spawn(move || {
+            match Builder::new_current_thread().enable_all().build() {
+                Ok(runtime) => {
+                    let _ = started.send(Ok(runtime.handle().clone()));
+                    runtime.block_on(stop.cancelled());
+                    runtime.shutdown_background();
+                }
+                Err(error) => drop(started.send(Err(error))),
+            }
+        })?;
+        start.recv().map_err(std::io::Error::other)?
+    }
+}
+
+impl Drop for Liveness {
+    fn drop(&mut self) {
+        self.stop.cancel();
+    }
+}
+
+impl Drop for OwnedTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
