@@ -11,16 +11,22 @@ use super::engine::{Membership, Vote, vote_for};
 use super::node::{Node, is_majority, is_voter};
 use super::peers::messages::{Request, Status};
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use openraft::raft::VoteRequest;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Longer than the time for which openraft refuses votes after a message of the leader (`engine::settings`).
 const LEASE_END: Duration = Duration::from_millis(2);
+/// How long after the reported loss of a leader the voters elect in a fixed order, and how often they ask each other.
+const SUCCESSION_TIME: Duration = Duration::from_millis(800);
+const SUCCESSION_PAUSE: Duration = Duration::from_millis(10);
+/// How long a voter waits for one that comes first in that order. It may be unable to lead.
+const PRECEDENCE_TIME: Duration = Duration::from_millis(300);
 
 impl Node {
     /// Leads or follows, and changes between both. Ends with openraft.
@@ -80,17 +86,45 @@ impl Node {
             sleep(settings.retry_pause() * (1 << failed_elections.min(5))).await;
         }
         for attempt in 0.. {
-            while let Some(time) = self.followed_at(vote).filter(|time| self.is_recent(Some(*time))) {
-                sleep_until(time + settings.timeout).await;
+            while let Some(time) = self.followed_at(vote).filter(|_| self.follows(vote)) {
+                // A slow disk extends the timeout, but only as long as it is reported.
+                let extension = Instant::now() + settings.retry_pause();
+                let end = if self.is_recent(Some(time)) { time + settings.timeout } else { extension };
+                let _ = timeout_at(end, self.wait_until(|| self.followed_at(vote).is_none())).await;
             }
             self.publish_leader();
+            if self.is_first_successor(vote, members).await {
+                let _ = self.raft.trigger().elect().await;
+                sleep(settings.retry_pause()).await;
+            }
             sleep(self.jitter(vote, attempt)).await;
-            let has_leader = || self.is_recent(self.followed_at(vote));
+            let has_leader = || self.follows(vote);
             if !has_leader() && self.may_lead(members) && self.wins_pre_vote(members).await && !has_leader() {
                 let _ = self.raft.trigger().elect().await;
             }
             sleep(settings.retry_pause()).await;
         }
+    }
+
+    /// The pre-vote after a reported loss. It needs no random pause: the voter with the longest log and the lowest id goes first.
+    async fn is_first_successor(&self, vote: Vote, members: &Membership) -> bool {
+        let Some(lost_at) = self.role.lost_at.lock().filter(|_| vote.committed) else { return false };
+        let is_survivor = |id: u64| id != self.id && Some(id) != vote.leader_id.voted_for && is_voter(members, id);
+        while lost_at.elapsed() < SUCCESSION_TIME && !self.follows(vote) && self.may_lead(members) {
+            let last = self.status().last;
+            let requests = members.nodes().filter(|(id, _)| is_survivor(**id)).map(|(id, voter)| async move {
+                let status = timeout(PRECEDENCE_TIME, self.peers.send::<Status>((*id, voter), Request::Status, &[]));
+                status.await.ok()?.ok().filter(|status| !status.has_leader).map(|status| (*id, status.last))
+            });
+            let leaderless: Vec<_> = join_all(requests).await.into_iter().flatten().collect();
+            let grants = |id| id == self.id || leaderless.iter().any(|(other, end)| *other == id && *end <= last);
+            let has_precedence = leaderless.iter().all(|(id, end)| *end < last || (*end == last && *id > self.id));
+            if is_majority(members, grants) && (has_precedence || lost_at.elapsed() >= PRECEDENCE_TIME) {
+                return !self.follows(vote);
+            }
+            sleep(SUCCESSION_PAUSE).await;
+        }
+        false
     }
 
     fn may_lead(&self, members: &Membership) -> bool {

@@ -19,6 +19,7 @@ mod joining;
 mod node;
 mod peers;
 mod recovery;
+mod reports;
 mod settings;
 mod start;
 mod store;

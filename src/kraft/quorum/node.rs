@@ -78,6 +78,8 @@ pub(super) struct Role {
     pub(super) changed: Notify,
     /// The vote of the last leader that has sent a message, and when it did.
     pub(super) followed: Mutex<Option<(Vote, Instant)>>,
+    /// When the failure detector last reported that leader as lost. Its earlier messages do not count.
+    pub(super) lost_at: Mutex<Option<Instant>>,
     /// When this node last won an election.
     pub(super) elected_at: Mutex<Option<Instant>>,
     /// The last term in which this node has given up its leadership.
@@ -146,7 +148,8 @@ impl Node {
     /// Whether a member has lately responded to this node as its leader.
     pub(super) fn is_responding(&self, members: &Membership, id: u64) -> bool {
         let contact = |voter| self.peers.contact(voter, self.vote().leader_id.term);
-        id == self.id || self.is_recent(members.get_node(&id).and_then(|voter| contact(voter).responded_at))
+        let responded_at = || members.get_node(&id).and_then(|voter| contact(voter).responded_at);
+        id == self.id || responded_at().is_some_and(|time| time.elapsed() < self.peers.timeout(Some(id)))
     }
 
     pub(super) fn has_majority(&self, members: &Membership) -> bool {
@@ -155,7 +158,17 @@ impl Node {
 
     /// When the leader with this vote last sent a message.
     pub(super) fn followed_at(&self, vote: Vote) -> Option<Instant> {
-        self.role.followed.lock().filter(|(followed, _)| *followed == vote).map(|(_, time)| time)
+        let lost_at = *self.role.lost_at.lock();
+        self.role
+            .followed
+            .lock()
+            .filter(|(followed, time)| *followed == vote && Some(*time) > lost_at)
+            .map(|(_, time)| time)
+    }
+
+    /// Whether this node is in contact with the leader that has this vote.
+    pub(super) fn follows(&self, vote: Vote) -> bool {
+        self.followed_at(vote).is_some_and(|time| time.elapsed() < self.peers.timeout(vote.leader_id.voted_for))
     }
 
     /// The active controller at this moment.
@@ -168,7 +181,7 @@ impl Node {
                 && self.role.resigned_term.load(Ordering::Relaxed) < term
                 && self.has_majority(members.membership())
         } else {
-            self.is_recent(self.followed_at(vote))
+            self.follows(vote)
         };
         let member = members.membership().get_node(&id).filter(|_| is_active)?;
         let voter = self.peers.addresses.describe(members.membership(), id, member);
@@ -232,7 +245,7 @@ impl Node {
             voter: self.voter.clone(),
             is_new: log.last.is_none() && log.vote.leader_id.term == 0 && !self.peers.settings.has_earlier_cluster,
             last: log.last.map(Into::into),
-            has_leader: self.has_won(log.vote) || self.is_recent(self.followed_at(log.vote)),
+            has_leader: self.has_won(log.vote) || self.follows(log.vote),
             leader: self.leader().map(|leader| leader.voter.address()),
         }
     }

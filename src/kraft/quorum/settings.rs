@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
 /// A large message may take as long as a link of this speed needs for it.
 const BYTES_PER_MS_MIN: u64 = 100;
@@ -133,11 +134,29 @@ impl PeerSettings {
         header: &Header,
         body: &[u8],
     ) -> Result<T, SendFailure> {
+        self.send_within(address, header, body, || self.timeout).await
+    }
+
+    /// As [`send`](PeerSettings::send), with a timeout that may grow meanwhile.
+    pub(super) async fn send_within<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        header: &Header,
+        body: &[u8],
+        timeout: impl Fn() -> Duration,
+    ) -> Result<T, SendFailure> {
         let transport =
             self.transport.as_ref().ok_or_else(|| "this node has no listener for controllers".to_owned())?;
-        let limit = self.timeout + Duration::from_millis(body.len() as u64 / BYTES_PER_MS_MIN);
-        let response = tokio::time::timeout(limit, transport.send(address, messages::encode(header, body))).await;
-        let response = response.map_err(|_| format!("{address} does not respond"))??;
+        let start = Instant::now() + Duration::from_millis(body.len() as u64 / BYTES_PER_MS_MIN);
+        let mut sending = transport.send(address, messages::encode(header, body));
+        let mut deadline = start + self.timeout;
+        let response = loop {
+            match timeout_at(deadline, &mut sending).await {
+                Ok(response) => break response?,
+                Err(_) if deadline < start + timeout() => deadline += self.retry_pause(),
+                Err(_) => return Err(format!("{address} does not respond").into()),
+            }
+        };
         let (result, kind) = messages::decode::<Result<T, String>>(&response)?;
         result.map_err(|reason| {
             self.disconnect(address);

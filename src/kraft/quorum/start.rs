@@ -97,6 +97,7 @@ impl Start {
             leaders: machine.leaders.clone(),
             log: log.handle(),
             contacts: Default::default(),
+            slow_disks: Default::default(),
             namesakes: Namesakes::new(peers.timeout),
         });
         let published = machine.published.clone();

@@ -9,7 +9,7 @@ use super::consistency::{self, Contradiction};
 use super::messages::{self, Appended, Ballot, Header, Request, Sender, Voted};
 use super::namesakes::Namesakes;
 use crate::kraft::quorum::engine::{Engine, Snapshot, Vote, Voter, node_id};
-use crate::kraft::quorum::settings::{FailureKind, PeerSettings};
+use crate::kraft::quorum::settings::{FailureKind, PeerSettings, SendFailure};
 use crate::kraft::quorum::store::leaders::TermLeaders;
 use crate::kraft::quorum::store::log_store::LogHandle;
 use crate::kraft::quorum::supervision::Failure;
@@ -22,12 +22,18 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;
 
 /// Snapshots are sent in parts, because requests have a size limit.
 const SNAPSHOT_PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
+
+/// How long the report of a slow disk counts. Pings repeat it.
+const SLOW_DISK_REPORT_TIME: Duration = Duration::from_secs(1);
+/// A slow disk multiplies the timeout by this. A commit waits for a write and a sync on the leader, and then on a follower.
+const SLOW_DISK_FACTOR: u32 = 5;
 
 /// The other controllers.
 pub(in crate::kraft::quorum) struct Peers {
@@ -41,6 +47,8 @@ pub(in crate::kraft::quorum) struct Peers {
     pub(in crate::kraft::quorum) log: LogHandle,
     /// By log directory.
     pub(in crate::kraft::quorum) contacts: Mutex<BTreeMap<Uuid, Contact>>,
+    /// When a slow disk was last reported between this node and each running controller.
+    pub(in crate::kraft::quorum) slow_disks: Mutex<BTreeMap<u64, Instant>>,
     pub(in crate::kraft::quorum) namesakes: Namesakes,
 }
 
@@ -72,6 +80,19 @@ impl Peers {
         contacts.get(&voter.directory_id).filter(|contact| contact.term == term).cloned().unwrap_or_default()
     }
 
+    pub(in crate::kraft::quorum) fn record_slow_disk(&self, id: u64) {
+        let mut reports = self.slow_disks.lock();
+        reports.retain(|_, time| time.elapsed() < SLOW_DISK_REPORT_TIME);
+        reports.insert(id, Instant::now());
+    }
+
+    /// How long this node and that controller may be out of contact.
+    pub(in crate::kraft::quorum) fn timeout(&self, id: Option<u64>) -> Duration {
+        let reported_at = id.and_then(|id| self.slow_disks.lock().get(&id).copied());
+        let is_slow = reported_at.is_some_and(|time| time.elapsed() < SLOW_DISK_REPORT_TIME);
+        self.settings.timeout * if is_slow { SLOW_DISK_FACTOR } else { 1 }
+    }
+
     /// Sends a request to a member of the quorum.
     pub(in crate::kraft::quorum) async fn send<T: DeserializeOwned>(
         &self,
@@ -82,7 +103,8 @@ impl Peers {
         let unknown = || format!("the address of controller {id} is unknown until it starts and joins");
         let address = self.addresses.current(id).ok_or_else(unknown)?;
         let header = Header { directory: Some(TopicId(member.directory_id)), ..self.header(request) };
-        self.send_to(&address, &header, body).await.inspect_err(|_| self.addresses.record_failure(id, &address))
+        let sent = self.settings.send_within(&address, &header, body, || self.timeout(Some(id))).await;
+        self.check_failure(&address, sent).inspect_err(|_| self.addresses.record_failure(id, &address))
     }
 
     /// The header of a request for any controller of this cluster.
@@ -105,7 +127,11 @@ impl Peers {
         header: &Header,
         body: &[u8],
     ) -> Result<T, String> {
-        self.settings.send(address, header, body).await.map_err(|failure| {
+        self.check_failure(address, self.settings.send(address, header, body).await)
+    }
+
+    fn check_failure<T>(&self, address: &str, result: Result<T, SendFailure>) -> Result<T, String> {
+        result.map_err(|failure| {
             match failure.kind {
                 FailureKind::Dismissed => self.failure.report(failure.reason.as_str()),
                 FailureKind::OtherFounding => self.namesakes.record(address),
