@@ -46,6 +46,10 @@ fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
         let (metric, help) =
             ("kafka_controller_controllerstats_uncleanleaderelections", "Elections of leaders that were not in sync");
         page.counter(metric, help, controller.unclean_elections())?;
+        let failovers = controller.failover_counts().map(|(cause, count)| ([("cause", cause.label())], count));
+        page.counters("klamm_failovers", "Failovers from a broker that this controller has decided", failovers)?;
+        let help = "Failovers after which the same process returned within its session";
+        page.counter("klamm_false_failovers", help, controller.false_failovers())?;
     }
     page.gauge("kafka_brokers", "Brokers in the cluster", image.brokers.len())?;
     let addresses = image.brokers.values().flat_map(|broker| {

@@ -36,7 +36,9 @@ pub use crate::kraft::quorum::{
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use broker::BrokerRegistration;
-pub use cluster::ClusterSettings;
+#[cfg(test)]
+pub use cluster::FailoverCause;
+pub use cluster::{ClusterSettings, Link};
 pub use configs::{Changed, ConfigChanges, ConfigOperation, ConfiguredResource, OtherOverrides};
 pub use error::{Error, TopicError};
 pub use features::{Direction, FeatureUpdate, InvalidUpdate, check_finalized};

@@ -71,6 +71,12 @@ impl<'a> Changes<'a> {
         self.records.len()
     }
 
+    /// The number of partitions whose leader changes.
+    pub(super) fn moved_leaders(&self) -> usize {
+        let before = |(topic, index): (TopicId, PartitionIndex)| self.image.topic_by_id(topic)?.partition(index);
+        self.changed.iter().filter(|(id, after)| before(**id).is_some_and(|one| one.leader != after.leader)).count()
+    }
+
     pub(super) fn with_reply<T>(self, reply: T) -> Decision<T> {
         (self.records, reply)
     }

@@ -8,13 +8,14 @@
 //! Source: the periodic tasks of `QuorumController`.
 
 use super::changes::Changes;
+use super::failovers::{Failover, FailoverCause};
 use super::{ClusterSettings, elections, heartbeat};
-use crate::kraft::controller::{Controller, Error, ProposeError};
+use crate::kraft::controller::{Controller, Decided, Error, ProposeError};
 use crate::metadata::ClusterImage;
-use crate::types::{BrokerId, TimestampMs};
+use crate::types::{BrokerId, Offset, TimestampMs};
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::{info, warn};
+use tracing::warn;
 
 /// When leaders are elected next.
 struct Schedule {
@@ -90,18 +91,28 @@ impl Controller {
             return Ok(None);
         }
         let decided = self.decide(|image| {
-            let silent = expired(image);
+            let silent = expired(image).and_then(|id| image.brokers.get(&id));
             let mut changes = Changes::new(image, &self.cluster.settings);
-            if let Some(broker) = silent.and_then(|id| image.brokers.get(&id)) {
+            if let Some(broker) = silent {
                 heartbeat::fence(&mut changes, broker);
             }
-            Ok(changes.with_reply(silent))
+            let fenced = silent.map(|broker| (broker.id, broker.epoch, changes.moved_leaders()));
+            Ok(changes.with_reply(fenced))
         });
-        let fenced = decided.await?.reply;
-        if let Some(broker) = fenced {
-            info!(%broker, "fenced a broker that sent no heartbeats");
-        }
-        Ok(fenced)
+        let Decided { reply: Some((broker, broker_epoch, moved_partitions)), end } = decided.await? else {
+            return Ok(None);
+        };
+        let duration = self.cluster.sessions.lock().silence(broker, self.clock.steady());
+        self.cluster.detection.failovers.lock().record(Failover {
+            broker,
+            broker_epoch,
+            cause: FailoverCause::SessionExpired,
+            duration,
+            moved_partitions,
+            offset: Offset(end.0 - 1),
+            is_false: false,
+        });
+        Ok(Some(broker))
     }
 }
 

@@ -11,9 +11,11 @@
 mod activation;
 mod best_replica;
 mod changes;
+mod detection;
 mod directories;
 mod duties;
 mod elections;
+mod failovers;
 mod heartbeat;
 mod isr;
 mod partition_change;
@@ -21,9 +23,14 @@ mod reassignment;
 mod refusal;
 mod registration;
 mod sessions;
+mod suspicions;
 
 #[cfg(test)]
 mod tests;
+
+#[cfg(test)]
+pub use failovers::FailoverCause;
+pub use suspicions::Link;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
 use crate::kraft::membership::IsrExit;
@@ -35,6 +42,7 @@ use crate::wire::replica_logs::{self, ReplicaLog};
 use best_replica::ReportedLogs;
 use bytes::Bytes;
 use changes::{BrokerEvent, Changes};
+use detection::Detection;
 use heartbeat::{BrokerState, HeartbeatReply, Progress};
 use kafka_protocol::messages::{
     self, AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionReassignmentsRequest,
@@ -89,12 +97,14 @@ pub(super) struct ClusterState {
     pub(super) settings: ClusterSettings,
     sessions: Mutex<Sessions>,
     reported_logs: Mutex<ReportedLogs>,
+    detection: Detection,
 }
 
 impl ClusterState {
     pub(super) fn new(settings: ClusterSettings, local: BrokerId) -> ClusterState {
         let sessions = Mutex::new(Sessions::new(settings.session_timeout, local));
-        ClusterState { settings, sessions, reported_logs: Mutex::default() }
+        let detection = Detection::new(local, settings.session_timeout);
+        ClusterState { settings, sessions, detection, reported_logs: Mutex::default() }
     }
 
     /// The changes of partitions that follow from changed settings. With fewer required replicas, a partition may commit records that its

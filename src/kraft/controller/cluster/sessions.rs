@@ -150,6 +150,12 @@ impl Sessions {
         image.brokers.values().filter(silent).min_by_key(last).map(|broker| broker.id)
     }
 
+    /// The time since a broker's last heartbeat.
+    pub(super) fn silence(&self, id: BrokerId, now: TimestampMs) -> Duration {
+        let last = self.brokers.get(&id).and_then(|session| session.last_heartbeat).unwrap_or(now);
+        Duration::from_millis(u64::try_from(now.0 - last.0).unwrap_or(0))
+    }
+
     /// The time until the next session ends, unless a heartbeat extends it.
     pub(super) fn until_next_expiry(&self, now: TimestampMs) -> Option<Duration> {
         let heartbeats = self.brokers.values().filter_map(|session| session.last_heartbeat);
