@@ -24,6 +24,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long to wait for the response of one controller before a retry.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long the search for the active controller avoids one that is silent, and gives the others little time. An election is over by then.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
+const SEARCH_TIMEOUT: Duration = Duration::from_millis(700);
+
 /// When a request without a response is sent again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Repeat {
@@ -80,17 +84,23 @@ pub async fn describe_controllers(connection: &mut Connection) -> Result<Describ
 pub(super) struct ControllerChannel {
     connections: Connections,
     active: watch::Sender<Option<ActiveController>>,
+    /// The address of a controller that has stopped responding to pings, and the time of the first report.
+    silent: watch::Sender<Option<(String, Instant)>>,
 }
 
 impl ControllerChannel {
     pub(super) fn new(settings: Settings) -> Arc<ControllerChannel> {
-        Arc::new(ControllerChannel { connections: Connections::new(settings), active: watch::Sender::new(None) })
+        Arc::new(ControllerChannel {
+            connections: Connections::new(settings),
+            active: watch::Sender::new(None),
+            silent: watch::Sender::default(),
+        })
     }
 
     /// A channel for a broker that shares its process with one of the controllers.
     pub(super) fn to_own_controller(settings: Settings, own: OwnController) -> Arc<ControllerChannel> {
         let connections = Connections::new(settings).with_own_node(OwnController::ADDRESS, own.connect);
-        Arc::new(ControllerChannel { connections, active: own.active })
+        Arc::new(ControllerChannel { connections, active: own.active, silent: watch::Sender::default() })
     }
 
     /// The active controller, if it is known.
@@ -110,6 +120,42 @@ impl ControllerChannel {
             *known = active;
             is_new
         });
+    }
+
+    /// Sets the address of a controller that has stopped responding to pings.
+    pub(super) fn set_silent(&self, address: Option<&str>) {
+        self.silent.send_if_modified(|known| {
+            let is_new = known.as_ref().map(|(known, _)| known.as_str()) != address;
+            if is_new {
+                *known = address.map(|address| (address.to_owned(), Instant::now()));
+            }
+            is_new
+        });
+    }
+
+    /// Waits for a response from this address, but gives up early if the controller there may be the silent one.
+    pub(super) async fn unless_silent<T>(
+        &self,
+        address: &str,
+        response: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let silence = async {
+            let mut reports = self.silent.subscribe();
+            loop {
+                let report = reports.borrow_and_update().clone().filter(|(_, since)| since.elapsed() < SEARCH_TIME);
+                match report {
+                    Some((silent, _)) if silent == address => return,
+                    // The settings may have another name for it.
+                    Some(_) if self.active().is_none() => return sleep(SEARCH_TIMEOUT).await,
+                    Some(_) | None => drop(reports.changed().await),
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = silence => Err(Error::Unreachable { address: address.into(), reason: "it does not respond".into() }),
+            response = response => response,
+        }
     }
 
     /// Sends a request to the active controller, and to its successor after an election, until it is handled or `timeout` has passed.

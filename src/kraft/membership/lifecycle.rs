@@ -237,7 +237,9 @@ impl Lifecycle {
                 }
                 is_logged = true;
             }
-            sleep(Duration::from_millis(500)).await;
+            // The controller detects the end of the previous process within a moment, or else when its session expires.
+            let is_early = since.elapsed() < Duration::from_secs(1);
+            sleep(if is_early { TRANSITION_INTERVAL } else { Duration::from_millis(500) }).await;
         }
     }
 

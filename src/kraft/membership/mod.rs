@@ -367,6 +367,21 @@ impl ClusterMembership {
         self.0.controllers.active()
     }
 
+    /// Subscribes to the active controller.
+    pub fn subscribe_controller(&self) -> watch::Receiver<Option<ActiveController>> {
+        self.0.controllers.subscribe()
+    }
+
+    /// Looks for a successor of the controller at this address, which has stopped responding to pings. `None` withdraws the report.
+    pub fn report_silent_controller(&self, address: Option<&str>) {
+        self.0.controllers.set_silent(address);
+    }
+
+    /// As [`published`](ClusterMembership::published), for another owner.
+    pub fn shared_metadata(&self) -> Arc<Published> {
+        self.0.published.clone()
+    }
+
     /// The offset after the last applied record of the metadata log.
     pub fn metadata_end(&self) -> Offset {
         Offset(self.0.applied.borrow().0 + 1)

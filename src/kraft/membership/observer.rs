@@ -35,6 +35,8 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// The pause after all known controllers were tried.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
+/// For this time after the loss of the active controller, rounds follow each other without that pause.
+const ELECTION_TIME: Duration = Duration::from_secs(1);
 /// A leader that is cut off from the other controllers resigns sooner than this (`KafkaRaftClient`: after 1.5 ×
 /// `controller.quorum.fetch.timeout.ms`).
 const RESIGNS_WITHIN: Duration = Duration::from_secs(10);
@@ -102,6 +104,7 @@ impl Observer {
     pub(super) async fn run(mut self) -> ObserverError {
         let mut next = 0;
         let mut silent = None;
+        let mut lost_at = None;
         let mut brokers = HashSet::new();
         let mut namesakes = HashSet::new();
         loop {
@@ -162,14 +165,18 @@ impl Observer {
                     silent = Some(address);
                 }
             }
-            let is_round = active.is_none() && next.is_multiple_of(self.addresses.len());
+            if active.is_some() {
+                lost_at = Some(Instant::now());
+            }
+            let is_electing = lost_at.is_some_and(|time| time.elapsed() < ELECTION_TIME);
+            let is_round = active.is_none() && !is_electing && next.is_multiple_of(self.addresses.len());
             sleep(if is_round { ROUND_PAUSE } else { RETRY_PAUSE }).await;
         }
     }
 
     /// Fetches from one controller until another one becomes active, or none is.
     async fn follow(&mut self, address: &str) -> Result<(), FetchFailure> {
-        let mut connection = Connection::open(address, &self.settings).await?;
+        let mut connection = self.controllers.unless_silent(address, Connection::open(address, &self.settings)).await?;
         connection.use_topic_ids();
         let mut voters_before = None;
         loop {
@@ -206,7 +213,9 @@ impl Observer {
     async fn fetch(&mut self, connection: &mut Connection) -> Result<(), FetchFailure> {
         // If the controllers lack what the previous process has applied, their response to a fetch from that position shows it.
         let from = self.required.filter(|required| required.epoch != LeaderEpoch::NONE).unwrap_or(self.tail.end());
-        let response = self.identity.fetch(connection, from, (self.epoch, self.high_watermark)).await?;
+        let address = connection.address().to_owned();
+        let response = self.identity.fetch(connection, from, (self.epoch, self.high_watermark));
+        let response = self.controllers.unless_silent(&address, response).await?;
         if response.error_code == ErrorCode::InconsistentClusterId.code() {
             let controllers = self.addresses.join(",");
             let cluster_id = self.identity.cluster_id.clone();
@@ -218,7 +227,6 @@ impl Observer {
         }
         let partition = response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
         let Some(partition) = partition else {
-            let address = connection.address().to_owned();
             let reason = "the metadata log is missing".into();
             return Err(Error::Unreadable { address, reason }.into());
         };
