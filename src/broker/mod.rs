@@ -23,6 +23,7 @@ mod data_directory;
 mod error;
 pub(crate) mod initial_metadata;
 mod listeners;
+mod liveness;
 mod lost_transactions;
 mod membership;
 mod metadata_updates;

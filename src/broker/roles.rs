@@ -10,6 +10,7 @@ use super::controllers::metadata_log::{self, OpenController};
 use super::controllers::own_controller::OwnController;
 use super::controllers::takeover;
 use super::listeners::{Opened, registration};
+use super::liveness;
 use super::membership::direct::{self, DirectMembership};
 use super::membership::kraft::KraftMembership;
 use super::membership::{self, Lifecycle};
@@ -71,6 +72,9 @@ impl Node<'_> {
         let cluster_id = controller.image().cluster_id.clone();
         let identity =
             membership::identity(config, cluster, &directory, &cluster_id, registration(config, self.listeners))?;
+        if let Some(pinger) = controller.pinger() {
+            pinger.set_witness(liveness::witness(&identity));
+        }
         let partitions = self.partitions(directory);
         let own = OwnController::new(config, self.clock, partitions.clone(), controller.clone(), &self.supervisor.stop);
         for_nodes.into_iter().for_each(|opened| own.server.serve(opened.socket, opened.security));
@@ -96,7 +100,8 @@ impl Node<'_> {
             return Err(Error::Users(reason.into()));
         }
         let registration = registration(self.config, self.listeners);
-        let (directory, member) = membership::join(self.config, cluster, disk, registration).await?;
+        let (directory, member) = membership::join(self.config, cluster, disk.clone(), registration).await?;
+        liveness::start_for_broker(self.config, &member, &disk, self.supervisor);
         Ok(broker_role(member, cluster, self.partitions(directory)))
     }
 
@@ -109,6 +114,7 @@ impl Node<'_> {
         let users = self.first_users.clone();
         match in_cluster {
             Some(in_cluster) => {
+                liveness::start_for_controller(config, &opened.controller, &disk, supervisor);
                 in_cluster.start(&opened, users, supervisor).await?;
                 supervisor.fail_with(takeover::run(opened.controller.clone(), disk, config.data_dir.clone()));
             }

@@ -15,6 +15,7 @@ use rustix::net::{RecvFlags, SendFlags, Shutdown, recv, shutdown};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use std::io;
+use std::os::fd::AsFd;
 use std::sync::{Arc, Weak};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
@@ -67,6 +68,16 @@ impl Stream {
     pub async fn encrypted(socket: TcpStream, config: Arc<ServerConfig>) -> Result<Stream, HandshakeError> {
         let tls = Tls::accept(&socket, config).await?;
         Ok(Stream { socket: Arc::new(socket), tls: Some(Box::new(tls)) })
+    }
+
+    /// Lets the current runtime wait for the socket, in place of the one that accepted it. Earlier [`Disconnector`]s have no effect then.
+    ///
+    /// # Errors
+    /// The process has no free file descriptors.
+    pub fn register_again(&mut self) -> io::Result<()> {
+        let duplicate = self.socket.as_fd().try_clone_to_owned()?;
+        self.socket = Arc::new(TcpStream::from_std(duplicate.into())?);
+        Ok(())
     }
 
     /// The means to end this connection from another task.

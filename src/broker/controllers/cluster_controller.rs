@@ -12,7 +12,7 @@ use crate::client::text;
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{self, BrokerRegistration, Controller};
 use crate::kraft::quorum::{Leader, PeerSettings};
-use crate::metadata::CLUSTER_FEATURES;
+use crate::metadata::{CLUSTER_FEATURES, PINGS};
 use crate::runtime::spawn_blocking;
 use crate::storage::RestoreMark;
 use crate::wire::api::QUORUM_MESSAGE;
@@ -95,9 +95,9 @@ impl ClusterController {
                 drop(spawn_blocking(move || mark.remove()));
             }
             users::create(controller, self.first_users.clone()).await?;
-            controller.controller_registration(self.request()).await
+            controller.controller_registration(self.request(controller)).await
         } else {
-            self.others.ask(&leader.voter.address(), self.request()).await.map_err(Error::Cluster)?
+            self.others.ask(&leader.voter.address(), self.request(controller)).await.map_err(Error::Cluster)?
         };
         // A later election must not bring back users that were deleted meanwhile.
         let image = controller.image();
@@ -108,12 +108,12 @@ impl ClusterController {
         }
     }
 
-    fn request(&self) -> ControllerRegistrationRequest {
+    fn request(&self, controller: &Controller) -> ControllerRegistrationRequest {
         let listeners = self.registration.endpoints.iter().map(|endpoint| {
             let listener = Listener::default().with_name(text(&endpoint.name)).with_host(text(&endpoint.host));
             listener.with_port(endpoint.port).with_security_protocol(endpoint.protocol.code())
         });
-        let features = CLUSTER_FEATURES.iter().map(|feature| {
+        let features = CLUSTER_FEATURES.iter().chain(controller.liveness().map(|_| &PINGS)).map(|feature| {
             let (lowest, highest) = feature.levels.clone().into_inner();
             let named = Feature::default().with_name(text(feature.name));
             named.with_min_supported_version(lowest).with_max_supported_version(highest)

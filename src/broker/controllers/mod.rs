@@ -4,7 +4,7 @@ mod addresses;
 pub(super) mod cluster_controller;
 mod identity;
 pub(super) mod metadata_log;
-mod other_controllers;
+pub(super) mod other_controllers;
 pub(super) mod own_controller;
 pub(super) mod takeover;
 mod unopened_controller;

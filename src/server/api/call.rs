@@ -1,6 +1,7 @@
 //! A request without its body, and the client that sent it.
 
 use super::Activity;
+use crate::kraft::controller::{Controller, Link};
 use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;
 use crate::quota::ClientIdentity;
@@ -8,8 +9,8 @@ use crate::security::{Authorizer, Operation, Principal, Resource};
 use crate::wire::{ApiKey, ErrorCode, RequestHeader};
 use parking_lot::Mutex;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -32,6 +33,10 @@ pub struct Client {
     pub activity: Activity,
     /// Whether a Produce request of the client is being handled at this moment.
     pub is_appending: AtomicBool,
+    /// Present if the connection carries heartbeats or pings. The controller notices when it is dropped.
+    pub link: OnceLock<Arc<Link>>,
+    /// Whether the connection has carried a ping.
+    pub has_pinged: AtomicBool,
 }
 
 impl Client {
@@ -46,7 +51,14 @@ impl Client {
             software: Mutex::default(),
             activity: Activity::default(),
             is_appending: AtomicBool::new(false),
+            link: OnceLock::new(),
+            has_pinged: AtomicBool::new(false),
         }
+    }
+
+    /// The connection as a link between a broker and this controller.
+    pub fn link(&self, controller: &Controller) -> &Arc<Link> {
+        self.link.get_or_init(|| controller.new_link(self.host()))
     }
 }
 

@@ -1,20 +1,22 @@
 //! Envelope (key 58), version 0: a request that a broker forwards to the controller for a client (KIP-590).
 //!
 //! The controller handles the request as if the client had sent it: with its permissions, its quotas and its address. The sender needs
-//! ClusterAction on the cluster. Klamm's controllers also use envelopes for the messages of their quorum.
+//! ClusterAction on the cluster. Klamm's controllers also use envelopes for the messages of their quorum, and for pings.
 //!
 //! Source: `EnvelopeUtils.handleEnvelopeRequest`.
 
 use super::{Call, Client, Handlers, RequestError, respond};
 use crate::kraft::controller::Controller;
+use crate::kraft::liveness;
 use crate::runtime::Outgoing;
 use crate::security::{Operation, Principal, Resource};
-use crate::wire::api::{FORCE_TAKEOVER, HandledBy, NodeRole, QUORUM_MESSAGE, TAKEOVER_MESSAGE};
+use crate::wire::api::{FORCE_TAKEOVER, HandledBy, NodeRole, PING_MESSAGE, QUORUM_MESSAGE, TAKEOVER_MESSAGE};
 use crate::wire::{self, ApiKey, ErrorCode, parse_header};
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
 use kafka_protocol::protocol::Decodable;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::Ordering;
 
 /// Handles the request in the envelope, and appends the response to `out`.
 ///
@@ -35,6 +37,9 @@ pub async fn open(handlers: &Handlers, call: &Call<'_>, body: &[u8], out: &mut O
 async fn answer(handlers: &Handlers, call: &Call<'_>, request: &EnvelopeRequest) -> Result<Bytes, ErrorCode> {
     call.authorize(Operation::ClusterAction, Resource::Cluster)?;
     let controller = handlers.controller().map_err(|_| ErrorCode::NotController)?;
+    if let Some(ping) = request.request_data.strip_prefix(PING_MESSAGE) {
+        return Box::pin(answer_ping(controller, call.client, ping)).await.ok_or(ErrorCode::InvalidRequest);
+    }
     if let Some(response) = Box::pin(between_controllers(controller, &request.request_data)).await {
         return response.ok_or(ErrorCode::NotController);
     }
@@ -70,6 +75,17 @@ async fn answer(handlers: &Handlers, call: &Call<'_>, request: &EnvelopeRequest)
     // The response is in the envelope without its length.
     response.advance(size_of::<i32>());
     Ok(response)
+}
+
+/// Answers the first ping of a connection at once, and later ones when the next is due.
+async fn answer_ping(controller: &Controller, client: &Client, message: &[u8]) -> Option<Bytes> {
+    controller.liveness()?;
+    let ping = liveness::decode(message)?;
+    controller.record_ping(&ping, client.link(controller));
+    if client.has_pinged.swap(true, Ordering::Relaxed) {
+        controller.delay_pong(&ping).await;
+    }
+    Some(liveness::encode(&[], &controller.pong(&ping)?))
 }
 
 /// Handles one of Klamm's own messages. The inner `None` means that this node has no recipient for it.

@@ -32,13 +32,16 @@ use crate::server::api::{
 use crate::wire::api::NodeRole;
 use crate::wire::{ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use session::Session;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tracing::{debug, info, warn};
@@ -102,6 +105,8 @@ enum CloseReason {
     Idle,
     #[error("request arrives too slowly while others wait for memory (queued.max.request.bytes)")]
     TooSlow,
+    #[error("connection continues on another thread")]
+    Moves(Handle),
     #[error("broker is stopping")]
     Stopped,
     #[error(transparent)]
@@ -151,11 +156,33 @@ impl Connection {
 
     /// Serves the connection until it is closed.
     pub(super) async fn run(mut self) {
-        let end = loop {
+        match self.serve().await {
+            CloseReason::Moves(thread) => self.continue_on(&thread).await,
+            end => self.close(end).await,
+        }
+    }
+
+    async fn serve(&mut self) -> CloseReason {
+        loop {
             if let Err(end) = self.serve_next().await {
-                break end;
+                return end;
             }
-        };
+        }
+    }
+
+    /// Serves a connection with pings on their own thread, where no append can delay it.
+    fn continue_on(mut self, thread: &Handle) -> BoxFuture<'static, ()> {
+        let task = thread.spawn(async move {
+            let end = match self.stream.register_again() {
+                Ok(()) => Box::pin(self.serve()).await,
+                Err(error) => error.into(),
+            };
+            self.close(end).await;
+        });
+        Box::pin(async move { drop(task.await) })
+    }
+
+    async fn close(mut self, end: CloseReason) {
         // A stop of the broker is not the fault of the records, so it does not count as a failed delivery.
         if let Some(services) = &self.handlers.broker
             && !matches!(end, CloseReason::Stopped)
@@ -169,7 +196,7 @@ impl Connection {
         let peer = self.client.peer;
         let software = self.client.software.lock().as_ref().map(|s| format!("{} {}", s.name, s.version));
         match end {
-            CloseReason::Closed | CloseReason::Idle | CloseReason::Stopped => {
+            CloseReason::Closed | CloseReason::Idle | CloseReason::Stopped | CloseReason::Moves(_) => {
                 debug!(%peer, error = %end, "connection closed")
             }
             CloseReason::Io(error) => debug!(%peer, %error, "connection lost"),
@@ -437,14 +464,22 @@ impl Connection {
             self.input.consume(consumed);
             self.log_in(&call, &body).await?;
         } else if api == ApiKey::Envelope {
+            let had_pinged = client.has_pinged.load(Ordering::Relaxed);
             let opened = tokio::select! {
                 biased;
                 opened = envelope::open(&self.handlers, &call, body, &mut self.out) => opened,
+                () = self.stream.hung_up(call.received_at + FOREVER), if had_pinged => return Err(CloseReason::Closed),
                 () = &mut self.stop => return Err(CloseReason::Stopped),
             };
             opened.map_err(refused)?;
             self.input.consume(consumed);
-            self.note_answered(Answered::new(&call, Duration::ZERO));
+            let waited = if had_pinged { call.received_at.elapsed() } else { Duration::ZERO };
+            self.note_answered(Answered::new(&call, waited));
+            if client.has_pinged.load(Ordering::Relaxed) != had_pinged
+                && let Some(thread) = self.handlers.controller().ok().and_then(|own| own.liveness()?.thread())
+            {
+                return Err(CloseReason::Moves(thread.clone()));
+            }
         } else if waits_for_others(api) {
             let body = body.to_vec();
             self.input.consume(consumed);

@@ -18,6 +18,34 @@ use kafka_protocol::messages::{
     ControllerRegistrationResponse,
 };
 
+pub(in crate::server) async fn register_broker(
+    context: &NodeContext,
+    call: &Call<'_>,
+    request: BrokerRegistrationRequest,
+) -> BrokerRegistrationResponse {
+    match authorized_controller(context, call, Operation::ClusterAction) {
+        Ok(controller) => {
+            controller.detect_restart(&request, call.client.host()).await;
+            controller.broker_registration(request).await
+        }
+        Err(code) => BrokerRegistrationResponse::default().with_error_code(code.code()),
+    }
+}
+
+pub(in crate::server) async fn heartbeat(
+    context: &NodeContext,
+    call: &Call<'_>,
+    request: BrokerHeartbeatRequest,
+) -> BrokerHeartbeatResponse {
+    match authorized_controller(context, call, Operation::ClusterAction) {
+        Ok(controller) => {
+            controller.record_heartbeat(&request, call.client.link(controller));
+            controller.broker_heartbeat(request).await
+        }
+        Err(code) => BrokerHeartbeatResponse::default().with_error_code(code.code()),
+    }
+}
+
 macro_rules! decided_by_the_controller {
     ($($handler:ident, $request:ident -> $response:ident: $decide:ident;)*) => {$(
         pub(in crate::server) async fn $handler(context: &NodeContext, call: &Call<'_>, request: $request) -> $response {
@@ -31,8 +59,6 @@ macro_rules! decided_by_the_controller {
 
 decided_by_the_controller! {
     alter_partition, AlterPartitionRequest -> AlterPartitionResponse: alter_partition;
-    register_broker, BrokerRegistrationRequest -> BrokerRegistrationResponse: broker_registration;
-    heartbeat, BrokerHeartbeatRequest -> BrokerHeartbeatResponse: broker_heartbeat;
     allocate_producer_ids, AllocateProducerIdsRequest -> AllocateProducerIdsResponse: allocate_producer_ids_for;
     register_controller, ControllerRegistrationRequest -> ControllerRegistrationResponse: controller_registration;
     assign_replicas_to_dirs, AssignReplicasToDirsRequest -> AssignReplicasToDirsResponse: assign_replicas_to_dirs;

@@ -1,0 +1,74 @@
+//! Starts the fast path of failovers: the pings of this node, and the failure detector of its controller.
+
+use super::controllers::other_controllers::connection_settings;
+use super::supervisor::Supervisor;
+use crate::config::BrokerConfig;
+use crate::kraft::controller::Controller;
+use crate::kraft::liveness::{Liveness, Loss, Pinger, Target, Witness};
+use crate::kraft::membership::{ActiveController, ClusterMembership, MembershipConfig};
+use crate::kraft::quorum::Leader;
+use crate::runtime::{Disk, DiskCondition};
+use std::sync::Arc;
+
+/// For a node with the role controller.
+pub(super) fn start_for_controller(
+    config: &BrokerConfig,
+    controller: &Arc<Controller>,
+    disk: &Disk,
+    supervisor: &Supervisor,
+) {
+    let Some(settings) = config.controller.as_ref().filter(|_| config.fast_failover) else { return };
+    let quorum = controller.quorum().clone();
+    let leaders = quorum.subscribe_leader();
+    let sources = (quorum.published(), disk.subscribe_condition());
+    let own_disk = disk.subscribe_condition();
+    let listener = Box::new(move |leader: &Target, loss: Option<Loss>, disk: DiskCondition| match loss {
+        Some(Loss::Died | Loss::Restarted) => quorum.report_dead_leader(leader.id),
+        Some(Loss::Silent) => quorum.report_silent_leader(leader.id),
+        None if [disk, *own_disk.borrow()].contains(&DiskCondition::Slow) => quorum.report_slow_disk(leader.id),
+        None => {}
+    });
+    let pinger = Pinger::new(config.node_id, connection_settings(config.node_id, settings), sources, listener);
+    let liveness = Arc::new(Liveness::default());
+    supervisor.run(controller.clone().detect_failures(liveness.clone(), pinger.clone()));
+    let target_of = |leader: &Leader| Target { id: leader.id, epoch: leader.epoch.0, address: leader.voter.address() };
+    supervisor.run(pinger.run(liveness, leaders, target_of));
+    #[cfg(test)]
+    if let Some(simulation) = crate::runtime::simulation::current() {
+        use crate::kraft::controller::FailoverCause;
+        let (controller, id) = (controller.clone(), config.node_id);
+        supervisor.run(async move {
+            for cause in [FailoverCause::Died, FailoverCause::Silent].into_iter().cycle() {
+                controller.accuse(simulation.clone().false_accusation(id).await, cause).await;
+            }
+        });
+    }
+}
+
+/// For a broker whose controllers are all in other processes.
+pub(super) fn start_for_broker(
+    config: &BrokerConfig,
+    member: &ClusterMembership,
+    disk: &Disk,
+    supervisor: &Supervisor,
+) {
+    if !config.fast_failover {
+        return;
+    }
+    let sources = (member.shared_metadata(), disk.subscribe_condition());
+    let reported = member.clone();
+    let listener = Box::new(move |controller: &Target, loss: Option<Loss>, _: DiskCondition| {
+        reported.report_silent_controller((loss == Some(Loss::Silent)).then_some(controller.address.as_str()));
+    });
+    let pinger = Pinger::new(config.node_id, member.membership().to_controllers.clone(), sources, listener);
+    pinger.set_witness(witness(member.membership()));
+    let target_of =
+        |active: &ActiveController| Target { id: active.id, epoch: active.epoch, address: active.address.clone() };
+    supervisor.run(pinger.run(Arc::default(), member.subscribe_controller(), target_of));
+}
+
+/// This broker as a witness for the active controller.
+pub(super) fn witness(membership: &MembershipConfig) -> Witness {
+    let MembershipConfig { incarnation, listener, to_brokers, .. } = membership;
+    Witness { incarnation: *incarnation, listener: listener.clone(), to_brokers: to_brokers.clone() }
+}
