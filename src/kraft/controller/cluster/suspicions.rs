@@ -292,7 +292,9 @@ impl Suspicions {
             (is_calibrating || now >= process.next_calibration).then_some(Reason::Calibration)
         };
         if reason == Some(Reason::Calibration) {
-            process.next_calibration = now + CALIBRATION_INTERVAL;
+            // A JVM broker opens its listeners after its first heartbeats.
+            let is_reached = !process.reached_by.is_empty();
+            process.next_calibration = now + if is_reached { CALIBRATION_INTERVAL } else { CALIBRATION_TIME_MAX * 2 };
         }
         if process.case.as_ref().map(|case| case.reason) != reason {
             self.cases_opened += 1;
