@@ -1,6 +1,7 @@
 //! Clusters whose controller is Klamm.
 
 mod cut_off;
+mod failover;
 #[path = "../../support/shared/controller_kills.rs"]
 mod failpoint;
 mod fetch_sessions;
