@@ -344,7 +344,7 @@ records! {
     /// Changes nothing. Kafka's active controller writes it regularly, so that the log advances (KIP-835). The tagged fields are
     /// Klamm's, and explain the other records of the batch.
     20 NoOp(NoOpRecord) since [] {} tagged {
-        /// Why the controller has fenced a broker.
+        /// Why the controller has taken partitions from a broker.
         10000 => cause: Option<String>;
         /// The client that has changed settings. An anonymous one has no user.
         10001 => user: Option<String>;

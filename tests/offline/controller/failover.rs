@@ -5,6 +5,7 @@ use rustix::process::Signal;
 use super::replicas::metrics;
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster};
+use crate::support::console::Console;
 use crate::support::nodes::{partitions, replicated, wait_until_in_sync, write};
 use crate::support::requests::Topic;
 use crate::support::wait_until;
@@ -34,7 +35,8 @@ fn active(nodes: &[Broker; 3]) -> usize {
 fn a_broker_that_dies_restarts_or_freezes_loses_its_partitions_within_its_session() {
     let cluster = Cluster::separate().on_controllers([LONG_SESSION]);
     let controller = cluster.node(CONTROLLER).with_console().start();
-    let [one, two, mut three] = cluster.start([1, 2, 3]);
+    let one = cluster.node(1).with_console().start();
+    let [two, mut three] = cluster.start([2, 3]);
     let topic = replicated(&[&one], 3);
     wait_until_in_sync(&one, &topic, 3);
 
@@ -44,6 +46,8 @@ fn a_broker_that_dies_restarts_or_freezes_loses_its_partitions_within_its_sessio
     let log = controller.log();
     let line = log.lines().find(|line| line.contains(FAILOVER)).unwrap();
     assert!(["broker=3", "refused", "milliseconds=", "partitions=1"].iter().all(|part| line.contains(part)), "{line}");
+    let events = Console::of(&one).get("/events").1;
+    assert!(events.contains("Failed over from broker 3 after") && events.contains("1 with a new leader"), "{events}");
     three.start_again_in_place();
     wait_until_in_sync(&one, &topic, 3);
 

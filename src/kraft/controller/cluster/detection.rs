@@ -13,7 +13,7 @@ use crate::client::address;
 use crate::kraft::controller::{Controller, Decided, Error, ProposeError};
 use crate::kraft::liveness::{Examinations, LANES, LATENESS_MAX, Liveness, Loss, PING_INTERVAL, Ping, Pinger, Pong};
 use crate::metadata::{Broker, ClusterImage, Endpoint};
-use crate::types::{BrokerId, Offset};
+use crate::types::BrokerId;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 use parking_lot::Mutex;
 use std::net::IpAddr;
@@ -62,12 +62,6 @@ impl Detection {
 }
 
 impl Controller {
-    /// The failovers that this process has decided, the oldest first.
-    #[allow(dead_code, reason = "for the timeline of the console")]
-    pub fn recent_failovers(&self) -> Vec<Failover> {
-        self.cluster.detection.failovers.lock().recent.iter().cloned().collect()
-    }
-
     /// How many failovers this process has decided.
     pub fn failover_counts(&self) -> impl Iterator<Item = (FailoverCause, u64)> + use<> {
         let counts = self.cluster.detection.failovers.lock().counts;
@@ -264,9 +258,12 @@ impl Controller {
                 None => {}
             }
             let effect = broker.filter(|_| changes.len() > 0).map(|broker| (broker.epoch, changes.moved_leaders()));
+            if effect.is_some() {
+                changes.push(verdict.cause.note(id, verdict.since.elapsed()));
+            }
             Ok(changes.with_reply(Some((verdict, effect))))
         });
-        let Decided { reply: Some((verdict, effect)), end } = decided.await? else { return Ok(()) };
+        let Decided { reply: Some((verdict, effect)), .. } = decided.await? else { return Ok(()) };
         if let Some((broker_epoch, moved_partitions)) = effect {
             detection.failovers.lock().record(Failover {
                 broker: id,
@@ -274,8 +271,6 @@ impl Controller {
                 cause: verdict.cause,
                 duration: verdict.since.elapsed(),
                 moved_partitions,
-                offset: Offset(end.0 - 1),
-                is_false: false,
             });
         }
         let holds = detection.suspicions.lock().record_failover(id, verdict, effect.is_some());

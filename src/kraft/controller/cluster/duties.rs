@@ -12,7 +12,7 @@ use super::failovers::{Failover, FailoverCause};
 use super::{ClusterSettings, elections, heartbeat};
 use crate::kraft::controller::{Controller, Decided, Error, ProposeError};
 use crate::metadata::ClusterImage;
-use crate::types::{BrokerId, Offset, TimestampMs};
+use crate::types::{BrokerId, TimestampMs};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::warn;
@@ -95,11 +95,13 @@ impl Controller {
             let mut changes = Changes::new(image, &self.cluster.settings);
             if let Some(broker) = silent {
                 heartbeat::fence(&mut changes, broker);
+                let silence = self.cluster.sessions.lock().silence(broker.id, self.clock.steady());
+                changes.push(FailoverCause::SessionExpired.note(broker.id, silence));
             }
             let fenced = silent.map(|broker| (broker.id, broker.epoch, changes.moved_leaders()));
             Ok(changes.with_reply(fenced))
         });
-        let Decided { reply: Some((broker, broker_epoch, moved_partitions)), end } = decided.await? else {
+        let Decided { reply: Some((broker, broker_epoch, moved_partitions)), .. } = decided.await? else {
             return Ok(None);
         };
         let duration = self.cluster.sessions.lock().silence(broker, self.clock.steady());
@@ -109,8 +111,6 @@ impl Controller {
             cause: FailoverCause::SessionExpired,
             duration,
             moved_partitions,
-            offset: Offset(end.0 - 1),
-            is_false: false,
         });
         Ok(Some(broker))
     }

@@ -1,12 +1,10 @@
-//! The failovers that this controller has decided, for the log, the metrics and the console.
+//! The failovers that this controller has decided, for the log, the metrics and the timeline.
 
-use crate::types::{BrokerEpoch, BrokerId, Offset};
-use std::collections::VecDeque;
+use crate::metadata::records::NoOpRecord;
+use crate::types::{BrokerEpoch, BrokerId};
 use std::fmt;
 use std::time::Duration;
 use tracing::warn;
-
-const RECENT_MAX: usize = 256;
 
 /// What the controller has seen of a failed broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,16 +32,11 @@ pub struct Failover {
     pub duration: Duration,
     /// The number of partitions whose leader has changed.
     pub moved_partitions: usize,
-    /// The offset of the decision's last record in the metadata log.
-    pub offset: Offset,
-    /// Whether the same process returned before its session would have expired.
-    pub is_false: bool,
 }
 
-/// The recent failovers, and the counts since the start.
+/// The counts since the start.
 #[derive(Debug, Default)]
 pub(super) struct Failovers {
-    pub(super) recent: VecDeque<Failover>,
     /// In the order of [`FailoverCause::ALL`].
     pub(super) counts: [u64; 4],
     pub(super) false_count: u64,
@@ -53,6 +46,12 @@ impl FailoverCause {
     /// All causes.
     pub const ALL: [FailoverCause; 4] =
         [FailoverCause::Died, FailoverCause::Restarted, FailoverCause::Silent, FailoverCause::SessionExpired];
+
+    /// The record that explains a failover in the timeline.
+    pub(super) fn note(self, broker: BrokerId, detected_after: Duration) -> NoOpRecord {
+        let cause = format!("Failed over from broker {broker} after {} ms: {self}.", detected_after.as_millis());
+        NoOpRecord { cause: Some(cause), ..NoOpRecord::EMPTY }
+    }
 
     /// The value of the label `cause`.
     pub fn label(self) -> &'static str {
@@ -88,18 +87,11 @@ impl Failovers {
             "failed over from a broker"
         );
         self.counts[failover.cause as usize] += 1;
-        if self.recent.len() == RECENT_MAX {
-            self.recent.pop_front();
-        }
-        self.recent.push_back(failover);
     }
 
-    /// Marks the last failover of a broker as false.
+    /// Logs and counts a false failover.
     pub(super) fn record_return(&mut self, broker: BrokerId) {
         warn!(%broker, "a broker returned after its failover; requiring more evidence for five minutes");
         self.false_count += 1;
-        if let Some(failover) = self.recent.iter_mut().rfind(|failover| failover.broker == broker) {
-            failover.is_false = true;
-        }
     }
 }
