@@ -103,7 +103,7 @@ async fn append(services: &Services, call: Call<'_>, body: &[u8], out: &mut Vec<
         blocked.wait(services, &mut clearance).await;
     }
     if let Some(delayed) = waiting.front_mut() {
-        *out = delayed.complete(services).await;
+        *out = delayed.complete(services, call.client).await;
     }
     Ok(())
 }

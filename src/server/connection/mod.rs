@@ -319,7 +319,7 @@ impl Connection {
         };
         let waited = tokio::select! {
             biased;
-            answer = front_answer(&mut self.waiting, &self.handlers) => {
+            answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => {
                 self.take_answer(answer);
                 Ok(())
             }
@@ -376,7 +376,7 @@ impl Connection {
         tokio::select! {
             biased;
             () = self.input.park(expects, &self.budget) => Ok(Prepared::Yes),
-            answer = front_answer(&mut self.waiting, &self.handlers) => {
+            answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => {
                 self.take_answer(answer);
                 Ok(Prepared::NotYet)
             }
@@ -572,7 +572,7 @@ impl Connection {
         while !self.waiting.is_empty() {
             let answer = tokio::select! {
                 biased;
-                answer = front_answer(&mut self.waiting, &self.handlers) => answer,
+                answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => answer,
                 () = &mut self.stop => return Err(CloseReason::Stopped),
             };
             self.take_answer(answer);
@@ -608,9 +608,13 @@ fn update_client_id(known: &mut Option<Arc<str>>, client_id: Option<&str>) {
 }
 
 /// Waits for the response to the first unanswered Produce request. Never returns if there is none.
-async fn front_answer(waiting: &mut VecDeque<DelayedProduce>, handlers: &Handlers) -> (Vec<u8>, Answered) {
+async fn front_answer(
+    waiting: &mut VecDeque<DelayedProduce>,
+    handlers: &Handlers,
+    client: &Client,
+) -> (Vec<u8>, Answered) {
     let Some(front) = waiting.front_mut() else { return std::future::pending().await };
-    let answer = front.complete(handlers.services()).await;
+    let answer = front.complete(handlers.services(), client).await;
     let DelayedProduce { version, received_at, since, .. } = waiting.pop_front().expect("the queue has a front");
     (answer, Answered { api: ApiKey::Produce, version, received_at, waited: since.elapsed(), count: 1 })
 }

@@ -63,7 +63,7 @@ impl Connection {
                 biased;
                 () = &mut self.stop => return Err(CloseReason::Stopped),
                 () = blocked.wait(services, clearance) => return Ok(()),
-                answer = front_answer(&mut self.waiting, &self.handlers) => self.take_answer(answer),
+                answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => self.take_answer(answer),
                 never = keep_parked(&mut self.input, &self.budget) => match never {},
             }
         }

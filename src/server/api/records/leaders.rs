@@ -61,6 +61,16 @@ impl Leaders {
         call: &Call<'_>,
         partition: &Partition,
     ) -> CurrentLeader {
+        self.name_on_listener(services, &call.client.listener, partition)
+    }
+
+    /// Like [`name`](Leaders::name), for a client of this listener.
+    pub(super) fn name_on_listener(
+        &mut self,
+        services: &Services,
+        listener: &str,
+        partition: &Partition,
+    ) -> CurrentLeader {
         let leadership = partition.leadership();
         let (topic, index) = (partition.topic_id(), partition.topic_partition().partition);
         let newer = services.newer_leaders().and_then(|newer| newer.after(topic, index, leadership.epoch).cloned());
@@ -68,7 +78,7 @@ impl Leaders {
         let leader_id = leader.map_or(-1, |leader| leader.0);
         if self.0.iter().all(|known| known.node_id != leader_id)
             && let Some(broker) = leader.and_then(|leader| services.image().brokers.get(&leader).cloned())
-            && let Some(found) = call.endpoint(&broker)
+            && let Some(found) = broker.endpoints.iter().find(|endpoint| endpoint.name == listener)
         {
             let (host, port, rack) = (found.host.clone(), found.port, broker.rack.clone());
             self.0.push(Leader { node_id: leader_id, host, port, rack });

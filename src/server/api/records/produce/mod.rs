@@ -181,13 +181,23 @@ fn respond(
     let (mut encoded, mut errors_at) = (Vec::new(), Vec::with_capacity(partitions.len()));
     produce::encode(&mut encoded, &head, partitions, |error_at| errors_at.push(error_at));
     let wait = |checked: &CheckedBatch<'_>| {
-        let error_at = errors_at[checked.at - request.partitions.start];
-        Some(Wait { partition: checked.partition.clone(), end: checked.end?, acks: checked.acks, error_at })
+        let position = checked.at - request.partitions.start;
+        let error_at = errors_at[position];
+        Some(Wait { partition: checked.partition.clone(), end: checked.end?, acks: checked.acks, position, error_at })
     };
     let waits = batches.iter().filter_map(wait).collect();
     let (since, received_at, request_bytes) = (Instant::now(), request.call.received_at, request.call.bytes);
     let deadline = since + milliseconds(request.timeout_ms);
-    waiting.push_back(DelayedProduce { waits, frame: encoded, deadline, version, received_at, since, request_bytes });
+    waiting.push_back(DelayedProduce {
+        waits,
+        frame: encoded,
+        deadline,
+        has_failed: false,
+        version,
+        received_at,
+        since,
+        request_bytes,
+    });
 }
 
 /// Names the current leader of partitions that this broker does not lead (KIP-951).
