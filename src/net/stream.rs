@@ -43,6 +43,13 @@ impl Disconnector {
             let _ = shutdown(&socket, Shutdown::Both);
         }
     }
+
+    /// Lets the connection's task see the end of the input, after the bytes that have arrived. It can still respond.
+    pub fn end_input(&self) {
+        if let Some(socket) = self.0.upgrade() {
+            let _ = shutdown(&socket, Shutdown::Read);
+        }
+    }
 }
 
 /// The result of a look at unread input.

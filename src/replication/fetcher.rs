@@ -104,6 +104,9 @@ impl Fetcher {
                 Ok(()) => {}
                 Err(error) => {
                     let leader = self.id.0;
+                    if connection.is_some() && matches!(error, Error::Unreachable { .. }) {
+                        self.replication.suspect(leader);
+                    }
                     if self.repeated_errors.is_new(&error) {
                         warn!(broker = %leader, %error, "could not fetch from a leader; retrying");
                     }
@@ -209,6 +212,7 @@ impl Fetcher {
                 let timeout = self.replication.cluster.replicas.fetch_wait + RESPONSE_TIMEOUT;
                 let opened = self.replication.member.connect(self.id.0, timeout).await?;
                 debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
+                self.replication.member.suspects().clear(self.id.0);
                 Ok(kept.insert(opened))
             }
         }

@@ -20,6 +20,7 @@ mod outdated;
 mod paused_followers;
 mod session;
 mod stalls;
+mod suspects;
 
 pub use outdated::await_confirmation;
 
@@ -66,6 +67,7 @@ impl Replication {
     pub fn tasks(self: &Arc<Self>) -> Vec<Task> {
         vec![
             Box::pin(self.clone().follow_leaders()),
+            Box::pin(self.clone().watch_suspects()),
             Box::pin(self.clone().keep_in_sync()),
             Box::pin(self.clone().watch_disk()),
             Box::pin(self.clone().watch_leaders()),

@@ -37,6 +37,14 @@ impl Clients {
         }
     }
 
+    /// Ends the selected connections once they have responded to their Produce requests. Returns their number.
+    pub(super) fn finish_if(&self, mut is_selected: impl FnMut(&Client) -> bool) -> usize {
+        let mut clients: Vec<_> = self.0.lock().1.values().cloned().collect();
+        clients.retain(|(client, _)| is_selected(client));
+        clients.iter().for_each(|(_, disconnector)| disconnector.end_input());
+        clients.len()
+    }
+
     /// All clients, in the order in which they connected.
     pub(super) fn all(&self) -> Vec<Arc<Client>> {
         let mut clients: Vec<_> =

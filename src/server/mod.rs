@@ -15,6 +15,7 @@ mod context;
 mod limits;
 mod login_warnings;
 mod requests;
+mod silent_brokers;
 
 use crate::config::BrokerConfig;
 use crate::net::{Budget, Listener, Stream, connected_pair};

@@ -154,6 +154,11 @@ impl SharePartitions {
         consumers.iter().for_each(|consumer| drop(self.end_session(consumer)));
     }
 
+    /// Whether a share session was opened on this connection.
+    pub fn has_session_on(&self, connection: SocketAddr) -> bool {
+        !self.sessions.lock().opened_by(connection).is_empty()
+    }
+
     fn end_session(&self, consumer: &ShareConsumer) -> Vec<Arc<SharePartition>> {
         let shares = self.shares_of(&consumer.group);
         shares

@@ -9,7 +9,7 @@ use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{
     BrokerRegistration, ClusterSettings, Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState,
 };
-use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
+use crate::kraft::membership::{BrokerState, NewerLeaders, Requester, Suspects};
 use crate::metadata::{
     CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, KRAFT_VERSION, METADATA_VERSION,
     METADATA_VERSION_4_2, Published, RECORD_SELECTION, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS, SupportedFeature,
@@ -140,6 +140,10 @@ impl Membership for DirectMembership {
     }
 
     fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
+        None
+    }
+
+    fn suspects(&self) -> Option<&Suspects> {
         None
     }
 

@@ -5,7 +5,7 @@ use crate::broker::{self, lost_transactions};
 use crate::client::Transport;
 use crate::config::ClusterConfig;
 use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
-use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders, Requester};
+use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders, Requester, Suspects};
 use crate::metadata::{CLUSTER_FEATURES, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use crate::replication::{Replication, await_confirmation};
@@ -50,6 +50,7 @@ impl KraftMembership {
         );
         supervisor.run_all(replication.tasks());
         supervisor.run(server.clone().disconnect_stuck_producers());
+        supervisor.run(server.clone().disconnect_clients_of_silent_brokers());
         if self.member.state() != BrokerState::Alone {
             // Do this before the controllers elect leaders for partitions that had none while this broker was down.
             tokio::select! {
@@ -112,6 +113,10 @@ impl Membership for KraftMembership {
 
     fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
         Some(self.member.newer_leaders()).filter(|newer| newer.is_outdated())
+    }
+
+    fn suspects(&self) -> Option<&Suspects> {
+        Some(self.member.suspects())
     }
 
     fn features(&self) -> &'static [Feature] {

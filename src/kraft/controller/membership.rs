@@ -5,7 +5,7 @@
 
 use super::{Created, Decided, Error, NewTopic, QuorumState};
 use crate::client::Transport;
-use crate::kraft::membership::{BrokerState, NewerLeaders, Requester};
+use crate::kraft::membership::{BrokerState, NewerLeaders, Requester, Suspects};
 use crate::metadata::{ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use futures_util::future::BoxFuture;
@@ -32,6 +32,9 @@ pub trait Membership: Send + Sync {
 
     /// The elections that the image lacks; `None` if it is up to date, as far as this broker can tell.
     fn newer_leaders(&self) -> Option<Arc<NewerLeaders>>;
+
+    /// The other brokers that seem to have failed; `None` if this node connects to none.
+    fn suspects(&self) -> Option<&Suspects>;
 
     /// The features that this node supports.
     fn features(&self) -> &'static [Feature];

@@ -26,6 +26,7 @@ mod own_controller;
 mod peers;
 mod repeated_errors;
 mod stored_log;
+mod suspects;
 mod tail;
 
 pub use active_controller::ActiveController;
@@ -39,6 +40,7 @@ pub use newer_leaders::NewerLeaders;
 pub use own_controller::OwnController;
 pub use repeated_errors::RepeatedErrors;
 pub use stored_log::StoredLog;
+pub use suspects::{Suspects, VERDICT_WAIT_MAX};
 
 use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
@@ -120,6 +122,7 @@ struct Inner {
     contact: watch::Receiver<Option<Instant>>,
     disk: watch::Sender<DiskReport>,
     newer_leaders: ArcSwap<NewerLeaders>,
+    suspects: Suspects,
     failure: watch::Sender<Option<String>>,
     tasks: [AbortHandle; 2],
 }
@@ -242,6 +245,7 @@ impl ClusterMembership {
             contact: seen_contact,
             disk,
             newer_leaders: ArcSwap::default(),
+            suspects: Suspects::default(),
             failure,
             tasks: [task, living.abort_handle()],
         }));

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a name may lead to the wrong node for a while. Such a connection is closed, so that the name is resolved again.
 
-use super::ClusterMembership;
+use super::{ClusterMembership, Suspects};
 use crate::client::{Connection, Error, RawRequest, RawResponse, Transport, address, text};
 use crate::metadata::records::resource_type;
 use crate::types::BrokerId;
@@ -15,6 +15,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 impl ClusterMembership {
+    /// The other brokers that seem to have failed.
+    pub fn suspects(&self) -> &Suspects {
+        &self.0.suspects
+    }
+
     /// The address of another broker, on the listener for connections between brokers.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ mod cluster;
 mod configs;
 pub mod envelope;
 mod errors;
+mod failover;
 pub mod finish;
 pub(crate) mod forward;
 mod groups;

@@ -15,7 +15,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::{TRANSACTIONS_TOPIC, TransactionCoordinator};
 use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
-use crate::kraft::membership::{NewerLeaders, Requester};
+use crate::kraft::membership::{NewerLeaders, Requester, Suspects};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
@@ -319,6 +319,11 @@ impl NodeContext {
     /// The elections that the [image](NodeContext::image) lacks; `None` if it is up to date, as far as this broker can tell.
     pub fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
         self.membership.newer_leaders()
+    }
+
+    /// The other brokers that seem to have failed; `None` if there are none to watch, or without `fast_failover`.
+    pub(super) fn suspects(&self) -> Option<&Suspects> {
+        self.membership.suspects().filter(|_| self.config.fast_failover)
     }
 
     /// Whether the controllers may have given this broker's partitions to others without its knowledge.

@@ -17,6 +17,7 @@ use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::quota::MutationQuota;
 use crate::security::{Operation, Resource};
+use crate::server::api::failover::wait_for_new_leaders;
 use crate::server::api::{Call, Services};
 use crate::types::{GroupId, TransactionalId};
 use crate::wire::ErrorCode;
@@ -41,6 +42,7 @@ pub(in crate::server) async fn handle(
     call: &Call<'_>,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
+    wait_for_new_leaders(services, call).await;
     if call.version < VERSION_SEVERAL_KEYS {
         let found = find(services, call, request.key_type, request.key.as_str()).await;
         // Without an error, Kafka's message is "NONE".

@@ -4,7 +4,7 @@
 //! broker then responds once its partitions accept records, so that the client's first Produce request succeeds.
 //!
 //! The response always lists this broker, even if it is fenced. librdkafka drops the addresses that a response lacks, and cannot connect
-//! again after an empty list.
+//! again after an empty list. When another broker has just failed, `failover.rs` delays the response, and may still list that broker.
 //!
 //! Versions:
 //! * 1: null selects all topics; version 0 uses an empty list
@@ -20,6 +20,7 @@ use super::partition_view::partitions_from;
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
+use crate::server::api::failover::{is_still_listed, wait_for_new_leaders};
 use crate::server::api::names::wire_name;
 use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::{TopicId, TopicName, is_internal};
@@ -47,6 +48,7 @@ pub(in crate::server) async fn handle(
     call: &Call<'_>,
     request: MetadataRequest,
 ) -> MetadataResponse {
+    wait_for_new_leaders(services, call).await;
     let topics = match wanted(call.version, &request) {
         Ok(Wanted::All) => all_topics(services, call),
         Ok(Wanted::Names(names)) => {
@@ -124,7 +126,10 @@ fn answer(services: &Services, call: &Call<'_>) -> MetadataResponse {
         )
     };
     let is_listed = |broker: &&Broker| {
-        !broker.fenced || broker.id == local || newer.as_ref().is_some_and(|newer| newer.has_leader(broker.id))
+        !broker.fenced
+            || broker.id == local
+            || newer.as_ref().is_some_and(|newer| newer.has_leader(broker.id))
+            || is_still_listed(services, call, broker.id)
     };
     let brokers = image.brokers.values().filter(is_listed);
     let mut brokers: Vec<_> = brokers.filter_map(|broker| listed(broker.id, &broker.endpoints, &broker.rack)).collect();

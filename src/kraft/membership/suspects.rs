@@ -1,0 +1,103 @@
+//! The leaders that this broker suspects to have failed, and those that were fenced while they did not respond.
+//!
+//! Invariant: this state only helps clients to find new leaders. It never causes a fence or an election.
+//!
+//! `replication` writes it, and `server` reads it.
+
+use crate::metadata::{Broker, ClusterImage, Published};
+use crate::types::{BrokerEpoch, BrokerId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::sync::{broadcast, watch};
+use tokio::time::{Instant, sleep_until};
+
+/// How long after the start of a suspicion a fence is expected. It leaves time for the election of a controller.
+pub const VERDICT_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How many silent brokers may wait to be handled.
+const SILENT_MAX: usize = 16;
+
+/// What this broker has observed of other brokers.
+#[derive(Debug)]
+pub struct Suspects {
+    suspicions: watch::Sender<BTreeMap<BrokerId, Suspicion>>,
+    silent: broadcast::Sender<BrokerId>,
+}
+
+/// A connection to a broker has broken, and no new one has succeeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Suspicion {
+    epoch: BrokerEpoch,
+    /// When the connection broke.
+    pub since: Instant,
+}
+
+impl Default for Suspects {
+    fn default() -> Suspects {
+        Suspects { suspicions: watch::Sender::default(), silent: broadcast::Sender::new(SILENT_MAX) }
+    }
+}
+
+impl Suspects {
+    /// Records that a connection to this broker has broken.
+    pub fn suspect(&self, broker: &Broker) {
+        self.suspicions.send_if_modified(|all| {
+            let is_new = all.get(&broker.id).is_none_or(|known| known.epoch != broker.epoch);
+            if is_new {
+                all.insert(broker.id, Suspicion { epoch: broker.epoch, since: Instant::now() });
+            }
+            is_new
+        });
+    }
+
+    /// Records that this broker has responded.
+    pub fn clear(&self, broker: BrokerId) {
+        self.suspicions.send_if_modified(|all| all.remove(&broker).is_some());
+    }
+
+    /// When a connection to this broker broke, unless it has responded since.
+    pub fn suspected_since(&self, broker: BrokerId) -> Option<Instant> {
+        self.suspicions.borrow().get(&broker).map(|suspicion| suspicion.since)
+    }
+
+    /// Subscribes to the suspicions.
+    pub fn subscribe(&self) -> watch::Receiver<BTreeMap<BrokerId, Suspicion>> {
+        self.suspicions.subscribe()
+    }
+
+    /// Until when a fence may be expected; `None` if no active broker has become a suspect within [`VERDICT_WAIT_MAX`].
+    pub fn verdict_deadline(&self, image: &ClusterImage) -> Option<Instant> {
+        let is_active = |id, epoch| {
+            let broker = image.brokers.get(id);
+            broker.is_some_and(|broker| broker.epoch == epoch && !broker.fenced && !broker.in_controlled_shutdown)
+        };
+        let suspicions = self.suspicions.borrow();
+        let open = suspicions.iter().filter(|(id, suspicion)| is_active(*id, suspicion.epoch));
+        let deadline = open.map(|(_, suspicion)| suspicion.since + VERDICT_WAIT_MAX).max()?;
+        (deadline > Instant::now()).then_some(deadline)
+    }
+
+    /// Waits until every suspect is fenced, has registered again or has responded, at most until `deadline`.
+    pub async fn wait_for_verdict(&self, published: &Published, deadline: Instant) {
+        let mut images = published.subscribe();
+        let mut suspicions = self.subscribe();
+        while self.verdict_deadline(&published.image()).is_some() {
+            tokio::select! {
+                biased;
+                () = sleep_until(deadline) => return,
+                _ = images.changed() => {}
+                _ = suspicions.changed() => {}
+            }
+        }
+    }
+
+    /// Reports a broker that was fenced, and neither responds nor closes its connections.
+    pub fn report_silent(&self, broker: BrokerId) {
+        // It fails if nothing has subscribed.
+        let _ = self.silent.send(broker);
+    }
+
+    /// Subscribes to the brokers of [`report_silent`](Suspects::report_silent).
+    pub fn subscribe_silent(&self) -> broadcast::Receiver<BrokerId> {
+        self.silent.subscribe()
+    }
+}

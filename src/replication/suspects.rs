@@ -1,0 +1,77 @@
+//! Maintains the [`Suspects`], with which the server helps clients to find new leaders.
+//!
+//! A fetcher suspects its leader as soon as the connection breaks, because the leader's clients request metadata at the same moment. One new
+//! connection then clears a leader that is alive.
+
+use super::Replication;
+use crate::kraft::membership::{Suspects, VERDICT_WAIT_MAX};
+use crate::metadata::ClusterImage;
+use crate::types::BrokerId;
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A fenced broker is silent if it neither responds nor refuses a connection within this time.
+const SILENCE: Duration = Duration::from_millis(200);
+
+impl Replication {
+    /// Records that the connection to a leader has broken.
+    pub(super) fn suspect(&self, leader: BrokerId) {
+        if let Some(broker) = self.member.image().brokers.get(&leader) {
+            self.member.suspects().suspect(broker);
+        }
+    }
+
+    /// Checks new suspects and newly fenced brokers. Never returns.
+    pub(super) async fn watch_suspects(self: Arc<Self>) {
+        if self.partitions.config().fast_failover {
+            let suspects = self.member.suspects();
+            tokio::join!(self.clear_living(suspects), self.report_silent(suspects));
+        }
+        std::future::pending().await
+    }
+
+    async fn clear_living(&self, suspects: &Suspects) {
+        let mut suspicions = suspects.subscribe();
+        let mut checked = BTreeMap::new();
+        while suspicions.changed().await.is_ok() {
+            let current = suspicions.borrow_and_update().clone();
+            let new = current.iter().filter(|(id, suspicion)| checked.get(*id) != Some(*suspicion));
+            let checks: Vec<_> = new.map(|(id, _)| self.clear_if_alive(*id)).collect();
+            join_all(checks).await;
+            checked = current;
+        }
+    }
+
+    async fn clear_if_alive(&self, id: BrokerId) {
+        if self.member.connect(id, VERDICT_WAIT_MAX).await.is_ok() {
+            self.member.suspects().clear(id);
+        }
+    }
+
+    async fn report_silent(&self, suspects: &Suspects) {
+        let local = self.member.membership().node_id;
+        let mut images = self.member.subscribe();
+        let mut active = active_brokers(&images.borrow_and_update());
+        while images.changed().await.is_ok() {
+            let image = images.borrow_and_update().clone();
+            let mut fenced = std::mem::replace(&mut active, active_brokers(&image));
+            fenced.retain(|id| image.brokers.get(id).is_some_and(|now| now.fenced && !now.in_controlled_shutdown));
+            drop(image);
+            // If this broker's connection has broken, so have those of clients.
+            fenced.retain(|id| *id != local && suspects.suspected_since(*id).is_none());
+            for id in fenced {
+                if timeout(SILENCE, self.member.connect(id, 2 * SILENCE)).await.is_err() {
+                    suspects.report_silent(id);
+                }
+            }
+        }
+    }
+}
+
+fn active_brokers(image: &ClusterImage) -> Vec<BrokerId> {
+    let active = image.brokers.values().filter(|broker| !broker.fenced && !broker.in_controlled_shutdown);
+    active.map(|broker| broker.id).collect()
+}

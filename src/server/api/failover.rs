@@ -1,0 +1,87 @@
+//! Helps clients to find new leaders and coordinators after a broker has failed.
+//!
+//! Clients request metadata as soon as a connection breaks, which is before the fence. After an outdated response they back off: Java and
+//! librdkafka for up to a second, franz-go for five. So the response waits for the fence.
+
+use super::{Call, Services, Software};
+use crate::types::BrokerId;
+use std::time::Duration;
+use tokio::time::timeout_at;
+
+/// How long librdkafka finds a dead broker in Metadata, from the time at which its connections broke.
+const LISTED_AFTER_DEATH: Duration = Duration::from_secs(3);
+/// The first version of librdkafka that ends its connection to a broker that Metadata does not list.
+const LIBRDKAFKA_DROPS_BROKERS: (u32, u32) = (2, 10);
+/// Clients whose version is that of their librdkafka. Other wrappers append it, as in `2.16.1-rdkafka-2.16.1`.
+const LIBRDKAFKA_NAMES: [&str; 3] = ["librdkafka", "confluent-kafka-go", "confluent-kafka-dotnet"];
+const FRANZ_GO_NAME: &str = "kgo";
+/// Other nodes must not wait, because their requests may be part of the failover.
+const OWN_NAME: &str = "klamm";
+
+/// While this broker suspects a leader, waits until that leader is fenced or has responded; for a second at most.
+pub(super) async fn wait_for_new_leaders(services: &Services, call: &Call<'_>) {
+    let Some(suspects) = services.suspects() else { return };
+    let Some(deadline) = suspects.verdict_deadline(&services.image()) else { return };
+    if call.client.software.lock().as_ref().is_some_and(|software| software.name == OWN_NAME) {
+        return;
+    }
+    // Boxed, because every connection has room for the futures of all handlers.
+    Box::pin(async {
+        suspects.wait_for_verdict(services.membership.published(), deadline).await;
+        // A client that reaches a new leader too early backs off, too. The other brokers need about as long as this one.
+        let _ = timeout_at(deadline, services.partitions.wait_applied(services.image().position.offset)).await;
+    })
+    .await;
+}
+
+/// Whether Metadata lists this fenced broker. If one response moves a partition and omits its former leader, librdkafka's thread for that
+/// broker takes the partition from the new leader when it ends. The partition then waits for the next scan, for up to a second.
+pub(super) fn is_still_listed(services: &Services, call: &Call<'_>, fenced: BrokerId) -> bool {
+    let since = services.suspects().and_then(|suspects| suspects.suspected_since(fenced));
+    since.is_some_and(|since| since.elapsed() < LISTED_AFTER_DEATH)
+        && call.client.software.lock().as_ref().is_some_and(Software::is_recent_librdkafka)
+}
+
+impl Software {
+    /// Whether the client abandons its requests to a broker that Metadata does not list. Java does not: it waits for
+    /// `request.timeout.ms`, and once it has the new leader, the blocked partition stalls its other partitions on that broker, too.
+    pub(in crate::server) fn drops_unlisted_brokers(&self) -> bool {
+        self.name == FRANZ_GO_NAME || self.is_recent_librdkafka()
+    }
+
+    fn is_recent_librdkafka(&self) -> bool {
+        self.librdkafka_version().is_some_and(|version| version >= LIBRDKAFKA_DROPS_BROKERS)
+    }
+
+    fn librdkafka_version(&self) -> Option<(u32, u32)> {
+        let appended = self.version.split_once("rdkafka-").map(|(_, version)| version);
+        let version = appended.or(LIBRDKAFKA_NAMES.contains(&self.name.as_str()).then_some(&self.version))?;
+        let mut numbers = version.trim_start_matches('v').split(['.', '-']).map(|number| number.parse().ok());
+        Some((numbers.next()??, numbers.next()??))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_franz_go_and_librdkafka_from_2_10_on_drop_unlisted_brokers() {
+        for (name, version, expected) in [
+            ("librdkafka", "2.10.0", true),
+            ("librdkafka", "v3.0.0-RC1", true),
+            ("librdkafka", "2.9.0", false),
+            ("librdkafka", "unknown", false),
+            ("confluent-kafka-go", "2.11.1", true),
+            ("confluent-kafka-python", "2.16.1-rdkafka-2.16.1", true),
+            ("confluent-kafka-python", "2.10.0-rdkafka-2.8.0", false),
+            ("confluent-kafka-javascript", "1.3.0-librdkafka-2.10.0", true),
+            ("kgo", "1.21.7", true),
+            ("apache-kafka-java", "4.4.0", false),
+            ("kafka-python", "3.0.12", false),
+        ] {
+            let software = Software { name: name.into(), version: version.into() };
+            assert_eq!(software.drops_unlisted_brokers(), expected, "{software:?}");
+        }
+    }
+}
