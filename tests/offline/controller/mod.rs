@@ -2,6 +2,7 @@
 
 mod cut_off;
 mod failover;
+mod failover_clients;
 #[path = "../../support/shared/controller_kills.rs"]
 mod failpoint;
 mod fetch_sessions;
