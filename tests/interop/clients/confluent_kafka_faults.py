@@ -28,7 +28,8 @@ ACLS_PER_TOPIC = 40
 HAS_KAFKA = os.environ.get("HAS_KAFKA") == "true"
 # Leaves the processor to others, in measurements and long runs.
 IS_LIGHT = os.environ.get("IS_LIGHT") == "true"
-FETCH_WAIT_MS = 500 if IS_LIGHT else 100
+# The longest wait of a fetch.
+WAIT_MS = 500 if IS_LIGHT else 100
 # The folder of the cluster.
 NODES = Path(os.environ.get("NODES", "."))
 
@@ -65,7 +66,7 @@ class Everything(Work):
     def __init__(self, servers: str, topic: str, partitions: int) -> None:
         super().__init__(servers, topic, partitions)
         self.reads = anomalies.Reads()
-        self.reading = {**self.common, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.min.bytes": 5000, "fetch.wait.max.ms": FETCH_WAIT_MS}
+        self.reading = {**self.common, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.min.bytes": 5000, "fetch.wait.max.ms": WAIT_MS}
         self.readers: Dict[str, Consumer] = {}
         self.commits = {protocol: [0] * partitions for protocol in PROTOCOLS}
         self.admin = AdminClient(self.common)
