@@ -288,23 +288,25 @@ fn a_muted_connection_processes_no_requests_and_other_connections_of_its_client_
     let before = log_end(&mut other, &topic);
     let (mut client, id) = connect_with_random_id(&broker);
     limit(&mut other, &id, &[(PRODUCER, Some(1_000.0))]);
-    // Ten windows admit 10,000 bytes. This batch exceeds them by the bytes of more than half a second.
-    let batch = Batch::of(&[&"x".repeat(10_500)]).build();
+    // Ten windows admit 10,000 bytes. This batch exceeds them by the bytes of two seconds, in which a busy machine gets through the checks.
+    let batch = Batch::of(&[&"x".repeat(12_000)]).build();
     let request = produce_request(9, &topic, &[(0, batch)]);
+    let sent = Instant::now();
     client.send(&request, 9);
     client.send(&metadata_request(&[&topic.name]), 9);
     client.send(&produce_request(9, &topic, &[(0, Batch::of(&["y"]).build())]), 9);
     let first = client.receive::<ProduceRequest>(9);
     let answered = Instant::now();
     let pause = Duration::from_millis(u64::try_from(first.throttle_time_ms).unwrap());
-    assert!((400..1_000).contains(&first.throttle_time_ms), "{first:?}");
+    assert!((1_900..2_500).contains(&first.throttle_time_ms), "{first:?}");
     assert_eq!(log_end(&mut other, &topic), before + 1, "the request after it is not processed yet");
     assert!(answered.elapsed() < pause, "the machine is too slow for this test");
     let mut sibling = Client::connect_as(broker.address(), &id);
     sibling.call(&metadata_request(&[&topic.name]), 9);
     assert!(answered.elapsed() < pause, "only the connection is muted");
     client.receive::<MetadataRequest>(9);
-    assert!(answered.elapsed() + Duration::from_millis(50) > pause, "{:?} of {pause:?}", answered.elapsed());
+    // The pause begins with the append, and the first response waits for the replicas.
+    assert!(sent.elapsed() + Duration::from_millis(50) > pause, "{:?} of {pause:?}", sent.elapsed());
     client.receive::<ProduceRequest>(9);
     assert_eq!(log_end(&mut other, &topic), before + 2);
 }
