@@ -108,27 +108,17 @@ impl Cluster {
         name: &'a str,
         if_missing: IfMissing,
     ) -> BoxFuture<'a, Result<MetadataResponseTopic, Error>> {
-        Box::pin(self.await_topic(name, if_missing, |topic| topic.error_code))
-    }
-
-    /// Fetches a topic's metadata until `error_code` no longer returns an error that passes.
-    async fn await_topic(
-        &self,
-        name: &str,
-        if_missing: IfMissing,
-        error_code: fn(&MetadataResponseTopic) -> i16,
-    ) -> Result<MetadataResponseTopic, Error> {
-        let attempt = || async move {
+        let attempt = move || async move {
             let topic = self.discovery.metadata(Some(&[name]), if_missing).await?.topics.pop();
             let topic =
                 topic.ok_or_else(|| Error::Usage(format!("the broker returned no metadata of topic {name}")))?;
-            check(error_code(&topic), None, format!("topic {name}"))?;
+            check(topic.error_code, None, format!("topic {name}"))?;
             Ok(topic)
         };
-        let is_pending = |error: &Error| {
+        let is_pending = move |error: &Error| {
             let is_unknown = error.code() == Some(ErrorCode::UnknownTopicOrPartition.code());
             error.is_no_leader() || (is_unknown && if_missing == IfMissing::Create)
         };
-        self.router().retry(attempt, is_pending).await
+        Box::pin(async move { self.router().retry(attempt, is_pending).await })
     }
 }
