@@ -11,6 +11,7 @@ mod group;
 pub(crate) mod moment;
 mod name;
 mod number;
+mod random;
 mod regex_work;
 #[cfg(test)]
 pub(crate) mod test_caps;
@@ -25,4 +26,5 @@ pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,
     PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence, TimestampMs,
 };
+pub(crate) use random::Random;
 pub(crate) use regex_work::{CLASS_WORK_MAX, class_work};

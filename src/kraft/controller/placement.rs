@@ -14,7 +14,7 @@
 
 use super::TopicError;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Placement, directory_id};
-use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch};
+use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch, Random};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ struct Racks {
     racks: Vec<Rack>,
     /// The rack of the next leader.
     next: usize,
-    random: SplitMix64,
+    random: Random,
 }
 
 /// Places partitions. `start` selects the first broker, so that the first partitions of all topics do not share one.
@@ -106,7 +106,7 @@ impl Racks {
             let ring = if broker.fenced { &mut rack.fenced } else { &mut rack.unfenced };
             ring.brokers.push(broker.id);
         }
-        let mut random = SplitMix64((start ^ (start >> 64)) as u64);
+        let mut random = Random::new((start ^ (start >> 64)) as u64);
         let mut racks: Vec<Rack> = racks.into_values().collect();
         let is_working = |rack: &Rack| !rack.unfenced.brokers.is_empty();
         if racks.iter().filter(|rack| is_working(rack)).count() >= replication_factor {
@@ -151,25 +151,6 @@ impl Racks {
         self.random.shuffle(&mut self.racks);
         for ring in self.racks.iter_mut().flat_map(Rack::rings) {
             self.random.shuffle(&mut ring.brokers);
-        }
-    }
-}
-
-/// A generator of random numbers that are the same on every machine.
-pub(super) struct SplitMix64(pub(super) u64);
-
-impl SplitMix64 {
-    /// A number below `end`, or 0.
-    pub(super) fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) % end.max(1) as u64) as usize
-    }
-
-    pub(super) fn shuffle<T>(&mut self, items: &mut [T]) {
-        for last in (1..items.len()).rev() {
-            items.swap(last, self.below(last + 1));
         }
     }
 }

@@ -7,10 +7,11 @@ mod allocations;
 mod generator;
 
 use super::*;
+use crate::types::Random;
 use crate::wire::api::{APIS, Api, ForRequest, ServedRequest};
 use crate::wire::definitions::struct_sizes;
 use crate::wire::frame::decode;
-use generator::{Random, Size, generate};
+use generator::{Size, generate, seeded};
 
 /// Decodes a request after the guard has checked it, and encodes it with the crate.
 fn recode(api: ApiKey, version: i16, body: &[u8]) -> Result<Vec<u8>, Malformed> {
@@ -32,7 +33,7 @@ fn versions() -> impl Iterator<Item = (&'static Api, i16)> {
 
 #[test]
 fn every_request_of_every_version_is_accepted_and_read_as_the_crate_reads_it() {
-    let mut random = Random::seeded();
+    let mut random = seeded();
     for (api, version) in versions() {
         for _ in 0..100 {
             let body = generate(&mut random, Size::Any, api, version);
@@ -44,7 +45,7 @@ fn every_request_of_every_version_is_accepted_and_read_as_the_crate_reads_it() {
 
 #[test]
 fn a_truncated_request_is_rejected_and_bytes_after_one_are_skipped() {
-    let mut random = Random::seeded();
+    let mut random = seeded();
     for (api, version) in versions() {
         let mut body = generate(&mut random, Size::Any, api, version);
         for length in 0..body.len() {
@@ -62,7 +63,7 @@ fn a_truncated_request_is_rejected_and_bytes_after_one_are_skipped() {
 
 #[test]
 fn a_damaged_request_that_the_guard_accepts_fails_in_the_crate_only_because_of_its_text() {
-    let mut random = Random::seeded();
+    let mut random = seeded();
     for (api, version) in versions() {
         for round in 0..1500 {
             let mut body = if round % 50 == 0 { Vec::new() } else { generate(&mut random, Size::Any, api, version) };

@@ -24,10 +24,6 @@ mod heartbeat;
 mod leave;
 mod member;
 mod message;
-#[cfg(test)]
-#[allow(dead_code)]
-#[path = "../../../../tests/support/random.rs"]
-mod random;
 pub(crate) mod record;
 #[cfg(test)]
 mod tests;

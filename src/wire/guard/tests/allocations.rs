@@ -1,7 +1,7 @@
 //! Measures what decoding a request allocates: valid requests, damaged ones, and those with as many of the smallest elements as the guard
 //! accepts.
 
-use super::generator::{Random, Size, generate};
+use super::generator::{Size, generate, seeded};
 use super::{damage, versions};
 use crate::wire::api::{Api, ApiKey, ForRequest, ServedRequest};
 use crate::wire::frame::decode;
@@ -41,7 +41,7 @@ fn measure(api: ApiKey, version: i16, body: &[u8]) -> Result<(), Malformed> {
 }
 
 fn request(api: &Api, version: i16, counts: [usize; 3], length: usize) -> Vec<u8> {
-    generate(&mut Random::seeded(), Size::Exact(counts, length), api, version)
+    generate(&mut seeded(), Size::Exact(counts, length), api, version)
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn valid_requests_are_decoded_within_the_limit() {
 
 #[test]
 fn damaged_requests_are_decoded_within_the_limit_or_rejected() {
-    let mut random = Random::seeded();
+    let mut random = seeded();
     for (api, version) in versions() {
         let whole = request(api, version, [2; 3], 3);
         for _ in 0..1_000 {

@@ -1,33 +1,13 @@
 //! Generates requests from the table of shapes, encoded like those of the crate.
 
+use crate::types::Random;
 use crate::wire::api::Api;
 use crate::wire::codec::Format;
 use crate::wire::shape::{Field, Kind, Shape};
 
-/// A SplitMix64 generator.
-pub(super) struct Random(u64);
-
-impl Random {
-    pub(super) fn seeded() -> Random {
-        let seed = std::env::var("KLAMM_TEST_SEED").map_or(1, |seed| seed.parse().expect("the seed is a number"));
-        println!("KLAMM_TEST_SEED={seed}");
-        Random(seed)
-    }
-
-    pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    pub(super) fn below(&mut self, end: usize) -> usize {
-        usize::try_from(self.next() % end as u64).unwrap()
-    }
-
-    pub(super) fn one_in(&mut self, chances: usize) -> bool {
-        self.below(chances) == 0
-    }
+/// The same numbers in each run, unless `KLAMM_TEST_SEED` is set.
+pub(super) fn seeded() -> Random {
+    Random::new(Random::seed_or(1))
 }
 
 /// The size of a generated request.

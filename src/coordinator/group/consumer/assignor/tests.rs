@@ -1,6 +1,6 @@
 use super::*;
-use crate::coordinator::group::consumer::random::{self, Random};
 use crate::types::PartitionIndex;
+use crate::types::Random;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -105,7 +105,7 @@ fn for_each_of_kafkas(column: usize, mut check: impl FnMut(&Case, Assignment, &s
     let rows = KAFKA.lines().filter(|line| !line.starts_with('#'));
     let mut checked = 0;
     for (number, row) in (0..).zip(rows) {
-        let case = Case::new(&mut Random::new(848, number));
+        let case = Case::new(&mut Random::stream(848, number));
         let recorded = case.read(row.split('\t').nth(column).unwrap());
         check(&case, recorded, row);
         checked += 1;
@@ -176,9 +176,9 @@ fn fewest_moves(members: &Members, partitions: usize) -> usize {
 
 #[test]
 fn changing_groups_stay_complete_and_balanced_with_few_moves() {
-    let seed = random::seed();
+    let seed = Random::varying_seed();
     for round in 0..300 {
-        let mut random = Random::new(seed, round);
+        let mut random = Random::stream(seed, round);
         let Case { partition_counts: mut counts, mut members, .. } = Case::new(&mut random);
         for _ in 0..6 {
             let wanted: BTreeSet<TopicId> = members.values().flat_map(|member| member.topics.iter().copied()).collect();

@@ -1,7 +1,7 @@
 //! A randomized test: members are slow, lose responses, leave, crash and return, while no partition may have two readers.
 
 use super::*;
-use random::Random;
+use crate::types::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CASES: u64 = 100;
@@ -77,12 +77,12 @@ fn check_alone(clients: &BTreeMap<String, Client>, seed: u64) {
 
 #[test]
 fn a_partition_never_has_two_readers_and_finally_has_one() {
-    let first = random::seed();
+    let first = Random::varying_seed();
     (first..first + CASES).for_each(run);
 }
 
 fn run(seed: u64) {
-    let mut random = Random::new(seed, 0);
+    let mut random = Random::stream(seed, 0);
     let mut world = World::new(&[("t", 5), ("u", 3)]);
     let mut clients: BTreeMap<String, Client> = BTreeMap::new();
     for step in 0..STEPS {

@@ -2,8 +2,8 @@
 //! Kafka's invariants hold. `KLAMM_TEST_SEED` sets the first seed.
 
 use super::*;
-use crate::kraft::controller::placement::SplitMix64;
 use crate::metadata::records::{MetadataRecord, NewLeader};
+use crate::types::Random;
 use std::collections::BTreeSet;
 
 const CASES: u64 = 100;
@@ -13,7 +13,7 @@ const TOPICS: [&str; 3] = ["a", "b", "c"];
 
 struct Run {
     seed: u64,
-    random: SplitMix64,
+    random: Random,
     cluster: Cluster,
     incarnation: u128,
 }
@@ -28,7 +28,7 @@ fn kafkas_invariants_hold_after_every_decision() {
 
 impl Run {
     fn new(seed: u64) -> Run {
-        let mut random = SplitMix64(seed);
+        let mut random = Random::new(seed);
         let mut cluster =
             if random.below(2) == 0 { Cluster::new(BROKERS) } else { Cluster::with_elr(BROKERS, 1 + random.below(3)) };
         for name in TOPICS {
@@ -142,7 +142,7 @@ impl Run {
 }
 
 /// One to three brokers in random order.
-fn replicas(random: &mut SplitMix64) -> Vec<i32> {
+fn replicas(random: &mut Random) -> Vec<i32> {
     let mut brokers: Vec<i32> = (1..=BROKERS).collect();
     random.shuffle(&mut brokers);
     brokers.truncate(1 + random.below(3));
