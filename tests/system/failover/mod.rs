@@ -29,7 +29,7 @@ use crate::support::random::Random;
 use cluster::{Cluster, Layout, SESSION_TIMEOUT, TIMEOUT, WITH_ACLS, quorum};
 use faults::{Fault, OF_MACHINES, OF_PROCESSES, inject};
 use nodes::Program::{Kafka, Klamm};
-use pauses::pause;
+use pauses::{pause, time_until_replaced};
 use rustix::process::Signal;
 
 const ROUNDS: usize = 5;
@@ -98,6 +98,22 @@ fn another_broker_takes_over_quickly_when_a_leader_stops() {
     assert!(pause(&mut cluster, 2, Signal::KILL).without_writes < 2 * SESSION_TIMEOUT);
     // A clean stop moves leadership before the broker exits.
     assert!(pause(&mut cluster, 3, Signal::TERM).without_writes < SESSION_TIMEOUT);
+}
+
+#[test]
+fn a_broker_of_apache_kafka_is_fenced_at_once_when_it_dies_but_keeps_its_session_when_it_pauses() {
+    let _alone = ONE_AT_A_TIME.lock();
+    let mut layout = Layout::combined(Klamm);
+    layout.nodes.push((4, Role::Broker, Kafka));
+    let mut cluster = Cluster::start(&layout);
+    // The last heartbeat is up to half a second old, so a session ends after at least 2.5 s.
+    let between = SESSION_TIMEOUT * 2 / 3;
+    let after_pause = time_until_replaced(&mut cluster, 4, Signal::STOP);
+    assert!(after_pause > between, "{after_pause:?}");
+    cluster.node(4).signal(Signal::CONT);
+    cluster.wait_until_settled();
+    let after_death = time_until_replaced(&mut cluster, 4, Signal::KILL);
+    assert!(after_death < between, "{after_death:?}");
 }
 
 #[test]

@@ -85,3 +85,14 @@ pub fn pause(cluster: &mut Cluster, id: u8, signal: Signal) -> Pause {
     cluster.wait_until_in_sync();
     Pause { without_writes, until_exit }
 }
+
+/// Sends `signal` to a broker other than 1, and returns the time until it leads no partition of the topic.
+pub fn time_until_replaced(cluster: &mut Cluster, id: u8, signal: Signal) -> Duration {
+    let since = Instant::now();
+    cluster.node(id).signal(signal);
+    wait_until_within(TIMEOUT, "other brokers lead", || {
+        std::thread::sleep(Duration::from_millis(20));
+        partitions(1, &cluster.topic).is_some_and(|all| all.iter().all(|one| one.leader_id.0 != i32::from(id)))
+    });
+    since.elapsed()
+}
