@@ -35,6 +35,8 @@ const NOT_SETTINGS: &[&str] = &[
     "directory.id",
     "dlq.",
     "eligible.leader.replicas.version",
+    "enable.idempotence",
+    "fetch.max.wait.ms",
     "group.protocol",
     "group.version",
     "java.properties",
@@ -67,8 +69,10 @@ const NOT_SETTINGS: &[&str] = &[
     "share.acknowledgement.mode",
     "share.acquire.mode",
     "share.version",
+    "socket.timeout.ms",
     "ssl.ca.location",
     "streams.version",
+    "topic.metadata.refresh.interval.ms",
     "transaction.version",
 ];
 
@@ -80,7 +84,8 @@ const OTHER_PROGRAMS: &[&str] =
     &["valgrind", "cargo", "config/debian/", "docker", "kcat", "kafka-", "kubectl", "maturin", "node", "systemctl"];
 
 /// Options of `cargo bench --bench brokers`, which docs/internals/benchmarks.md lists.
-const BENCHMARK_FLAGS: &[&str] = &["--directory", "--jvm", "--klamm", "--peer", "--row", "--runs", "--tools"];
+const BENCHMARK_FLAGS: &[&str] =
+    &["--binary", "--directory", "--jvm", "--klamm", "--long-runs", "--peer", "--row", "--runs", "--side", "--tools"];
 
 /// A page, with its path from the root of the repository.
 struct Document {

@@ -116,7 +116,7 @@ fn a_produce_request_that_waits_while_its_partition_moves_gets_the_new_leader_ki
     let cluster = Cluster::separate();
     let _controller = cluster.node(CONTROLLER).env(TURNED_OFF.0, TURNED_OFF.1).start();
     let [one, two, three] = cluster.start([1, 2, 3]);
-    let topic = create(&[&one, &two, &three], &[&[1, 3], &[1, 2, 3]]);
+    let topic = create(&[&one, &two, &three], &[&[1, 3, 2], &[1, 2, 3]]);
     let mut admin = Client::connect(two.address());
     let replicas = Some([2, 1, 3].map(BrokerId).into());
     let reordered = ReassignablePartition::default().with_partition_index(1).with_replicas(replicas);
