@@ -5,8 +5,9 @@
 
 use super::{Call, Services, Software};
 use crate::types::BrokerId;
+use crate::wire::ApiKey;
 use std::time::Duration;
-use tokio::time::timeout_at;
+use tokio::time::{sleep, timeout_at};
 
 /// How long librdkafka finds a dead broker in Metadata, from the time at which its connections broke.
 const LISTED_AFTER_DEATH: Duration = Duration::from_secs(3);
@@ -15,14 +16,19 @@ const LIBRDKAFKA_DROPS_BROKERS: (u32, u32) = (2, 10);
 /// Clients whose version is that of their librdkafka. Other wrappers append it, as in `2.16.1-rdkafka-2.16.1`.
 const LIBRDKAFKA_NAMES: [&str; 3] = ["librdkafka", "confluent-kafka-go", "confluent-kafka-dotnet"];
 const FRANZ_GO_NAME: &str = "kgo";
+/// A client can see the end of a leader's connections before this broker does. Only for franz-go does that cost more than this delay.
+const FRANZ_GO_DELAY: Duration = Duration::from_millis(25);
 /// Other nodes must not wait, because their requests may be part of the failover.
 const OWN_NAME: &str = "klamm";
 
 /// While this broker suspects a leader, waits until that leader is fenced or has responded; for a second at most.
 pub(super) async fn wait_for_new_leaders(services: &Services, call: &Call<'_>) {
     let Some(suspects) = services.suspects() else { return };
+    if call.api == ApiKey::Metadata && has_name(call, FRANZ_GO_NAME) && services.image().brokers.len() > 1 {
+        Box::pin(sleep(FRANZ_GO_DELAY)).await;
+    }
     let Some(deadline) = suspects.verdict_deadline(&services.image()) else { return };
-    if call.client.software.lock().as_ref().is_some_and(|software| software.name == OWN_NAME) {
+    if has_name(call, OWN_NAME) {
         return;
     }
     // Boxed, because every connection has room for the futures of all handlers.
@@ -40,6 +46,10 @@ pub(super) fn is_still_listed(services: &Services, call: &Call<'_>, fenced: Brok
     let since = services.suspects().and_then(|suspects| suspects.suspected_since(fenced));
     since.is_some_and(|since| since.elapsed() < LISTED_AFTER_DEATH)
         && call.client.software.lock().as_ref().is_some_and(Software::is_recent_librdkafka)
+}
+
+fn has_name(call: &Call<'_>, name: &str) -> bool {
+    call.client.software.lock().as_ref().is_some_and(|software| software.name == name)
 }
 
 impl Software {

@@ -55,6 +55,13 @@ fn without_a_fence_metadata_and_coordinators_are_delayed_for_a_second() {
     let [mut controller, mut one, two] = Cluster::separate().start([CONTROLLER, 1, 2]);
     let topic = create(&[&one, &two], &[&[1, 2]]);
     let [mut for_metadata, mut for_coordinator] = [JAVA; 2].map(|software| connect(&two, software));
+    let mut franz_go = connect(&two, ("kgo", "1.21.7"));
+    for _ in 0..3 {
+        // It waits a moment even without a suspect.
+        let asked = Instant::now();
+        franz_go.call(&metadata_request(&[]), 12);
+        assert!(asked.elapsed() >= Duration::from_millis(25));
+    }
     controller.kill();
     let before = kill(&mut one, &two);
     for_metadata.send(&metadata_request(&[&topic.name]), 12);
