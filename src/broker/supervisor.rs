@@ -1,6 +1,6 @@
 //! The background tasks of a node. If one ends before the node stops, the whole node fails.
 
-use crate::runtime::Task;
+use crate::runtime::{Task, spawn};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -34,7 +34,7 @@ impl Supervisor {
 
     /// Takes a box, so that tokio's code for tasks is compiled once.
     fn spawn(&self, task: BoxFuture<'static, String>) {
-        let task = tokio::spawn(self.stop.clone().run_until_cancelled_owned(task));
+        let task = spawn(self.stop.clone().run_until_cancelled_owned(task));
         let (stop, failure) = (self.stop.clone(), self.failure.clone());
         tokio::spawn(async move {
             let reason = match task.await {

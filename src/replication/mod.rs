@@ -116,7 +116,7 @@ impl Replication {
         loop {
             applied.borrow_and_update();
             for id in self.needed_fetchers() {
-                let begin = || tokio::spawn(Fetcher::new(self.clone(), id).run());
+                let begin = || crate::runtime::spawn(Fetcher::new(self.clone(), id).run());
                 fetchers.0.entry(id).or_insert_with(begin);
             }
             if applied.changed().await.is_err() {

@@ -55,7 +55,7 @@ pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     #[cfg(test)]
     if let Some(simulation) = super::simulation::current() {
         let delay = simulation.blocking_delay(std::any::type_name_of_val(&work));
-        return tokio::spawn(async move {
+        return super::task::spawn(async move {
             tokio::time::sleep(delay).await;
             work()
         });

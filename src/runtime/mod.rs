@@ -33,7 +33,7 @@ pub use outgoing::{Next, Outgoing};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use system_calls::{FileLock, lock_file, unlock_file};
-pub use task::Task;
+pub use task::{Task, in_process, spawn};
 
 /// The processor time of this thread, which other load on the machine hardly changes.
 #[cfg(test)]

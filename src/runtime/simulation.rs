@@ -1,14 +1,18 @@
 //! The places at which a simulation replaces the operating system. Only unit tests have this module.
 //!
 //! A simulation runs whole nodes on one thread, in paused time. On that thread, connections take its network, no work goes to other
-//! threads, and new ids follow from its seed. `broker/tests/simulation` implements it.
+//! threads, and new ids follow from its seed. It can freeze the tasks of a process, and plant a fault in the code to test its own checks.
+//! `broker/tests/simulation` implements it.
 
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use std::any::Any;
 use std::cell::RefCell;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
@@ -16,6 +20,8 @@ use uuid::Uuid;
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn Simulation>>> = const { RefCell::new(None) };
+    /// The process whose task is running.
+    static PROCESS: RefCell<Option<Arc<Freezer>>> = const { RefCell::new(None) };
 }
 
 /// The surroundings of simulated nodes.
@@ -24,15 +30,11 @@ pub(crate) trait Simulation: Send + Sync {
     fn connect(self: Arc<Self>, client_id: &str, address: &str) -> DuplexStream;
 
     /// Opens a connection and closes it. `ConnectionRefused` means that no process listens.
-    fn probe(self: Arc<Self>, _client_id: &str, _address: &str) -> BoxFuture<'static, std::io::Result<()>> {
-        Box::pin(std::future::pending())
-    }
+    fn probe(self: Arc<Self>, client_id: &str, address: &str) -> BoxFuture<'static, std::io::Result<()>>;
 
     /// Waits until the failure detector of this node should lie, and returns the accused node. The active controller then fails over from
     /// that broker, as if it had died or were silent; a follower stops following that leader.
-    fn false_accusation(self: Arc<Self>, _accuser: BrokerId) -> BoxFuture<'static, BrokerId> {
-        Box::pin(std::future::pending())
-    }
+    fn false_accusation(self: Arc<Self>, accuser: BrokerId) -> BoxFuture<'static, BrokerId>;
 
     /// Waits for the next connection to an address.
     fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)>;
@@ -52,6 +54,82 @@ pub(crate) trait Simulation: Send + Sync {
 
     /// Receives the `Quorum` of a node, which votes long before the node has started.
     fn observe_quorum(self: Arc<Self>, node: BrokerId, quorum: &dyn Any);
+
+    /// The fault that all nodes have in their code.
+    fn planted_fault(&self) -> Option<PlantedFault>;
+}
+
+/// A fault that the simulation must find.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PlantedFault {
+    /// The high watermark waits for the fastest follower instead of the whole ISR.
+    CommitsWithOneFollower,
+    /// If no member of the ISR can lead, the controller elects any replica.
+    ElectsOutsideIsr,
+    /// A follower does not name the epoch of its last record, so that no leader finds a divergence.
+    NeverTruncates,
+    /// A deletion of records is acknowledged before the followers have it.
+    DeletesOnLeaderOnly,
+    /// A follower continues over any gap in a compacted log.
+    MissesTombstones,
+    /// The disk only pretends to sync segments.
+    IgnoresSyncs,
+}
+
+/// Suspends the tasks of one process, as SIGSTOP does. Their timers expire meanwhile, and their sockets receive bytes.
+#[derive(Debug, Default)]
+pub(crate) struct Freezer {
+    /// While the process is frozen: the tasks that are ready to run.
+    ready: Mutex<Option<Vec<Waker>>>,
+}
+
+/// A task that runs only while its process is not frozen.
+pub(crate) struct InProcess<F> {
+    task: Pin<Box<F>>,
+    process: Option<Arc<Freezer>>,
+}
+
+impl Freezer {
+    pub(crate) fn freeze(&self) {
+        self.ready.lock().get_or_insert_default();
+    }
+
+    pub(crate) fn thaw(&self) {
+        let ready = self.ready.lock().take();
+        ready.into_iter().flatten().for_each(Waker::wake);
+    }
+
+    pub(crate) fn is_frozen(&self) -> bool {
+        self.ready.lock().is_some()
+    }
+}
+
+impl<F> InProcess<F> {
+    pub(crate) fn new(task: F, process: Arc<Freezer>) -> InProcess<F> {
+        InProcess { task: Box::pin(task), process: Some(process) }
+    }
+
+    /// A task of the process that is running, if there is one.
+    pub(super) fn inherit(task: F) -> InProcess<F> {
+        InProcess { task: Box::pin(task), process: PROCESS.with_borrow(Clone::clone) }
+    }
+}
+
+impl<F: Future> Future for InProcess<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let InProcess { task, process } = self.get_mut();
+        let Some(process) = process else { return task.as_mut().poll(context) };
+        if let Some(ready) = &mut *process.ready.lock() {
+            ready.push(context.waker().clone());
+            return Poll::Pending;
+        }
+        PROCESS.set(Some(process.clone()));
+        let polled = task.as_mut().poll(context);
+        PROCESS.set(None);
+        polled
+    }
 }
 
 /// The simulation that runs on this thread.
@@ -59,7 +137,14 @@ pub(crate) fn current() -> Option<Arc<dyn Simulation>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
+/// Whether the simulation on this thread has planted this fault.
+pub(crate) fn has_planted(fault: PlantedFault) -> bool {
+    current().is_some_and(|simulation| simulation.planted_fault() == Some(fault))
+}
+
 /// Begins or ends a simulation on this thread.
 pub(crate) fn set_current(simulation: Option<Arc<dyn Simulation>>) {
     CURRENT.set(simulation);
+    // A task may have panicked.
+    PROCESS.set(None);
 }

@@ -1,6 +1,20 @@
-//! The background tasks that the parts of a node hand to its supervisor.
+//! Starts the tasks of a node, so that a simulation can freeze them together.
 
 use std::pin::Pin;
+use tokio::task::JoinHandle;
 
 /// A task that runs until the node stops. If it ends earlier, the node fails.
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Starts a task. Unlike with tokio's function, it belongs to the caller's process in a simulation.
+pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    tokio::spawn(in_process(task))
+}
+
+/// Prepares a task for another way to [`spawn`] it. Outside of unit tests, this does nothing.
+#[inline(always)]
+pub fn in_process<F: Future>(task: F) -> impl Future<Output = F::Output> {
+    #[cfg(test)]
+    let task = super::simulation::InProcess::inherit(task);
+    task
+}

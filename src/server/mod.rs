@@ -19,7 +19,7 @@ mod silent_brokers;
 
 use crate::config::BrokerConfig;
 use crate::net::{Budget, Listener, Stream, connected_pair};
-use crate::runtime::DiskCondition;
+use crate::runtime::{DiskCondition, in_process};
 use crate::security::{Authorizer, ListenerSecurity};
 use crate::server::api::{Client, Handlers};
 use clients::Clients;
@@ -76,12 +76,12 @@ impl Server {
     /// Starts to accept connections on `listener`.
     pub fn serve(&self, listener: Listener, security: Arc<ListenerSecurity>) {
         let server = self.clone();
-        self.tasks.spawn(async move {
+        self.tasks.spawn(in_process(async move {
             tokio::select! {
                 () = server.stop.cancelled() => {}
                 () = server.accept(&listener, &security) => {}
             }
-        });
+        }));
     }
 
     /// Opens a connection for this process itself, which may do everything. Must be called within a tokio runtime.
@@ -144,12 +144,12 @@ impl Server {
         let (peer, client) = (client.peer, Arc::new(client));
         let entry = self.clients.add(client.clone(), stream.disconnector());
         let connection = Connection::new(stream, client, session, self);
-        self.tasks.spawn(async move {
+        self.tasks.spawn(in_process(async move {
             if AssertUnwindSafe(connection.run()).catch_unwind().await.is_err() {
                 error!(%peer, "connection task panicked; closed the connection");
             }
             drop((entry, admission));
-        });
+        }));
     }
 
     /// Authenticates a client, then serves it.

@@ -47,7 +47,8 @@ impl Examinations {
             {
                 let latest = Latest::default();
                 let examination = examine(self.client_id.clone(), address, self.settings.clone(), latest.clone());
-                self.running.insert(case.number, (OwnedTask(tokio::spawn(examination).abort_handle()), latest));
+                self.running
+                    .insert(case.number, (OwnedTask(crate::runtime::spawn(examination).abort_handle()), latest));
             }
         }
     }

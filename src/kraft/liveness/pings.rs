@@ -178,7 +178,7 @@ impl Pinger {
         let contact = Arc::new(contact);
         *self.contact.lock() = Some(contact.clone());
         let runtime = liveness.thread().cloned().unwrap_or_else(Handle::current);
-        OwnedTask(runtime.spawn(self.follow(contact)).abort_handle())
+        OwnedTask(runtime.spawn(crate::runtime::in_process(self.follow(contact))).abort_handle())
     }
 
     fn follow(self: Arc<Self>, contact: Arc<Contact>) -> BoxFuture<'static, ()> {

@@ -172,7 +172,7 @@ impl MetadataSource {
         );
         let applied = observer.applied();
         let failure = failure.clone();
-        let task = tokio::spawn(async move {
+        let task = crate::runtime::spawn(async move {
             let why = observer.run().await.to_string();
             fail(&failure, why);
         });
@@ -212,7 +212,7 @@ impl ClusterMembership {
         let mut first = applied.clone();
         let images = published.clone();
         let failed = failure.clone();
-        let living = tokio::spawn(async move {
+        let living = crate::runtime::spawn(async move {
             let is_known = async { first.wait_for(|applied| applied.0 >= 0).await.is_ok() };
             let is_known = match timeout(SERVE_ALONE_AFTER, is_known).await {
                 Ok(is_known) => is_known,

@@ -35,7 +35,7 @@ impl OwnController {
     pub(super) fn follow(&self) -> (watch::Receiver<Offset>, AbortHandle) {
         let mut images = self.published.subscribe();
         let (applied, seen) = watch::channel(images.borrow().position.offset.plus(-1));
-        let task = tokio::spawn(async move {
+        let task = crate::runtime::spawn(async move {
             while images.changed().await.is_ok() {
                 applied.send_replace(images.borrow_and_update().position.offset.plus(-1));
             }

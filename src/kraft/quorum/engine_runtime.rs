@@ -34,7 +34,7 @@ impl AsyncRuntime for EngineRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(task)
+        crate::runtime::spawn(task)
     }
 
     fn sleep(time: Duration) -> Self::Sleep {

@@ -252,7 +252,7 @@ impl Quorum {
         let (started, start) = oneshot::channel();
         let (stop, stopped) = oneshot::channel();
         let retention = Retention { snapshot_every, is_in_background: false, ..Retention::default() };
-        let task = tokio::spawn(Start { path: path.into(), config, retention, peers }.run(started, stopped));
+        let task = crate::runtime::spawn(Start { path: path.into(), config, retention, peers }.run(started, stopped));
         Quorum::when_started(start, (stop, task.map(|ended| ended.is_ok()).boxed())).await
     }
 
@@ -447,7 +447,7 @@ impl Quorum {
     where
         W: Future<Output: Send> + Send + 'static,
     {
-        self.0.runtime.spawn(work(self.0.node.clone())).await.ok()
+        self.0.runtime.spawn(crate::runtime::in_process(work(self.0.node.clone()))).await.ok()
     }
 
     /// Reads committed batches for another node, which has the log up to `from`.

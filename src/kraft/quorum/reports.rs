@@ -19,7 +19,7 @@ impl Quorum {
     fn report_lost_leader(&self, id: BrokerId, silence_min: Duration) {
         let node = self.0.node.clone();
         let Ok(id) = u64::try_from(id.0) else { return };
-        self.0.runtime.spawn(async move {
+        self.0.runtime.spawn(crate::runtime::in_process(async move {
             let vote = node.vote();
             let is_silent = node.followed_at(vote).is_some_and(|time| time.elapsed() >= silence_min);
             if vote.leader_id.voted_for == Some(id) && is_silent {
@@ -27,7 +27,7 @@ impl Quorum {
                 node.publish_leader();
                 node.role.changed.notify_waiters();
             }
-        });
+        }));
     }
 
     /// Gives this controller more time for a moment: it is running, and its disk or that of this node is slow.

@@ -121,6 +121,14 @@ async fn clean_logs(maintenance: Arc<Maintenance>) {
 fn cleaner_thread(maintenance: &Arc<Maintenance>) -> Option<oneshot::Receiver<()>> {
     let (done, is_done) = oneshot::channel();
     let maintenance = maintenance.clone();
+    #[cfg(test)]
+    if crate::runtime::simulation::current().is_some() {
+        spawn_blocking(move || {
+            maintenance.clean_logs();
+            done.send(())
+        });
+        return Some(is_done);
+    }
     let work = move || {
         // If this fails, the cleaner merely competes with other threads.
         let _ = rustix::process::nice(CLEANER_NICENESS);
