@@ -12,6 +12,8 @@
 use super::hosted::{Partition, Unacknowledged};
 use super::manager::PartitionManager;
 use super::replicas::follower_state::Follower;
+#[cfg(test)]
+use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::runtime::timeout_at;
 use crate::storage::{self, LogReadError};
 use crate::types::{LeaderEpoch, Offset};
@@ -77,6 +79,10 @@ impl Partition {
         }
         if self.log().is_offline() || self.log().saved_log_start() < log_start {
             return Err(Unacknowledged::Offline);
+        }
+        #[cfg(test)]
+        if has_planted(PlantedFault::DeletesOnLeaderOnly) {
+            return Ok(true);
         }
         let criteria = self.background.isr.criteria();
         // Below `min.insync.replicas`, replicas that have left the ISR can be elected (KIP-966).

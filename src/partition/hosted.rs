@@ -265,11 +265,10 @@ impl Partition {
         &self.log
     }
 
-    /// All batches of the log, even if this replica serves no reads.
+    /// The batches from an offset to the end of their segment, even if this replica serves no reads.
     #[cfg(test)]
-    pub(crate) fn stored_batches(&self) -> Vec<u8> {
-        let start = self.log.positions().log_start;
-        let read = self.log.read(start, 1 << 20, storage::Bound::LogEnd, storage::Minimum::OneBatch).unwrap();
+    pub(crate) fn stored_batches(&self, from: Offset) -> Vec<u8> {
+        let read = self.log.read(from, 1 << 20, storage::Bound::LogEnd, storage::Minimum::OneBatch).unwrap();
         let mut bytes = Vec::new();
         read.slice.iter().for_each(|slice| slice.read_into(&mut bytes).unwrap());
         bytes

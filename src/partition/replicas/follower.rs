@@ -21,6 +21,8 @@ use crate::partition::durability::SyncNeed;
 use crate::partition::hosted::Partition;
 use crate::partition::manager::PartitionManager;
 use crate::record::BatchView;
+#[cfg(test)]
+use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::storage::{self, ActiveProducer, AppendError, FollowError, Log, Positions, Truncation};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use std::sync::Arc;
@@ -136,6 +138,8 @@ impl Partition {
             None if self.electable_in.get() == leadership.epoch || leadership.isr.contains(&local) => None,
             None => self.last_deleted_epoch(leadership.epoch),
         };
+        #[cfg(test)]
+        let last_epoch = last_epoch.filter(|_| !has_planted(PlantedFault::NeverTruncates));
         Some(FetchState {
             leader,
             epoch: leadership.epoch,
@@ -172,6 +176,10 @@ impl Partition {
         let is_intact = self.full_copy.lock().is_some_and(|copy| copy.is_intact(&config, epoch, now));
         if is_intact || self.was_empty(&positions) || full_copy::is_recent(&config, self.log().newest_timestamp(), now)
         {
+            return Continuation::WithGaps;
+        }
+        #[cfg(test)]
+        if has_planted(PlantedFault::MissesTombstones) {
             return Continuation::WithGaps;
         }
         // Tombstones or markers may be missing. Compaction has passed the end of this log, so this replica is not in the ISR. But it may

@@ -3,6 +3,8 @@
 //! This is pure state. `leader` updates it from fetches and derives the high watermark and the ISR from it.
 
 use crate::partition::leadership::Leadership;
+#[cfg(test)]
+use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 use std::ops::Range;
 use std::time::Duration;
@@ -142,6 +144,10 @@ impl Followers {
         maximal_isr: &[BrokerId],
         is_about_to_join: impl Fn(&Follower) -> bool,
     ) -> Option<Offset> {
+        #[cfg(test)]
+        if has_planted(PlantedFault::CommitsWithOneFollower) {
+            return self.known.iter().filter_map(|follower| follower.end).max().map(|end| end.min(own));
+        }
         let mut common = own;
         for follower in &self.known {
             if maximal_isr.contains(&follower.fetcher.id) {

@@ -12,6 +12,8 @@
 
 use crate::metadata::PartitionRegistration;
 use crate::metadata::records::{LeaderRecoveryState, NewLeader, PartitionChangeRecord};
+#[cfg(test)]
+use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -145,6 +147,10 @@ impl PartitionChange {
         let clean = candidates.find(|replica| electable.contains(replica) && may_lead(replica) && is_known(replica));
         if let Some(leader) = clean {
             return Elected { leader: Some(*leader), is_unclean: false };
+        }
+        #[cfg(test)]
+        if has_planted(PlantedFault::ElectsOutsideIsr) {
+            return Elected { leader: target.replicas.iter().copied().find(may_lead), is_unclean: true };
         }
         // Several last known replicas come from a version of Kafka that recovers in another way.
         let last_known = match partition.placement.last_eligible.as_slice() {
