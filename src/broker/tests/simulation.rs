@@ -1,8 +1,8 @@
 //! A cluster of three nodes on one thread, with a simulated clock, network and disk. Each history follows from its seed.
 //!
 //! Each node is a whole `Broker` with both roles, so it starts, registers, fetches, truncates and stops with the code of a real one.
-//! `runtime/simulation.rs` lists what is replaced, and `ledger.rs` has the invariants. `KLAMM_TEST_SEED` repeats a history and prints its
-//! events; `KLAMM_TEST_ROUNDS` sets the number of histories.
+//! `runtime/simulation.rs` lists what is replaced. `plan.rs` and `history.rs` have the draws, and `ledger.rs` and `recovery.rs` the
+//! invariants. `KLAMM_TEST_SEED` repeats a history and prints its events; `KLAMM_TEST_ROUNDS` sets the number of histories.
 //!
 //! tokio wakes the receivers of a watch channel in an order that cannot be seeded. Delays separate the tasks that are known to race, so a
 //! history that does not repeat shows another such race within one millisecond.
@@ -11,112 +11,88 @@ mod clients;
 mod cluster;
 mod disk;
 mod executor;
+mod history;
 mod ledger;
 mod network;
 mod node;
+mod plan;
 mod process;
+mod records;
+mod recovery;
+mod runner;
 mod world;
 
+use crate::runtime::simulation::PlantedFault;
 use crate::types::BrokerId;
-use cluster::{Cluster, Flush};
-use disk::Syncs;
+use cluster::Cluster;
 use executor::simulate;
 use network::Link;
-use std::ops::{Range, RangeInclusive};
-use std::panic::catch_unwind;
+use plan::{Flush, Plan};
+use runner::{find_violation, seeds};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use world::{NODES, TIMEOUT};
 
-/// The number of faults in a history.
-const SHORT: RangeInclusive<u64> = 1..=2;
-const LONG: RangeInclusive<u64> = 3..=10;
-
-/// Runs a history and returns its events.
-///
-/// With `flush.messages=1`, any nodes may lose power. Otherwise, one node may lose data, and the processes of the others keep running.
-async fn history(seed: u64, faults: RangeInclusive<u64>, syncs: Syncs) -> Vec<String> {
-    let flush = if seed.is_multiple_of(2) { Flush::EachRecord } else { Flush::Never };
-    let mut cluster = Cluster::start(seed, flush, syncs).await;
-    let world = cluster.world.clone();
-    let victim = world.pick("victim", &NODES);
-    let clients = tokio::spawn(clients::run(world.clone()));
-    for _ in 0..world.pick("faults", &Vec::from_iter(faults)) {
-        sleep(world.pause("fault", TIMEOUT)).await;
-        let leaders = [world.active().map(|(process, _)| process.id), world.leader().map(|process| process.id), None];
-        let leader = world.pick("at a leader", &leaders);
-        let (node, other) = (leader.unwrap_or(world.pick("node", &NODES)), world.pick("other", &NODES));
-        let crashing = if flush == Flush::Never { victim } else { node };
-        match world.below("kind", 14) {
-            0 => cluster.kill(crashing).await,
-            1 => cluster.cut_power(&[crashing]).await,
-            2 if flush == Flush::EachRecord => cluster.cut_power(&NODES).await,
-            2 | 3 if flush == Flush::Never => cluster.lose_disk(victim).await,
-            3 => cluster.change_voter(node),
-            4 => cluster.disk(crashing).fail_after(world.below("changes", 12)),
-            5 => cluster.disk(node).set_full(true),
-            6 => cluster.stop(crashing),
-            7 | 8 => world.isolate(node, world.pick("isolation", &[Link::Cut, Link::Slow])),
-            9 => world.set_link(node, other, Link::Cut),
-            10 => cluster.jump_clock(node),
-            _ => cluster.heal().await,
-        }
-    }
-    sleep(world.pause("end", TIMEOUT * 3 / 2)).await;
-    clients.abort();
-    cluster.finish().await
-}
-
 #[test]
-fn no_history_of_one_or_two_faults_violates_an_invariant() {
-    run_histories(36, SHORT);
-}
-
-#[test]
-fn no_history_of_many_faults_violates_an_invariant() {
-    run_histories(24, LONG);
-}
-
-/// The seeds that the environment asks for, or else the first `count`.
-fn seeds(count: u64) -> Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let first = number("KLAMM_TEST_SEED");
-    let count = number("KLAMM_TEST_ROUNDS").unwrap_or(if first.is_some() { 1 } else { count });
-    let first = first.unwrap_or(0);
-    first..first + count
-}
-
-fn run_histories(count: u64, faults: RangeInclusive<u64>) {
-    let seeds = parking_lot::Mutex::new(seeds(count));
-    let run = || {
-        for seed in std::iter::from_fn(|| seeds.lock().next()) {
-            let ran = catch_unwind(|| simulate(history(seed, faults.clone(), Syncs::Honest)));
-            assert!(ran.is_ok(), "repeat this history by running this test with KLAMM_TEST_SEED={seed}");
-        }
-    };
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(run))));
+fn no_history_violates_an_invariant() {
+    runner::run_all(seeds(200));
 }
 
 #[test]
 fn a_history_repeats_from_its_seed() {
     for seed in seeds(4) {
-        let [first, second] = [(); 2].map(|()| simulate(history(seed, LONG, Syncs::Honest)));
+        let [first, second] = [(); 2].map(|()| simulate(history::run(Plan::draw(seed))));
         let difference = first.iter().zip(&second).find(|(first, second)| first != second);
         assert!(first == second, "seed {seed}: {difference:?}");
     }
 }
 
+/// Runs the ordinary histories that `can_show` a fault, until one has the `expected` violation. No seed is fixed, because any change of
+/// timing changes all histories.
+fn expect_found(fault: PlantedFault, can_show: fn(&Plan) -> bool, expected: &str) {
+    let plans = seeds(3000).map(Plan::draw).filter(can_show);
+    let mut violations =
+        plans.filter_map(|plan| Some((plan.seed, find_violation(Plan { planted: Some(fault), ..plan })?)));
+    let (seed, violation) =
+        violations.find(|(_, violation)| violation.contains(expected)).expect("no history has found it");
+    println!("seed {seed} has found {fault:?}: {violation}");
+}
+
 #[test]
-#[should_panic(expected = "lacks the acknowledged record")]
-fn the_invariants_detect_disks_that_only_pretend_to_sync() {
-    (0..200).for_each(|half| drop(simulate(history(2 * half, LONG, Syncs::IgnoredForRecords))));
+fn the_histories_find_a_high_watermark_that_ignores_a_member_of_the_isr() {
+    expect_found(PlantedFault::CommitsWithOneFollower, |_| true, "lacks the acknowledged");
+}
+
+#[test]
+fn the_histories_find_the_election_of_a_replica_outside_the_isr() {
+    expect_found(PlantedFault::ElectsOutsideIsr, |_| true, "lacks the acknowledged");
+}
+
+#[test]
+fn the_histories_find_a_follower_that_keeps_diverging_records() {
+    expect_found(PlantedFault::NeverTruncates, |plan| !plan.has_trims, "lacks the acknowledged");
+}
+
+#[test]
+fn the_histories_find_a_deletion_that_only_the_leader_has() {
+    expect_found(PlantedFault::DeletesOnLeaderOnly, |plan| plan.has_trims, "has undone a deletion");
+}
+
+#[test]
+fn the_histories_find_a_follower_that_misses_tombstones() {
+    let can_show = |plan: &Plan| plan.is_compacted && !plan.has_trims;
+    expect_found(PlantedFault::MissesTombstones, can_show, "lacks the acknowledged");
+}
+
+#[test]
+fn the_histories_find_disks_that_only_pretend_to_sync() {
+    expect_found(PlantedFault::IgnoresSyncs, |plan| plan.flush == Flush::EachRecord, "lacks the acknowledged");
 }
 
 #[test]
 fn a_node_that_returns_does_not_disturb_the_leader() {
     simulate(async {
-        let mut cluster = Cluster::start(1, Flush::Never, Syncs::Honest).await;
+        let mut cluster = Cluster::start(Plan::plain()).await;
         let world = cluster.world.clone();
         let leader = || world.active().and_then(|(_, quorum)| quorum.leader());
         let first = leader().unwrap();
@@ -124,7 +100,7 @@ fn a_node_that_returns_does_not_disturb_the_leader() {
         world.isolate(follower, Link::Cut);
         sleep(TIMEOUT * 10).await;
         cluster.recover().await;
-        cluster.kill(follower).await;
+        cluster.kill(&[follower]).await;
         cluster.recover().await;
         assert_eq!(leader(), Some(first.clone()));
 
@@ -141,7 +117,7 @@ fn a_node_that_returns_does_not_disturb_the_leader() {
 #[test]
 fn a_leader_that_stops_has_a_successor_before_any_timeout() {
     simulate(async {
-        let mut cluster = Cluster::start(1, Flush::Never, Syncs::Honest).await;
+        let mut cluster = Cluster::start(Plan::plain()).await;
         let world = cluster.world.clone();
         let controller = || world.active().map(|(process, _)| process.id);
         let partition_leader = || world.leader().map(|process| process.id);
@@ -167,20 +143,20 @@ fn a_leader_that_stops_has_a_successor_before_any_timeout() {
 #[test]
 fn an_isolated_leader_is_fenced_and_later_truncates_its_log() {
     simulate(async {
-        let mut cluster = Cluster::start(1, Flush::Never, Syncs::Honest).await;
+        let mut cluster = Cluster::start(Plan::plain()).await;
         let world = cluster.world.clone();
         cluster.recover().await;
         let first = world.leader().unwrap();
-        let shared = first.partition().unwrap().stored_batches();
+        let shared = Vec::from_iter(records::in_replica(&first.partition().unwrap()));
         world.isolate(first.id, Link::Cut);
         assert_eq!(clients::produce(world.clone(), first.clone()).await, None);
-        let diverged = first.partition().unwrap().stored_batches();
+        let diverged = Vec::from_iter(records::in_replica(&first.partition().unwrap()));
         assert!(diverged.len() > shared.len());
 
         let is_fenced = async || world.active().is_some_and(|(_, quorum)| quorum.image().brokers[&first.id].fenced);
         cluster.wait_until("the leader is fenced", is_fenced).await;
         cluster.recover().await;
-        let log = first.partition().unwrap().stored_batches();
+        let log = Vec::from_iter(records::in_replica(&first.partition().unwrap()));
         assert!(log.starts_with(&shared) && !log.starts_with(&diverged));
     });
 }
@@ -188,10 +164,10 @@ fn an_isolated_leader_is_fenced_and_later_truncates_its_log() {
 #[test]
 fn two_nodes_without_disks_neither_vote_nor_found_another_cluster() {
     simulate(async {
-        let mut cluster = Cluster::start(1, Flush::Never, Syncs::Honest).await;
+        let mut cluster = Cluster::start(Plan::plain()).await;
         cluster.lose_disk(NODES[0]).await;
         cluster.lose_disk(NODES[1]).await;
-        cluster.heal().await;
+        cluster.repair_all_but(None).await;
         for link in [Link::Cut, Link::Healthy] {
             cluster.world.isolate(NODES[2], link);
             sleep(TIMEOUT * 10).await;

@@ -1,52 +1,45 @@
-//! Founds a simulated cluster, injects its faults, and checks that it recovers.
+//! Founds a simulated cluster, injects its faults, and repairs them.
 
-use super::clients::produce;
-use super::disk::{SimulatedDisk, Syncs};
+use super::disk::SimulatedDisk;
 use super::network::Link;
 use super::node::{Exit, Node};
-use super::process::{Process, TOPIC};
-use super::world::{NODES, TIMEOUT, World};
+use super::plan::{Flush, Plan};
+use super::process::TOPIC;
+use super::world::{NODES, World};
 use crate::kraft::controller::{Mode, NewTopic};
 use crate::quota::MutationQuota;
 use crate::runtime::simulation;
 use crate::types::{BrokerId, TimestampMs};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
-
-/// When the topic's records are synced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Flush {
-    EachRecord,
-    Never,
-}
 
 pub(super) struct Cluster {
     pub(super) world: Arc<World>,
     nodes: BTreeMap<BrokerId, Node>,
-    _directory: TempDir,
+    /// The nodes that may have lost records since all were in sync.
+    pub(super) have_lost_data: BTreeSet<BrokerId>,
+    /// The nodes that may have lost their vote, or their metadata log.
+    pub(super) doubtful_voters: BTreeSet<BrokerId>,
 }
 
 impl Cluster {
     /// Founds a cluster, and creates a topic with one partition on all nodes.
-    pub(super) async fn start(seed: u64, flush: Flush, syncs: Syncs) -> Cluster {
-        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        let world = World::new(seed);
-        let node = |id: BrokerId| (id, Node::new(world.clone(), id, &directory.path().join(id.to_string()), syncs));
-        let nodes = NODES.map(node).into();
-        let mut cluster = Cluster { world: world.clone(), nodes, _directory: directory };
+    pub(super) async fn start(plan: Plan) -> Cluster {
+        let world = World::new(plan);
+        world.record(format_args!("{plan:?}"));
+        let nodes = NODES.map(|id| (id, Node::new(world.clone(), id))).into();
+        let mut cluster =
+            Cluster { world: world.clone(), nodes, have_lost_data: BTreeSet::new(), doubtful_voters: BTreeSet::new() };
         simulation::set_current(Some(world.clone()));
-        cluster.heal().await;
+        cluster.repair_all_but(None).await;
         let serving = || world.running().iter().filter(|process| process.serving().is_some()).count();
         cluster.wait_until("all brokers serve", async || serving() == NODES.len() && world.active().is_some()).await;
         let mut replicas = NODES.map(|id| id.0).to_vec();
         replicas.rotate_left(world.pick("leader", &[0, 1, 2]));
-        let configs = (flush == Flush::EachRecord).then(|| ("flush.messages".into(), Some("1".into())));
         let topic = NewTopic {
             name: TOPIC.into(),
             assignments: vec![(0, replicas)],
-            configs: configs.into_iter().collect(),
+            configs: plan.topic_settings().into_iter().map(|(name, value)| (name.into(), Some(value.into()))).collect(),
             ..NewTopic::default()
         };
         let controller = world.active().unwrap().0.serving().unwrap().controller.clone();
@@ -64,9 +57,17 @@ impl Cluster {
         &self.nodes[&id].disk
     }
 
-    pub(super) async fn kill(&mut self, id: BrokerId) {
-        self.nodes[&id].kill();
-        self.node(id).wait_for_exit().await;
+    /// Kills processes at the same moment.
+    pub(super) async fn kill(&mut self, nodes: &[BrokerId]) {
+        nodes.iter().for_each(|id| self.nodes[id].kill());
+        for id in nodes {
+            self.node(*id).wait_for_exit().await;
+        }
+    }
+
+    pub(super) async fn restart(&mut self, id: BrokerId) {
+        self.kill(&[id]).await;
+        self.node(id).start();
     }
 
     /// Begins a controlled shutdown, during which other faults may happen.
@@ -74,102 +75,129 @@ impl Cluster {
         self.nodes[&id].stop();
     }
 
+    pub(super) fn freeze(&self, id: BrokerId) {
+        if let Some(process) = self.world.process(id) {
+            self.world.record(format_args!("node {id} freezes"));
+            process.freezer.freeze();
+        }
+    }
+
     pub(super) async fn cut_power(&mut self, nodes: &[BrokerId]) {
-        nodes.iter().for_each(|id| self.nodes[id].kill());
-        for id in nodes {
-            self.node(*id).wait_for_exit().await;
-            self.nodes[id].cut_power();
+        self.kill(nodes).await;
+        nodes.iter().for_each(|id| self.lose_unsynced_writes(*id));
+    }
+
+    fn lose_unsynced_writes(&mut self, id: BrokerId) {
+        self.nodes[&id].cut_power();
+        if self.world.plan.flush == Flush::Never {
+            self.count_loss(id);
         }
     }
 
     pub(super) async fn lose_disk(&mut self, id: BrokerId) {
-        self.kill(id).await;
+        self.kill(&[id]).await;
         self.nodes[&id].lose_disk();
+        self.doubtful_voters.insert(id);
+        self.count_loss(id);
+    }
+
+    pub(super) fn has_backup(&self, id: BrokerId) -> bool {
+        self.nodes[&id].has_backup()
+    }
+
+    pub(super) fn back_up(&self, id: BrokerId) {
+        self.nodes[&id].back_up();
+    }
+
+    /// Returns a node to the records in its backup, as the manual describes it: without its metadata log.
+    pub(super) async fn restore(&mut self, id: BrokerId) {
+        self.lose_disk(id).await;
+        self.nodes[&id].restore();
+        self.nodes[&id].remove_metadata_log();
+    }
+
+    /// Restores a whole backup, against the advice of the manual. The node must catch up or exit, which is certain only while the others
+    /// have an active controller that is in contact with it.
+    pub(super) async fn restore_with_metadata(&mut self, id: BrokerId) {
+        self.recover().await;
+        if self.world.active().is_none_or(|(active, _)| active.id == id) {
+            return self.restore(id).await;
+        }
+        self.lose_disk(id).await;
+        self.nodes[&id].restore();
+        self.node(id).start_with_old_metadata();
+        self.wait_until("the node catches up or exits", async || self.is_whole() || self.world.process(id).is_none())
+            .await;
+        self.repair_all_but(None).await;
+    }
+
+    /// An acknowledged record is on two nodes. If two have lost data, only the records that some disk still has must survive.
+    fn count_loss(&mut self, id: BrokerId) {
+        self.have_lost_data.insert(id);
+        if self.have_lost_data.len() < 2 {
+            return;
+        }
+        let disks: Vec<_> = self.nodes.values().map(Node::records_on_disk).collect();
+        if let Some(first) = self.world.ledger.lock().give_up_lost_records(&disks) {
+            self.world.record(format_args!("no disk has the records from offset {first} on"));
+        }
     }
 
     pub(super) fn jump_clock(&self, id: BrokerId) {
         let time = TimestampMs(self.world.below("clock", 1 << 40) as i64);
-        self.world.running().iter().filter(|process| process.id == id).for_each(|process| process.clock.set(time));
+        self.world.record(format_args!("the clock of node {id} jumps to {time:?}"));
+        self.world.process(id).inspect(|process| process.clock.set(time));
     }
 
     /// Removes a voter or adds an observer, while other faults continue.
-    pub(super) fn change_voter(&self, id: BrokerId) {
+    pub(super) fn change_voter(&mut self, id: BrokerId) {
         let Some((process, quorum)) = self.world.active() else { return };
         let Some(member) = quorum.members().into_iter().find(|member| member.id == id) else { return };
+        self.doubtful_voters.insert(id);
         let world = self.world.clone();
-        tokio::spawn(process.killed.clone().run_until_cancelled_owned(async move {
+        process.spawn(async move {
             let result = if member.is_voter {
                 quorum.remove_voter(id, member.voter.directory_id).await
             } else {
                 quorum.add_voter(id, member.voter.directory_id).await
             };
             world.record(format_args!("node {id} changes from voter={}: {result:?}", member.is_voter));
-        }));
+        });
     }
 
-    /// Ends all faults.
-    pub(super) async fn heal(&mut self) {
-        for (id, node) in &mut self.nodes {
-            self.world.isolate(*id, Link::Healthy);
-            node.disk.repair();
-            node.start();
+    pub(super) fn has_fault(&self, id: BrokerId) -> bool {
+        let is_connected =
+            |other| [(id, other), (other, id)].map(|(from, to)| self.world.link(from, to)) == [Link::Healthy; 2];
+        self.world.process(id).is_none_or(|process| process.freezer.is_frozen())
+            || self.nodes[&id].disk.is_full()
+            || !NODES.into_iter().all(is_connected)
+    }
+
+    /// Ends all faults, except for those of one node and its links.
+    pub(super) async fn repair_all_but(&mut self, spared: Option<BrokerId>) {
+        let repaired: Vec<BrokerId> = NODES.into_iter().filter(|id| Some(*id) != spared).collect();
+        self.world.record(format_args!("nodes {repaired:?} are repaired"));
+        for id in &repaired {
+            repaired.iter().for_each(|other| self.world.set_link(*id, *other, Link::Healthy));
+            self.world.process(*id).inspect(|process| process.freezer.thaw());
+            self.node(*id).disk.repair();
+            self.node(*id).start();
         }
         // A controlled shutdown may need the nodes that have just started.
-        for node in self.nodes.values_mut() {
-            if node.wait_for_exit().await == Some(Exit::Killed) {
+        for id in repaired {
+            match self.node(id).wait_for_exit().await {
                 // Its disk has failed.
-                node.cut_power();
+                Some(Exit::Killed) => self.lose_unsynced_writes(id),
+                Some(Exit::OldMetadata) => self.nodes[&id].remove_metadata_log(),
+                Some(Exit::Stopped) | None => {}
             }
-            node.start();
+            self.node(id).start();
         }
     }
 
-    /// Ends all faults, and waits until all nodes have the same metadata and the same records.
-    pub(super) async fn recover(&mut self) {
-        self.heal().await;
-        let world = &self.world;
-        let is_whole = || {
-            let Some((_, active)) = world.active() else { return false };
-            let is_in_sync = |process: Arc<Process>| {
-                process.partition().is_some_and(|partition| partition.leadership().isr.len() == NODES.len())
-                    && process.quorum.get().is_some_and(|quorum| {
-                        quorum.image().position == active.image().position && quorum.leader().is_some()
-                    })
-            };
-            NODES.into_iter().all(|id| world.process(id).is_some_and(is_in_sync))
-        };
-        let accepts_record = async || {
-            let written = world.running().into_iter().map(|process| produce(world.clone(), process));
-            futures_util::future::join_all(written).await.contains(&Some(()))
-        };
-        self.wait_until("the cluster recovers", async || is_whole() && accepts_record().await && is_whole()).await;
-        let logs: Vec<_> =
-            world.running().iter().map(|process| process.partition().unwrap().stored_batches()).collect();
-        assert!(logs.iter().all(|log| *log == logs[0]), "the replicas differ");
-        let image = world.active().unwrap().1.image();
-        for name in &world.ledger.lock().settings {
-            assert!(image.client_metrics.contains_key(name), "the acknowledged setting {name} is lost");
-        }
-    }
-
-    pub(super) async fn wait_until(&self, what: &str, holds: impl AsyncFn() -> bool) {
-        let deadline = Instant::now() + TIMEOUT * 60;
-        loop {
-            let is_done = holds().await;
-            assert_eq!(self.world.ledger.lock().violations, [""; 0]);
-            if is_done {
-                return;
-            }
-            let state = |at: &Arc<Process>| at.quorum.get().map(|quorum| (quorum.state(), quorum.members()));
-            let states = || self.world.running().iter().map(state).collect::<Vec<_>>();
-            assert!(Instant::now() < deadline, "timed out until {what}: {:?}", states());
-            sleep(TIMEOUT / 8).await;
-        }
-    }
-
-    /// Checks that the cluster recovers, and returns all events.
-    pub(super) async fn finish(mut self) -> Vec<String> {
-        self.recover().await;
+    /// All events, in an order that does not depend on that of tasks within a millisecond.
+    pub(super) fn into_events(self) -> Vec<String> {
+        self.world.expect_no_violation();
         let mut events = self.world.events.lock().clone();
         events.sort();
         events
@@ -178,11 +206,13 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if std::thread::panicking() || std::env::var_os("KLAMM_TEST_SEED").is_some() {
+        let is_set = |name| std::env::var_os(name).is_some();
+        let is_repeated = is_set("KLAMM_TEST_SEED") && !is_set("KLAMM_TEST_ROUNDS");
+        if is_repeated || (std::thread::panicking() && self.world.plan.planted.is_none()) {
             println!("{}", self.world.events.lock().join("\n"));
         }
         simulation::set_current(None);
         let processes = std::mem::take(&mut *self.world.processes.lock());
-        processes.values().for_each(|process| process.killed.cancel());
+        processes.values().for_each(|process| process.kill());
     }
 }

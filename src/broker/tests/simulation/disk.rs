@@ -2,9 +2,10 @@
 //!
 //! Changes of folders count as durable at once; `tests/offline/disk` covers their loss.
 
+use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::runtime::{Change, DiskWatcher, Space};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
@@ -15,23 +16,16 @@ use tokio_util::sync::CancellationToken;
 
 const DISK_BYTES: u64 = 1 << 40;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Syncs {
-    #[default]
-    Honest,
-    /// A planted fault.
-    IgnoredForRecords,
-}
-
 /// The disk of a node, which outlives its processes.
 #[derive(Debug, Default)]
 pub(super) struct SimulatedDisk(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    syncs: Syncs,
     /// Files with unsynced writes, by inode, with the length that is durable.
     unsynced: HashMap<u64, (File, u64)>,
+    /// The inodes of the files that a power failure has shortened.
+    torn: HashSet<u64>,
     changes_left: Option<u64>,
     is_full: bool,
 }
@@ -44,10 +38,6 @@ pub(super) struct Mount {
 }
 
 impl SimulatedDisk {
-    pub(super) fn new(syncs: Syncs) -> Arc<SimulatedDisk> {
-        Arc::new(SimulatedDisk(Mutex::new(State { syncs, ..State::default() })))
-    }
-
     /// Ends the process after so many more changes.
     pub(super) fn fail_after(&self, changes: u64) {
         self.0.lock().changes_left = Some(changes);
@@ -57,6 +47,10 @@ impl SimulatedDisk {
         self.0.lock().is_full = is_full;
     }
 
+    pub(super) fn is_full(&self) -> bool {
+        self.0.lock().is_full
+    }
+
     pub(super) fn repair(&self) {
         let mut state = self.0.lock();
         (state.changes_left, state.is_full) = (None, false);
@@ -64,10 +58,16 @@ impl SimulatedDisk {
 
     /// Keeps only this percentage of the unsynced end of each file.
     pub(super) fn cut_power(&self, kept_percent: u64) {
-        for (_, (file, durable)) in self.0.lock().unsynced.drain() {
+        let State { unsynced, torn, .. } = &mut *self.0.lock();
+        for (inode, (file, durable)) in unsynced.drain() {
             let length = file.metadata().unwrap().len();
             file.set_len(length - length.saturating_sub(durable) * (100 - kept_percent) / 100).unwrap();
+            torn.insert(inode);
         }
+    }
+
+    pub(super) fn is_torn(&self, path: &Path) -> bool {
+        self.0.lock().torn.contains(&path.metadata().unwrap().ino())
     }
 }
 
@@ -104,7 +104,7 @@ impl DiskWatcher for Mount {
                 let (_, durable) = known.or_insert_with(|| (file.try_clone().unwrap(), *position));
                 *durable = (*durable).min(*position);
             }
-            Change::SyncFile(file) if state.syncs == Syncs::Honest || !has_records(file) => {
+            Change::SyncFile(file) if !(has_planted(PlantedFault::IgnoresSyncs) && has_records(file)) => {
                 state.unsynced.remove(&file.metadata()?.ino());
             }
             _ => {}

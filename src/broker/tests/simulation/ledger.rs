@@ -2,21 +2,34 @@
 //!
 //! Metadata is linearizable if all nodes have the same image at each offset, and no command takes effect at a lower offset than one that
 //! had finished before it began.
+//!
+//! An acknowledged record may be missing for three reasons only:
+//! * a client has asked to delete it;
+//! * the topic is compacted, and a later record has its key, or it is a tombstone and no earlier record has its key;
+//! * two nodes have lost data, and after that no disk had it.
 
+use super::plan::Plan;
+use super::records::{self, Record, Records};
 use crate::metadata::ClusterImage;
 use crate::partition::{Bound, Partition};
-use crate::record::BatchView;
-use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
+use crate::types::{BrokerId, LeaderEpoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Default)]
 pub(super) struct Ledger {
+    is_compacted: bool,
     images: BTreeMap<Offset, Arc<ClusterImage>>,
     /// The leader of each epoch, of the quorum and of the partition.
     leaders: BTreeMap<(&'static str, LeaderEpoch), BrokerId>,
-    /// The acknowledged records. Each has its own timestamp.
-    records: BTreeMap<Offset, (LeaderEpoch, TimestampMs)>,
+    /// The acknowledged records.
+    records: BTreeMap<Offset, (LeaderEpoch, Record)>,
+    /// For each key, the highest offset at which a leader has appended a tombstone, acknowledged or not.
+    tombstones: BTreeMap<u8, Offset>,
+    /// The highest log start that a client has asked for.
+    requested_start: Option<Offset>,
+    /// The log starts of the acknowledged deletions.
+    deletions: Vec<(LeaderEpoch, Offset)>,
     /// The acknowledged settings.
     pub(super) settings: BTreeSet<String>,
     /// The highest offset at which a command has finished.
@@ -25,6 +38,10 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
+    pub(super) fn new(plan: &Plan) -> Ledger {
+        Ledger { is_compacted: plan.is_compacted, ..Ledger::default() }
+    }
+
     pub(super) fn expect(&mut self, holds: bool, violation: impl FnOnce() -> String) {
         if !holds {
             self.violations.push(violation());
@@ -47,12 +64,39 @@ impl Ledger {
         self.metadata_end = self.metadata_end.max(Some(end));
     }
 
-    pub(super) fn acknowledge(&mut self, offset: Offset, epoch: LeaderEpoch, record: TimestampMs) {
-        let is_first = self.records.insert(offset, (epoch, record)).is_none();
-        self.expect(is_first, || format!("two records were acknowledged at offset {offset}"));
+    /// A leader has appended these records. They may be committed although their producer gets no response.
+    pub(super) fn append(&mut self, records: &Records) {
+        for (offset, record) in records.iter().filter(|(_, record)| record.value.is_none()) {
+            let last = self.tombstones.entry(record.key).or_insert(*offset);
+            *last = (*last).max(*offset);
+        }
     }
 
-    /// A leader has all records that were acknowledged up to its epoch, and tells no client of a lower high watermark.
+    pub(super) fn acknowledge(&mut self, records: &Records, epoch: LeaderEpoch) {
+        for (offset, record) in records {
+            let is_first = self.records.insert(*offset, (epoch, *record)).is_none();
+            self.expect(is_first, || format!("two records were acknowledged at offset {offset}"));
+        }
+    }
+
+    pub(super) fn request_deletion(&mut self, start: Offset) {
+        self.requested_start = self.requested_start.max(Some(start));
+    }
+
+    pub(super) fn acknowledge_deletion(&mut self, start: Offset, epoch: LeaderEpoch) {
+        self.deletions.push((epoch, start));
+    }
+
+    /// Gives up the acknowledged records after the last one that any of these disks has. Returns the first of them.
+    pub(super) fn give_up_lost_records(&mut self, disks: &[Records]) -> Option<Offset> {
+        let has_survived = |offset: &Offset, record: &Record| disks.iter().any(|disk| disk.get(offset) == Some(record));
+        let lost = self.records.iter().rev().take_while(|(offset, (_, record))| !has_survived(offset, record));
+        let first = *lost.last()?.0;
+        self.records.retain(|offset, _| *offset < first);
+        Some(first)
+    }
+
+    /// A leader has all records and deletions that were acknowledged up to its epoch, and tells no client of a lower high watermark.
     pub(super) fn check_partition(&mut self, id: BrokerId, partition: &Partition) {
         let leadership = partition.leadership();
         if !leadership.is_local {
@@ -60,20 +104,40 @@ impl Ledger {
         }
         self.check_only_leader("partition", leadership.epoch, id);
         self.expect(!partition.refuses_to_lead(), || format!("leader {id} has found records of a later epoch"));
-        let log = partition.stored_batches();
-        let mut stored = BTreeMap::new();
-        let mut rest = &log[..];
-        while let Ok(batch) = BatchView::parse(rest) {
-            stored.insert(batch.info().base_offset, batch.info().max_timestamp);
-            rest = &rest[batch.bytes().len()..];
+        self.check_replica(id, partition);
+        let last = self.records.iter().rfind(|(_, (epoch, _))| *epoch <= leadership.epoch).map(|(offset, _)| *offset);
+        if let Ok(latest) = partition.latest(Bound::HighWatermark, None) {
+            self.expect(Some(latest.offset) > last, || {
+                format!("the high watermark of leader {id} fell to {}", latest.offset)
+            });
         }
-        let high_watermark = partition.latest(Bound::HighWatermark, None).ok().map(|latest| latest.offset);
-        for (offset, (_, record)) in self.records.iter().filter(|(_, (epoch, _))| *epoch <= leadership.epoch) {
-            if stored.get(offset) != Some(record) {
-                self.violations.push(format!("leader {id} lacks the acknowledged record at offset {offset}"));
-            } else if high_watermark.is_some_and(|end| end <= *offset) {
-                self.violations.push(format!("the high watermark of leader {id} fell to {high_watermark:?}"));
-            }
+    }
+
+    /// A leader or a member of its ISR has all records and deletions that were acknowledged up to its epoch.
+    pub(super) fn check_replica(&mut self, id: BrokerId, partition: &Partition) {
+        let (current, start) = (partition.leadership().epoch, partition.log_start());
+        let deleted = self.deletions.iter().filter(|(epoch, _)| *epoch <= current).map(|(_, start)| *start).max();
+        self.expect(Some(start) >= deleted, || {
+            format!("node {id} has undone a deletion: {start} is below {deleted:?}")
+        });
+        let stored = records::in_replica(partition);
+        let first = start.min(self.requested_start.unwrap_or(Offset::ZERO));
+        let mut expected = self.records.range(first..).filter(|(_, (epoch, _))| *epoch <= current);
+        if let Some((offset, (_, record))) = expected.find(|(offset, (_, record))| !self.has(&stored, **offset, record))
+        {
+            let kind = if record.value.is_some() { "record" } else { "tombstone" };
+            self.violations.push(format!("node {id} lacks the acknowledged {kind} at offset {offset}: {stored:?}"));
+        }
+    }
+
+    /// Whether a log has this record, or what compaction may leave of it.
+    fn has(&self, stored: &Records, offset: Offset, record: &Record) -> bool {
+        if stored.contains_key(&offset) || !self.is_compacted {
+            return stored.get(&offset) == Some(record);
+        }
+        match stored.iter().rfind(|(_, other)| other.key == record.key) {
+            Some((last, _)) => *last > offset,
+            None => self.tombstones.get(&record.key).is_some_and(|tombstone| *tombstone >= offset),
         }
     }
 }

@@ -10,6 +10,7 @@ use super::world::{NODES, TIMEOUT, World};
 use crate::net::connected_pair;
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
@@ -66,13 +67,28 @@ fn node_at(address: SocketAddr) -> BrokerId {
     NODES.into_iter().find(|id| host(*id) == address.ip()).expect("nodes connect only to each other")
 }
 
-/// Opens a connection. Like `broker-1` or `controller-1`, the client id ends with the id of the node.
-pub(super) fn connect(world: Arc<World>, client_id: &str, address: &str) -> DuplexStream {
+/// Like `broker-1` or `controller-1`, the client id ends with the id of the node.
+fn route(client_id: &str, address: &str) -> Route {
     let from = BrokerId(client_id.rsplit_once('-').unwrap().1.parse().unwrap());
     let address: SocketAddr = address.parse().unwrap();
-    let route = Route { from, to: node_at(address), port: address.port() };
+    Route { from, to: node_at(address), port: address.port() }
+}
+
+/// The machine of a dead process refuses a probe, and that of a frozen one accepts it. Over a cut link, there is no response.
+pub(super) fn probe(world: Arc<World>, client_id: &str, address: &str) -> BoxFuture<'static, io::Result<()>> {
+    let route = route(client_id, address);
+    Box::pin(async move {
+        travel(&world, route).await.ok_or(io::ErrorKind::TimedOut)?;
+        let listens = world.process(route.to).is_some();
+        travel(&world, Route { from: route.to, to: route.from, ..route }).await.ok_or(io::ErrorKind::TimedOut)?;
+        if listens { Ok(()) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
+    })
+}
+
+pub(super) fn connect(world: Arc<World>, client_id: &str, address: &str) -> DuplexStream {
+    let route = route(client_id, address);
     let (near, far) = tokio::io::duplex(PACKET_BYTES_MAX);
-    if let Some(client) = world.process(from).map(|process| process.killed.clone()) {
+    if let Some(client) = world.process(route.from).map(|process| process.killed.clone()) {
         tokio::spawn(async move { run_connection(&world, route, far, client).await });
     }
     near

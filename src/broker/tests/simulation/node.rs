@@ -1,18 +1,36 @@
 //! A simulated machine: its settings, its disk, and the processes that run on it one after the other.
 
-use super::disk::{Mount, SimulatedDisk, Syncs};
+use super::disk::{Mount, SimulatedDisk};
 use super::network::{BROKER_PORT, CONTROLLER_PORT, host};
-use super::process::{Process, Started};
+use super::process::{Process, Started, TOPIC};
+use super::records::{self, Records};
 use super::world::{BLOCKING_DELAY_MAX, NODES, TIMEOUT, World};
 use crate::broker::Broker;
 use crate::config::{BrokerConfig, Flags};
 use crate::runtime::Disk;
-use crate::types::{BrokerId, ClusterId};
-use std::path::Path;
+use crate::runtime::simulation::InProcess;
+use crate::storage;
+use crate::types::{BrokerId, ClusterId, TimestampMs};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
+use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+
+/// The reasons for which a node with a restored metadata log exits.
+const OLD_METADATA: [&str; 2] = ["lacks metadata that it had acknowledged", "this node was replaced"];
+
+thread_local! {
+    /// All histories on a thread use the same directories, because settings take long to load.
+    static CONFIGS: (BTreeMap<BrokerId, BrokerConfig>, TempDir) = {
+        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        (NODES.map(|id| (id, config(id, &directory.path().join(id.to_string())))).into(), directory)
+    };
+}
 
 pub(super) struct Node {
     world: Arc<World>,
@@ -23,7 +41,7 @@ pub(super) struct Node {
 
 /// A process whose end has not been awaited.
 struct Run {
-    killed: CancellationToken,
+    process: Arc<Process>,
     /// Asks for a controlled shutdown.
     stop: CancellationToken,
     task: JoinHandle<Exit>,
@@ -33,26 +51,41 @@ struct Run {
 pub(super) enum Exit {
     Stopped,
     Killed,
+    /// It has detected that its metadata log is from a backup.
+    OldMetadata,
 }
 
 impl Node {
-    pub(super) fn new(world: Arc<World>, id: BrokerId, path: &Path, syncs: Syncs) -> Node {
-        Node { world, config: config(id, path), disk: SimulatedDisk::new(syncs), run: None }
+    /// A machine with an empty disk.
+    pub(super) fn new(world: Arc<World>, id: BrokerId) -> Node {
+        let config = CONFIGS.with(|(configs, _)| configs[&id].clone());
+        let node = Node { world, config, disk: Arc::default(), run: None };
+        remove(&node.config.data_dir);
+        remove(&node.backup());
+        node
     }
 
     /// Starts a process, unless there is one. It joins the cluster in the background.
     pub(super) fn start(&mut self) {
+        self.start_expecting(&[]);
+    }
+
+    pub(super) fn start_with_old_metadata(&mut self) {
+        self.start_expecting(&OLD_METADATA);
+    }
+
+    fn start_expecting(&mut self, expected_errors: &'static [&'static str]) {
         if self.run.is_some() {
             return;
         }
-        let process = Arc::new(Process::new(self.config.node_id));
+        let process = Arc::new(Process::new(self.config.node_id, TimestampMs(self.world.now_ms())));
         self.world.record(format_args!("node {} starts", process.id));
         self.world.processes.lock().insert(process.id, process.clone());
-        let killed = process.killed.clone();
-        let disk = Disk::watched(Arc::new(Mount { disk: self.disk.clone(), killed: killed.clone() }));
+        let disk = Disk::watched(Arc::new(Mount { disk: self.disk.clone(), killed: process.killed.clone() }));
         let stop = CancellationToken::new();
-        let life = Life { world: self.world.clone(), process, stop: stop.clone() };
-        self.run = Some(Run { killed, stop, task: tokio::spawn(life.run(self.config.clone(), disk)) });
+        let life = Life { world: self.world.clone(), process: process.clone(), stop: stop.clone(), expected_errors };
+        let task = tokio::spawn(InProcess::new(life.run(self.config.clone(), disk), process.freezer.clone()));
+        self.run = Some(Run { process, stop, task });
     }
 
     /// Begins a controlled shutdown.
@@ -66,13 +99,13 @@ impl Node {
     pub(super) fn kill(&self) {
         if let Some(run) = &self.run {
             self.world.record(format_args!("node {} is killed", self.config.node_id));
-            run.killed.cancel();
+            run.process.kill();
         }
     }
 
     /// If the process is ending, waits until it has released the data directory.
     pub(super) async fn wait_for_exit(&mut self) -> Option<Exit> {
-        let run = self.run.take_if(|run| run.killed.is_cancelled() || run.stop.is_cancelled())?;
+        let run = self.run.take_if(|run| run.process.killed.is_cancelled() || run.stop.is_cancelled())?;
         Some(timeout(TIMEOUT * 60, run.task).await.expect("the process ends").unwrap())
     }
 
@@ -82,13 +115,62 @@ impl Node {
         self.world.record(format_args!("node {id} loses power"));
         self.disk.cut_power(self.world.pick(("kept", id), &[0, 0, 30, 70]));
         // Without this file, the next start counts as another boot of the machine.
-        let _ = std::fs::remove_file(self.config.data_dir.join("klamm.boot"));
+        let _ = fs::remove_file(self.config.data_dir.join("klamm.boot"));
     }
 
     /// Removes the data directory. No process may run.
     pub(super) fn lose_disk(&self) {
         self.world.record(format_args!("node {} loses its disk", self.config.node_id));
-        let _ = std::fs::remove_dir_all(&self.config.data_dir);
+        remove(&self.config.data_dir);
+    }
+
+    pub(super) fn remove_metadata_log(&self) {
+        self.world.record(format_args!("node {} loses its metadata log", self.config.node_id));
+        remove(&self.config.metadata_folder());
+    }
+
+    pub(super) fn records_on_disk(&self) -> Records {
+        records::on_disk(&self.config.data_dir.join(format!("{TOPIC}-0")), &self.disk)
+    }
+
+    fn backup(&self) -> PathBuf {
+        self.config.data_dir.with_extension("backup")
+    }
+
+    pub(super) fn has_backup(&self) -> bool {
+        self.backup().exists()
+    }
+
+    /// Does what `klamm backup` does, if the node serves.
+    pub(super) fn back_up(&self) {
+        if self.run.as_ref().is_some_and(|run| run.process.serving().is_some()) {
+            self.world.record(format_args!("node {} is backed up", self.config.node_id));
+            remove(&self.backup());
+            storage::back_up(&self.config.data_dir, &self.backup(), SystemTime::UNIX_EPOCH).unwrap();
+        }
+    }
+
+    /// Copies the backup to the disk, which must be empty.
+    pub(super) fn restore(&self) {
+        self.world.record(format_args!("node {} is restored", self.config.node_id));
+        copy(&self.backup(), &self.config.data_dir);
+    }
+}
+
+fn remove(directory: &Path) {
+    if directory.exists() {
+        fs::remove_dir_all(directory).unwrap();
+    }
+}
+
+fn copy(from: &Path, to: &Path) {
+    if from.is_file() {
+        fs::copy(from, to).unwrap();
+        return;
+    }
+    fs::create_dir(to).unwrap();
+    for name in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().file_name()) {
+        copy(&from.join(&name), &to.join(&name));
     }
 }
 
@@ -101,11 +183,14 @@ fn config(id: BrokerId, path: &Path) -> BrokerConfig {
         "controller.listener.names=CONTROLLER".into(),
         format!("controller.quorum.voters={voters}"),
         format!("controller.quorum.fetch.timeout.ms={timeout_ms}"),
-        format!("broker.session.timeout.ms={timeout_ms}"),
+        // Longer than the silence after which the failure detector decides.
+        format!("broker.session.timeout.ms={}", timeout_ms * 2),
         format!("broker.heartbeat.interval.ms={}", timeout_ms / 2),
         format!("replica.lag.time.max.ms={timeout_ms}"),
         format!("replica.fetch.wait.max.ms={}", timeout_ms / 2),
         format!("replica.fetch.backoff.ms={}", timeout_ms / 2),
+        format!("log.retention.check.interval.ms={timeout_ms}"),
+        format!("log.cleaner.backoff.ms={}", timeout_ms / 3),
         "min.insync.replicas=2".into(),
     ];
     let flags = Flags {
@@ -127,6 +212,8 @@ struct Life {
     world: Arc<World>,
     process: Arc<Process>,
     stop: CancellationToken,
+    /// Any other failure is a violation.
+    expected_errors: &'static [&'static str],
 }
 
 impl Life {
@@ -136,6 +223,9 @@ impl Life {
         let exit = match served.filter(|_| !killed.is_cancelled()) {
             None => Exit::Killed,
             Some(Ok(())) => Exit::Stopped,
+            Some(Err(reason)) if self.expected_errors.iter().any(|error| reason.to_string().contains(error)) => {
+                Exit::OldMetadata
+            }
             Some(Err(reason)) => {
                 self.world.ledger.lock().violations.push(format!("node {id} failed: {reason}"));
                 Exit::Killed

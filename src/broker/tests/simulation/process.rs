@@ -6,7 +6,8 @@ use crate::kraft::controller::Controller;
 use crate::kraft::quorum::Quorum;
 use crate::partition::{Partition, PartitionManager};
 use crate::runtime::Clock;
-use crate::types::{BrokerId, PartitionIndex};
+use crate::runtime::simulation::{Freezer, InProcess};
+use crate::types::{BrokerId, PartitionIndex, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio_util::sync::CancellationToken;
@@ -19,6 +20,7 @@ pub(super) struct Process {
     pub(super) clock: Clock,
     /// Ends the process. From then on, it can neither change its disk nor send bytes.
     pub(super) killed: CancellationToken,
+    pub(super) freezer: Arc<Freezer>,
     /// By port.
     pub(super) backlogs: BTreeMap<u16, Backlog>,
     /// Set when the metadata log is open.
@@ -35,15 +37,29 @@ pub(super) struct Started {
 }
 
 impl Process {
-    pub(super) fn new(id: BrokerId) -> Process {
+    pub(super) fn new(id: BrokerId, now: TimestampMs) -> Process {
+        let clock = Clock::simulated();
+        clock.set(now);
         Process {
             id,
-            clock: Clock::simulated(),
+            clock,
+            freezer: Arc::default(),
             killed: CancellationToken::new(),
             backlogs: [BROKER_PORT, CONTROLLER_PORT].map(|port| (port, Backlog::new())).into(),
             quorum: OnceLock::new(),
             started: OnceLock::new(),
         }
+    }
+
+    /// Runs the request of a client. It stops while the process is frozen, and ends with it.
+    pub(super) fn spawn(&self, request: impl Future<Output: Send> + Send + 'static) {
+        tokio::spawn(InProcess::new(self.killed.clone().run_until_cancelled_owned(request), self.freezer.clone()));
+    }
+
+    pub(super) fn kill(&self) {
+        self.killed.cancel();
+        // Its tasks must run to release the data directory.
+        self.freezer.thaw();
     }
 
     pub(super) fn set_started(&self, broker: &Broker) -> &Started {

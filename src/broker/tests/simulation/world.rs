@@ -2,9 +2,10 @@
 
 use super::ledger::Ledger;
 use super::network::{self, Link};
+use super::plan::Plan;
 use super::process::Process;
 use crate::kraft::quorum::Quorum;
-use crate::runtime::simulation::Simulation;
+use crate::runtime::simulation::{PlantedFault, Simulation};
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -17,29 +18,38 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use uuid::Uuid;
 
 pub(super) const NODES: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
-/// The timeout of the quorum, of sessions and of followers.
+/// The timeout of the quorum and of followers.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest wait for work on the disk, such as a sync, a truncation or the application of metadata.
 pub(super) const BLOCKING_DELAY_MAX: Duration = Duration::from_millis(100);
 
 pub(super) struct World {
-    seed: u64,
+    pub(super) plan: Plan,
     start: Instant,
     ids: AtomicU64,
     links: Mutex<BTreeMap<(BrokerId, BrokerId), Link>>,
     pub(super) processes: Mutex<BTreeMap<BrokerId, Arc<Process>>>,
     pub(super) ledger: Mutex<Ledger>,
+    /// Lets the failure detectors of some nodes accuse a node at random.
+    pub(super) lies: Notify,
     pub(super) events: Mutex<Vec<String>>,
 }
 
 impl World {
-    pub(super) fn new(seed: u64) -> Arc<World> {
-        let (ids, links, processes, ledger, events) = Default::default();
-        Arc::new(World { seed, start: Instant::now(), ids, links, processes, ledger, events })
+    pub(super) fn new(plan: Plan) -> Arc<World> {
+        let (ids, links, processes, lies, events) = Default::default();
+        let ledger = Mutex::new(Ledger::new(&plan));
+        Arc::new(World { plan, start: Instant::now(), ids, links, processes, ledger, lies, events })
+    }
+
+    pub(super) fn expect_no_violation(&self) {
+        let violations = &self.ledger.lock().violations;
+        assert!(violations.is_empty(), "{}", violations.join("\n"));
     }
 
     pub(super) fn now_ms(&self) -> i64 {
@@ -52,7 +62,7 @@ impl World {
 
     /// A random number that depends only on the seed, the time and its purpose. The order in which tokio wakes tasks cannot change it.
     pub(super) fn below(&self, purpose: impl Hash, end: u64) -> u64 {
-        BuildHasherDefault::<DefaultHasher>::default().hash_one((self.seed, self.now_ms(), purpose)) % end
+        BuildHasherDefault::<DefaultHasher>::default().hash_one((self.plan.seed, self.now_ms(), purpose)) % end
     }
 
     pub(super) fn pick<T: Copy>(&self, purpose: impl Hash, items: &[T]) -> T {
@@ -63,8 +73,9 @@ impl World {
         Duration::from_millis(1 + self.below(purpose, longest.as_millis() as u64))
     }
 
+    /// The processes that are neither killed nor frozen.
     pub(super) fn running(&self) -> Vec<Arc<Process>> {
-        NODES.into_iter().filter_map(|id| self.process(id)).collect()
+        NODES.into_iter().filter_map(|id| self.process(id)).filter(|process| !process.freezer.is_frozen()).collect()
     }
 
     pub(super) fn process(&self, id: BrokerId) -> Option<Arc<Process>> {
@@ -129,6 +140,26 @@ impl Simulation for World {
         network::connect(self, client_id, address)
     }
 
+    fn probe(self: Arc<Self>, client_id: &str, address: &str) -> BoxFuture<'static, std::io::Result<()>> {
+        network::probe(self, client_id, address)
+    }
+
+    fn false_accusation(self: Arc<Self>, accuser: BrokerId) -> BoxFuture<'static, BrokerId> {
+        Box::pin(async move {
+            loop {
+                self.lies.notified().await;
+                if self.below(("lies", accuser), 4) > 0 {
+                    break;
+                }
+            }
+            // All accuse the same node, because an election needs a majority.
+            let leaders = [self.active().map(|(process, _)| process.id), self.leader().map(|process| process.id), None];
+            let accused = self.pick("accuses a leader", &leaders).unwrap_or(self.pick("accused", &NODES));
+            self.record(format_args!("node {accuser} accuses node {accused}"));
+            accused
+        })
+    }
+
     fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)> {
         network::accept(self, address)
     }
@@ -157,5 +188,9 @@ impl Simulation for World {
         let process = self.processes.lock()[&node].clone();
         process.quorum.get_or_init(|| quorum.clone());
         tokio::spawn(process.killed.clone().run_until_cancelled_owned(self.check_quorum(quorum.clone())));
+    }
+
+    fn planted_fault(&self) -> Option<PlantedFault> {
+        self.plan.planted
     }
 }

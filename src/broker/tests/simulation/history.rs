@@ -1,0 +1,133 @@
+//! Draws a history: one to ten faults, with or without repairs between them, while clients use the cluster.
+//!
+//! At the end, either all faults are repaired, or those of one node remain.
+
+use super::clients;
+use super::cluster::Cluster;
+use super::network::Link;
+use super::plan::{Operator, Plan};
+use super::world::{NODES, TIMEOUT, World};
+use crate::types::BrokerId;
+use tokio::time::sleep;
+
+const FAULTS_MAX: u64 = 10;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Kill,
+    KillAll,
+    /// A kill, after which the process starts at once.
+    Restart,
+    Stop,
+    Freeze,
+    CutPower,
+    CutAllPower,
+    /// A power failure that closes no connection.
+    Vanish,
+    FailDisk,
+    FillDisk,
+    Isolate(Link),
+    CutLink,
+    JumpClock,
+    /// What the [`Operator`] of the plan does.
+    Operate,
+}
+
+/// A fault that is listed twice is drawn twice as often.
+const FAULTS: &[Fault] = &[
+    Fault::Kill,
+    Fault::KillAll,
+    Fault::Restart,
+    Fault::Stop,
+    Fault::Freeze,
+    Fault::Freeze,
+    Fault::CutPower,
+    Fault::CutAllPower,
+    Fault::Vanish,
+    Fault::FailDisk,
+    Fault::FillDisk,
+    Fault::Isolate(Link::Cut),
+    Fault::Isolate(Link::Slow),
+    Fault::CutLink,
+    Fault::CutLink,
+    Fault::JumpClock,
+    Fault::Operate,
+    Fault::Operate,
+    Fault::Operate,
+];
+
+/// Runs a history and returns its events.
+pub(super) async fn run(plan: Plan) -> Vec<String> {
+    let mut cluster = Cluster::start(plan).await;
+    let world = cluster.world.clone();
+    let clients = tokio::spawn(clients::run(world.clone()));
+    for left in (0..=world.below("faults", FAULTS_MAX)).rev() {
+        pause(&world).await;
+        if let Operator::Restores(id) = plan.operator
+            && (!cluster.has_backup(id) || world.below("backup", 4) == 0)
+        {
+            cluster.back_up(id);
+        }
+        inject(&mut cluster, world.pick("fault", FAULTS)).await;
+        if left > 0 && world.below("repair", 2) == 0 {
+            pause(&world).await;
+            let spared = world.pick("spared", &[None, Some(world.pick("spared node", &NODES))]);
+            cluster.repair_all_but(spared).await;
+        }
+    }
+    pause(&world).await;
+    let abandoned = cluster.can_be_abandoned();
+    if !abandoned.is_empty() && world.below("abandon", 3) > 0 {
+        cluster.expect_service_without(world.pick("abandoned", &abandoned)).await;
+        if world.below("for good", 2) == 0 {
+            return cluster.into_events();
+        }
+    }
+    clients.abort();
+    cluster.finish().await
+}
+
+/// Some faults overlap with the reaction to the previous one, and some come after it. Meanwhile, the detector may lie.
+async fn pause(world: &World) {
+    let longest = world.pick("scale", &[TIMEOUT / 40, TIMEOUT / 4, TIMEOUT * 3 / 4]);
+    for _ in 0..2 {
+        sleep(world.pause("pause", longest)).await;
+        if world.below("lie", 6) == 0 {
+            world.lies.notify_waiters();
+        }
+    }
+    world.expect_no_violation();
+}
+
+async fn inject(cluster: &mut Cluster, fault: Fault) {
+    let world = cluster.world.clone();
+    let leaders = [world.active().map(|(process, _)| process.id), world.leader().map(|process| process.id), None];
+    let node = world.pick("at a leader", &leaders).unwrap_or(world.pick("node", &NODES));
+    let others: Vec<BrokerId> = NODES.into_iter().filter(|id| *id != node).collect();
+    match fault {
+        Fault::Kill => cluster.kill(&[node]).await,
+        Fault::KillAll => cluster.kill(&NODES).await,
+        Fault::Restart => cluster.restart(node).await,
+        Fault::Stop => cluster.stop(node),
+        Fault::Freeze => cluster.freeze(node),
+        Fault::CutPower => cluster.cut_power(&[node]).await,
+        Fault::CutAllPower => cluster.cut_power(&NODES).await,
+        Fault::Vanish => {
+            world.isolate(node, Link::Cut);
+            cluster.cut_power(&[node]).await;
+        }
+        Fault::FailDisk => cluster.disk(node).fail_after(world.below("changes", 12)),
+        Fault::FillDisk => cluster.disk(node).set_full(true),
+        Fault::Isolate(link) => world.isolate(node, link),
+        Fault::CutLink => world.set_link(node, world.pick("other", &others), Link::Cut),
+        // Compaction needs clocks that differ by less than half of `delete.retention.ms`.
+        Fault::JumpClock if world.plan.is_compacted => cluster.freeze(node),
+        Fault::JumpClock => cluster.jump_clock(node),
+        Fault::Operate => match world.plan.operator {
+            Operator::ChangesVoters => cluster.change_voter(node),
+            Operator::Wipes(id) => cluster.lose_disk(id).await,
+            Operator::Restores(id) if world.below("mistake", 4) == 0 => cluster.restore_with_metadata(id).await,
+            Operator::Restores(id) => cluster.restore(id).await,
+        },
+    }
+}
