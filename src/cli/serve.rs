@@ -123,8 +123,10 @@ pub(super) enum Failure {
 }
 
 async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) -> Result<(), Failure> {
-    let (mut stop_signal, mut reload_signal) = (catch_signals()?, signal(SignalKind::hangup())?);
-    let (node_id, data_dir) = (config.node_id, config.data_dir.clone());
+    let mut stop_signal = catch_signals()?;
+    let mut reload_signal = signal(SignalKind::hangup())?;
+    let node_id = config.node_id;
+    let data_dir = config.data_dir.clone();
     let may_wait = config.cluster.is_some() || config.controller.is_some() || config.single_bootstrap.is_some();
     let broker = tokio::select! {
         started = Broker::start(config) => started?,

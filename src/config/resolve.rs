@@ -35,8 +35,10 @@ impl BrokerConfig {
     /// The values of Klamm's own settings.
     pub(super) fn native(&self) -> Native {
         let StorageConfig { reserve_bytes, flush_delay, .. } = self.storage;
-        let (admin, compressed_batches) = (self.admin.clone(), self.compressed_batches);
-        let (first_users, admin_speaks_tls) = (self.first_users.clone(), admin.tls.is_some());
+        let admin = self.admin.clone();
+        let compressed_batches = self.compressed_batches;
+        let first_users = self.first_users.clone();
+        let admin_speaks_tls = admin.tls.is_some();
         let fast_failover = self.fast_failover;
         Native { admin, compressed_batches, reserve_bytes, flush_delay, fast_failover, first_users, admin_speaks_tls }
     }

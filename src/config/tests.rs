@@ -99,7 +99,8 @@ fn an_empty_configuration_listens_on_the_loopback() {
     assert_eq!(config.data_dir.to_str(), Some("./klamm-data"));
     assert_eq!(config.rack, None);
     let bind = HostPort { host: "127.0.0.1".into(), port: 9092 };
-    let (name, protocol) = ("PLAINTEXT".into(), Protocol::Plaintext);
+    let name = "PLAINTEXT".into();
+    let protocol = Protocol::Plaintext;
     assert_eq!(
         config.listeners,
         [Listener { name, protocol, tls: None, sasl: None, bind, advertised: None, is_for_controllers: false }]
@@ -115,7 +116,8 @@ fn an_empty_configuration_listens_on_the_loopback() {
 fn the_example_file_contains_every_key_with_its_default() {
     let parsed = from_file(SHOWN_FILE).unwrap();
     let defaults = BrokerConfig::default();
-    let (settings, effective) = (defaults.settings.clone(), defaults.effective.clone());
+    let settings = defaults.settings.clone();
+    let effective = defaults.effective.clone();
     assert_eq!(BrokerConfig { settings, effective, ..parsed }, defaults);
 
     let document: toml::Table = SHOWN_FILE.parse().unwrap();
@@ -488,7 +490,8 @@ fn the_flush_age_comes_from_the_topic_the_broker_or_the_check_interval() {
         (log.flush_records, log.flush_age_max, broker.storage.flush_check_interval)
     };
     let ms = |ms| Some(Duration::from_millis(ms));
-    let (scheduled, broker) = ("log.flush.scheduler.interval.ms=5000", "log.flush.interval.ms=700");
+    let scheduled = "log.flush.scheduler.interval.ms=5000";
+    let broker = "log.flush.interval.ms=700";
     assert_eq!(resolved(&[], &[]), (i64::MAX as u64, None, None));
     assert_eq!(resolved(&[scheduled], &[]), (i64::MAX as u64, ms(5000), ms(5000)));
     assert_eq!(resolved(&[scheduled, broker], &[]).1, ms(700));

@@ -89,7 +89,8 @@ impl Warnings<'_> {
     }
 
     fn about_batches(&mut self) {
-        let (batch, segment) = (self.config.log.message_bytes_max, self.config.log.segment_bytes);
+        let batch = self.config.log.message_bytes_max;
+        let segment = self.config.log.segment_bytes;
         let request = self.config.network.request_bytes_max;
         if batch > request {
             let message = format!(

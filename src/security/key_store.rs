@@ -193,7 +193,8 @@ impl<'a> StoreContent<'a> {
 
     /// The certificates, and all other blocks.
     fn pem(&self) -> Result<(Vec<CertificateDer<'static>>, Vec<Block>), StoreError> {
-        let (mut certificates, mut others) = (Vec::new(), Vec::new());
+        let mut certificates = Vec::new();
+        let mut others = Vec::new();
         for block in pem::parse(&self.bytes).map_err(|reason| self.error(reason))? {
             match (block.label.as_str(), block.content) {
                 ("CERTIFICATE" | "TRUSTED CERTIFICATE" | "X509 CERTIFICATE", Content::Der(mut der)) => {

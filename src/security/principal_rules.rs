@@ -33,7 +33,8 @@ impl PrincipalRules {
     /// # Errors
     /// What is wrong.
     pub(super) fn parse(text: &str) -> Result<PrincipalRules, String> {
-        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        let mut rules = Vec::new();
+        let mut rest = text.trim();
         while !rest.is_empty() {
             if let Some(behind) = rest.strip_prefix("DEFAULT") {
                 rules.push(Rule::Default);
@@ -96,7 +97,8 @@ fn up_to_slash(text: &str) -> Option<(&str, &str)> {
 
 /// A replacement with Java's group references: `$1` ends where the number of the last group ends.
 fn replaced(replacement: &str, groups: &Captures<'_>) -> String {
-    let (mut text, mut rest) = (String::new(), replacement);
+    let mut text = String::new();
+    let mut rest = replacement;
     while let Some(character) = rest.chars().next() {
         rest = &rest[character.len_utf8()..];
         match character {

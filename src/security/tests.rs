@@ -109,7 +109,9 @@ fn certificate_and_key_in_two_files_are_renewed_together() {
         std::fs::write(directory.join("tls.crt"), certificate.pem()).unwrap();
         std::fs::write(directory.join("tls.key"), key.serialize_pem()).unwrap();
     };
-    let (first, second, third) = (certificate(&[]), certificate(&[]), certificate(&[]));
+    let first = certificate(&[]);
+    let second = certificate(&[]);
+    let third = certificate(&[]);
     write(directory.path(), &first);
     let tls = Tls::load(config(&file("tls.crt"), None, None)).unwrap();
     for renewed in [&second, &third] {
@@ -183,7 +185,8 @@ fn names_in_certificates_are_written_as_java_writes_them() {
 #[test]
 fn the_bit_fields_are_those_of_a_kafka_without_an_authorizer() {
     // Taken from DescribeCluster and Metadata answers of Apache Kafka 4.3 without an authorizer.
-    let (anonymous, host) = (Principal::anonymous(), "10.0.0.1".parse().unwrap());
+    let anonymous = Principal::anonymous();
+    let host = "10.0.0.1".parse().unwrap();
     let allowed = |resource| Authorizer::off().allowed(&anonymous, host, resource);
     assert_eq!(allowed(Resource::Topic("t")), 0b1101_1111_1000);
     assert_eq!(allowed(Resource::Cluster), 0b1_1111_1010_0000);

@@ -58,7 +58,9 @@ impl TrustStore {
     }
 
     fn new(mut certificates: Vec<CertificateDer<'static>>) -> TrustStore {
-        let (mut roots, mut ignored, mut number) = (RootCertStore::empty(), Vec::new(), 0);
+        let mut roots = RootCertStore::empty();
+        let mut ignored = Vec::new();
+        let mut number = 0;
         certificates.retain(|certificate| {
             number += 1;
             let added = match X509Certificate::from_der(certificate) {
@@ -128,7 +130,8 @@ impl TrustStore {
     /// Whether an authority of this store signed a certificate. Authorities that restrict names do not count, because only rustls
     /// checks these restrictions.
     fn has_signed(&self, certificate: &X509Certificate<'_>) -> bool {
-        let (message, signature) = (certificate.tbs_certificate.as_ref(), &certificate.signature_value.data);
+        let message = certificate.tbs_certificate.as_ref();
+        let signature = &certificate.signature_value.data;
         self.certificates.iter().filter_map(|issuer| X509Certificate::from_der(issuer).ok()).any(|(_, issuer)| {
             let key = &issuer.public_key().subject_public_key.data;
             is_authority(&issuer)

@@ -197,12 +197,14 @@ impl BrokerConfig {
         }
         for name in THREADS.iter().chain(RESTART_ONLY) {
             let at_start = self.settings.string(name).unwrap_or_default();
-            let (now, then) = (before.string(name).unwrap_or(at_start), after.string(name).unwrap_or(at_start));
+            let now = before.string(name).unwrap_or(at_start);
+            let then = after.string(name).unwrap_or(at_start);
             check_at_run_time(name, now.trim(), then).map_err(invalid)?;
         }
         let Err(text) = self.with_dynamic(after) else { return Ok(()) };
         // An invalid value that is already stored does not block other changes.
-        let (wrong_before, wrong_after) = (self.with_stored(before).1, self.with_stored(after).1);
+        let wrong_before = self.with_stored(before).1;
+        let wrong_after = self.with_stored(after).1;
         let is_worse =
             wrong_after.len() > wrong_before.len() || wrong_after.iter().any(|one| !wrong_before.contains(one));
         if is_worse { Err(invalid(text)) } else { Ok(()) }

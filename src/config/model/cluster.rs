@@ -167,7 +167,8 @@ fn to_controllers(settings: &Settings, listeners: &[Listener]) -> Result<Outgoin
 
 /// How to connect to other brokers. Their listener has the same name as one of this broker's.
 fn to_brokers(settings: &Settings, listeners: &[Listener]) -> Result<OutgoingConfig, Error> {
-    let (by_name, by_protocol) = ("inter.broker.listener.name", "security.inter.broker.protocol");
+    let by_name = "inter.broker.listener.name";
+    let by_protocol = "security.inter.broker.protocol";
     let named = settings.string(by_name).map(str::to_uppercase);
     let wanted = match (named, settings.assigned(by_protocol)) {
         (Some(_), Some(_)) => {

@@ -42,7 +42,8 @@ impl Mask {
         let invalid = |hint: &str| format!("'{rule}' is not a mask: {hint}");
         // A JSONPath may contain colons, but the name of a topic cannot start with a dollar sign.
         let (topics, field) = rule.split_once(':').filter(|_| !rule.starts_with('$')).unwrap_or(("*", rule));
-        let (topics, field) = (topics.trim(), field.trim());
+        let topics = topics.trim();
+        let field = field.trim();
         let name = topics.strip_suffix('*').unwrap_or(topics);
         if topics.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
             return Err(invalid("before the colon, write the name of a topic, or a prefix followed by *"));

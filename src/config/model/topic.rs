@@ -33,7 +33,8 @@ pub fn check_topic_configs(overrides: &BTreeMap<String, String>) -> Result<(), S
     check(overrides).map_err(|error| error.to_string())?;
     let number =
         |name: &str, default: i64| overrides.get(name).and_then(|text| text.trim().parse().ok()).unwrap_or(default);
-    let (lag_min, lag_max) = (number("min.compaction.lag.ms", 0), number("max.compaction.lag.ms", i64::MAX));
+    let lag_min = number("min.compaction.lag.ms", 0);
+    let lag_max = number("max.compaction.lag.ms", i64::MAX);
     if lag_min > lag_max {
         return Err(format!(
             "conflict topic config setting min.compaction.lag.ms ({lag_min}) > max.compaction.lag.ms ({lag_max})"

@@ -53,7 +53,8 @@ pub(in crate::config) fn has_others(settings: &Settings) -> bool {
 
 /// Checks the voters of a controller.
 pub(in crate::config) fn check(settings: &Settings) -> Result<(), Error> {
-    let (voters, own) = (voters(settings)?, node_id(settings));
+    let voters = voters(settings)?;
+    let own = node_id(settings);
     let Some(other) = voters.keys().find(|id| **id != own) else { return Ok(()) };
     let is_shared = |address: &&String| voters.values().filter(|other| other == address).count() > 1;
     let reason = if !voters.contains_key(&own) {
@@ -72,7 +73,8 @@ pub(in crate::config) fn check(settings: &Settings) -> Result<(), Error> {
 /// Completes the settings of one of several voters. Its own address gives it a listener. If there are three or more and they are also
 /// brokers, new topics survive the loss of one.
 pub(in crate::config) fn with_defaults(mut settings: Settings) -> Settings {
-    let (voters, roles) = (voters(&settings).unwrap_or_default(), settings.list("process.roles"));
+    let voters = voters(&settings).unwrap_or_default();
+    let roles = settings.list("process.roles");
     let has_role = |role: &str| roles.iter().any(|given| given == role);
     let is_broker_by_default = settings.assigned("process.roles").is_none()
         && !settings.list("controller.quorum.bootstrap.servers").is_empty();

@@ -67,7 +67,8 @@ pub struct Environment {
 impl Environment {
     /// The environment of this process.
     pub fn from_process() -> Environment {
-        let (mut texts, mut unreadable) = (Vec::new(), Vec::new());
+        let mut texts = Vec::new();
+        let mut unreadable = Vec::new();
         for (name, value) in std::env::vars_os() {
             match (name.into_string(), value.into_string()) {
                 (Ok(name), Ok(value)) => texts.push((name, value)),
@@ -86,7 +87,8 @@ impl Environment {
             place: Place::Variable(variable.clone()),
             message: "ignored, because its value is not UTF-8".into(),
         });
-        let (mut layer, mut warnings) = (Layer::default(), unreadable.collect::<Vec<_>>());
+        let mut layer = Layer::default();
+        let mut warnings = unreadable.collect::<Vec<_>>();
         for (variable, value) in &self.settings {
             let name = setting_name(&variable[PREFIX.len()..]);
             match names::find(&name) {

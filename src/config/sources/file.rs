@@ -38,7 +38,8 @@ pub(in crate::config) struct File {
 pub(in crate::config) fn parse(name: &str, text: &str) -> Result<File, Vec<Error>> {
     let source = TomlFile { name, text };
     let document = DeTable::parse(text).map_err(|error| vec![source.syntax(&error)])?;
-    let (mut file, mut wrong) = (File::default(), Vec::new());
+    let mut file = File::default();
+    let mut wrong = Vec::new();
     for (section, value) in document.get_ref() {
         let name = section.get_ref().as_ref();
         let table = || source.table(name, value);
@@ -228,10 +229,13 @@ impl TomlFile<'_> {
     }
 
     fn read_listeners(&self, listed: &DeArray<'_>, layer: &mut Layer) -> Result<(), Error> {
-        let (mut bound, mut advertised, mut protocols) = (Vec::new(), Vec::new(), Vec::new());
+        let mut bound = Vec::new();
+        let mut advertised = Vec::new();
+        let mut protocols = Vec::new();
         let map = "listener.security.protocol.map";
         let is_mapped = layer.verbatim.iter().any(|given| given.setting.name == map);
-        let (mut place, mut advertised_place) = (None, None);
+        let mut place = None;
+        let mut advertised_place = None;
         for one in listed.iter() {
             let read = self.read_listener(one)?;
             place.get_or_insert_with(|| self.place(read.span.clone(), "listener"));

@@ -37,7 +37,8 @@ impl Flags {
             layer.verbatim.push(verbatim(text)?);
         }
         let mut typed = |name, text: String, flag: String| {
-            let (setting, scope) = (setting(name), String::new());
+            let setting = setting(name);
+            let scope = String::new();
             layer.typed.push(Assignment { setting, scope, text, place: Place::Flag(flag) });
         };
         if let Some(directory) = &self.data_dir {

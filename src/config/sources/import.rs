@@ -94,7 +94,8 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
 
 /// The configuration with these settings.
 fn resolve(verbatim: Vec<Assignment>) -> Result<BrokerConfig, Error> {
-    let (mut providers, mut layer) = (Providers::default(), Layer { verbatim, typed: Vec::new() });
+    let mut providers = Providers::default();
+    let mut layer = Layer { verbatim, typed: Vec::new() };
     providers.configure(&mut layer);
     let unresolved = providers.resolve_layer(&mut layer)?;
     let mut config = BrokerConfig::resolve(Settings::default().merged_with(layer)?, Native::default())?;

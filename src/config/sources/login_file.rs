@@ -72,7 +72,8 @@ impl LoginFile {
 
 /// Replaces `${NAME}` with the JVM's property, and `${/}` with a slash. `${{…}}` stays as it is.
 pub(in crate::config) fn expanded(text: &str, properties: &BTreeMap<&str, &str>) -> Result<String, String> {
-    let (mut expanded, mut rest) = (String::new(), text);
+    let mut expanded = String::new();
+    let mut rest = text;
     while let Some((before, reference)) = rest.split_once("${") {
         expanded.push_str(before);
         let (end, skipped) = if reference.starts_with('{') { ("}}", 2) } else { ("}", 1) };

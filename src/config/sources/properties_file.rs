@@ -29,7 +29,8 @@ pub(super) fn parse_properties(file: &str, text: &str) -> Result<File, Vec<Error
 
 /// Returns each line as a validated setting, or as a warning if the name is unknown.
 pub(in crate::config) fn read(file: &str, lines: &[Line<'_>]) -> Result<Vec<Result<Assignment, Warning>>, Vec<Error>> {
-    let (mut pairs, mut wrong) = (Vec::new(), Vec::new());
+    let mut pairs = Vec::new();
+    let mut wrong = Vec::new();
     for line in lines {
         let Line::Pair(Property { name, value, line, column }) = line else { continue };
         let place = |key: &str| Place::File { file: file.into(), line: *line, column: *column, key: key.into() };

@@ -161,7 +161,8 @@ impl Providers {
     /// # Errors
     /// The first reference that could not be resolved, and why.
     pub fn resolve(&self, text: &str) -> Result<String, String> {
-        let (mut resolved, mut end) = (String::new(), 0);
+        let mut resolved = String::new();
+        let mut end = 0;
         for reference in REFERENCE.captures_iter(text) {
             let whole = reference.get_match();
             resolved.push_str(&text[end..whole.start()]);
@@ -177,7 +178,9 @@ impl Providers {
 
     fn value(&self, reference: &Captures<'_>) -> Result<String, String> {
         let part = |index| reference.get(index).map_or("", |part| part.as_str());
-        let (name, path, key) = (part(1), Path::new(part(2)), part(3));
+        let name = part(1);
+        let path = Path::new(part(2));
+        let key = part(3);
         let Some(provider) = self.by_name.get(name) else {
             // The message omits the text, which may be a password that only looks like a reference.
             return Err(

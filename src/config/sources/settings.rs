@@ -87,7 +87,8 @@ impl Settings {
     /// # Errors
     /// The two are set to different values.
     pub(in crate::config) fn with_both_node_ids(mut self) -> Result<Settings, Error> {
-        let (node, broker) = (self.common.get("node.id"), self.common.get("broker.id"));
+        let node = self.common.get("node.id");
+        let broker = self.common.get("broker.id");
         if let (Some(node), Some(broker)) = (node, broker)
             && node.text.trim() != broker.text.trim()
         {

@@ -84,7 +84,8 @@ fn is_utf16(bytes: &[u8], zeros: usize) -> bool {
 fn refused(file: &str, before: &str, message: String) -> Error {
     let before = with_line_feeds(before.to_owned());
     let line = before.rsplit('\n').next().unwrap_or_default();
-    let (line_number, column) = (before.matches('\n').count() + 1, line.chars().count() + 1);
+    let line_number = before.matches('\n').count() + 1;
+    let column = line.chars().count() + 1;
     Error::At { place: Place::File { file: file.into(), line: line_number, column, key: String::new() }, message }
 }
 

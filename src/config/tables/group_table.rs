@@ -47,7 +47,8 @@ fn bounds(name: &str, broker: &BrokerConfig) -> Option<(i64, i64)> {
     }
     let (protocol, what) = name.split_once('.')?;
     let bound = |end| broker_table::find(&format!("group.{protocol}.{end}.{what}"));
-    let (least, most) = (bound("min")?, bound("max")?);
+    let least = bound("min")?;
+    let most = bound("max")?;
     Some((broker.effective.number(least.name), broker.effective.number(most.name)))
 }
 
@@ -118,7 +119,9 @@ mod tests {
             Some(format!("Invalid value {value} for configuration {name}: {reason}"))
         };
         let outside = |name: &str, range: &str| Some(format!("{name} must be in the range {range} inclusive."));
-        let (session, heartbeat, interval) = (SESSION_TIMEOUT, HEARTBEAT_INTERVAL, ASSIGNMENT_INTERVAL);
+        let session = SESSION_TIMEOUT;
+        let heartbeat = HEARTBEAT_INTERVAL;
+        let interval = ASSIGNMENT_INTERVAL;
         for (name, value, message) in [
             (session, "1", outside(session, "45000 to 60000")),
             (session, "70000", outside(session, "45000 to 60000")),

@@ -78,7 +78,9 @@ fn parse_disposition(word: &str) -> Option<Disposition> {
 fn parse_row(row: &'static str, documentation: &'static str) -> Result<Setting, String> {
     let mut words = row.split_whitespace();
     let mut next = |what| words.next().ok_or_else(|| format!("the {what} is missing"));
-    let (name, kind, default) = (next("name")?, next("type")?, next("default")?);
+    let name = next("name")?;
+    let kind = next("type")?;
+    let default = next("default")?;
     let default = match default {
         "null" => None,
         "\"\"" => Some(""),

@@ -84,7 +84,8 @@ fn unlimited(name: &str) -> Option<i64> {
 
 /// Converts a value with a unit, such as `7d` or `10MB/s`, to the number that the setting `name` takes.
 pub fn to_number(name: &str, value: &str) -> Option<String> {
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     let unit = Unit::for_setting(name).filter(|_| value.parse::<f64>().ok().is_none_or(f64::is_infinite))?;
     if ["forever", "unlimited", "infinite"].contains(&value.to_ascii_lowercase().as_str()) {
         return unlimited(name).map(|number| number.to_string());

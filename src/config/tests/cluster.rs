@@ -57,7 +57,8 @@ fn listener_settings_apply_to_outgoing_connections() {
         let login = login.as_ref().unwrap();
         (login.mechanism.name(), login.user.clone(), login.password.0.clone())
     };
-    let (controllers, brokers) = (&cluster.to_controllers, &cluster.to_brokers);
+    let controllers = &cluster.to_controllers;
+    let brokers = &cluster.to_brokers;
     assert_eq!((controllers.listener.as_str(), controllers.protocol), ("CONTROL", Protocol::SaslPlaintext));
     assert_eq!((&controllers.identity, controllers.checks_names), (&None, true));
     assert_eq!(user(&controllers.login), ("PLAIN", "node".into(), "se cret".into()));
@@ -114,7 +115,8 @@ fn a_standalone_broker_opens_its_controllers_listener_only_where_that_is_safe() 
         from_overrides(&[&[&*listeners, "controller.listener.names=CONTROL"], more].concat()).unwrap()
     };
     let map = |protocol: &str| format!("listener.security.protocol.map=CONTROL:{protocol},PLAINTEXT:PLAINTEXT");
-    let (sasl, tls) = (map("SASL_PLAINTEXT"), map("SSL"));
+    let sasl = map("SASL_PLAINTEXT");
+    let tls = map("SSL");
     let certificate = ["ssl.keystore.location=/node.pem", "ssl.keystore.type=PEM"];
     let one_address = ["process.roles=broker,controller", "controller.quorum.bootstrap.servers=a:9093"];
     for (address, more, expected) in [

@@ -125,7 +125,8 @@ fn unsupported_values_are_rejected_at_run_time() {
 
 #[test]
 fn thread_counts_are_compared_with_their_previous_values() {
-    let (before, after) = (both(&[], &[("num.io.threads", "16")]), both(&[], &[("num.io.threads", "32")]));
+    let before = both(&[], &[("num.io.threads", "16")]);
+    let after = both(&[], &[("num.io.threads", "32")]);
     assert_eq!(BrokerConfig::default().check_dynamic(DynamicLevel::Own, &before, &after), Ok(()));
 }
 

@@ -5,7 +5,8 @@ use super::{BrokerConfig, Environment, Flags, from_file};
 /// The configuration with `name` set to `value` in `source`, above a file that sets it to `below`.
 fn configured(source: &str, name: &str, value: &str, below: &str) -> BrokerConfig {
     let directory = tempfile::tempdir().unwrap();
-    let (toml, properties) = (directory.path().join("klamm.toml"), directory.path().join("server.properties"));
+    let toml = directory.path().join("klamm.toml");
+    let properties = directory.path().join("server.properties");
     let in_file = if source == "klamm.toml" { value } else { below };
     std::fs::write(&toml, format!("[kafka]\n\"{name}\" = \"{in_file}\"\n")).unwrap();
     std::fs::write(&properties, format!("{name}={value}\n")).unwrap();

@@ -227,7 +227,8 @@ fn an_imported_file_configures_the_same() {
     let ours = BrokerConfig::parse("klamm.toml", &imported.text, &Flags::default()).unwrap();
     let theirs = from_overrides(SHIPPED).unwrap();
     assert_eq!(ours.warnings.len(), 2, "localhost is advertised, a listener not opened: {:#?}", warnings(&ours));
-    let (settings, effective) = (theirs.settings.clone(), theirs.effective.clone());
+    let settings = theirs.settings.clone();
+    let effective = theirs.effective.clone();
     assert_eq!(BrokerConfig { settings, effective, warnings: theirs.warnings.clone(), ..ours }, theirs);
     assert_eq!(imported.warnings.len(), theirs.warnings.len());
 }
@@ -309,8 +310,10 @@ fn the_minimal_file_sets_only_the_data_directory_and_the_address() {
     let config = BrokerConfig::parse("minimal.toml", text, &Flags::default()).unwrap();
     assert_eq!((config.data_dir.to_str(), config.listeners[0].bind.port), (Some("/var/lib/klamm"), 9092));
     let defaults = BrokerConfig::default();
-    let (data_dir, listeners) = (config.data_dir.clone(), config.listeners.clone());
-    let (settings, effective) = (config.settings.clone(), config.effective.clone());
+    let data_dir = config.data_dir.clone();
+    let listeners = config.listeners.clone();
+    let settings = config.settings.clone();
+    let effective = config.effective.clone();
     let expected = BrokerConfig { data_dir, listeners, settings, effective, ..defaults };
     assert_eq!(config, expected, "everything else has its default");
 }

@@ -104,7 +104,8 @@ fn incomplete_listener_security_is_rejected() {
                         ssl.truststore.location=\"/etc/ca.p12\" ssl.truststore.password=\"secret\";";
     let config = from_overrides(&[sasl, "sasl.enabled.mechanisms=OAUTHBEARER", url, login_module]).unwrap();
     let tokens = config.listeners[0].sasl.as_ref().unwrap().tokens.as_ref().unwrap();
-    let (path, password) = ("/etc/ca.p12".into(), Some(Password("secret".into())));
+    let path = "/etc/ca.p12".into();
+    let password = Some(Password("secret".into()));
     let truststore = Some(Store::File { path, key_path: None, password, key_password: None });
     assert_eq!(tokens.keys, Some(KeySource::Url { url: "https://localhost/keys".into(), truststore }));
 }

@@ -74,14 +74,17 @@ pub(super) async fn show(request: PageRequest) -> Result<Response, HttpError> {
 /// The metadata, and the sizes of this broker's replicas.
 fn local_overview(request: &PageRequest) -> Overview {
     let context = &request.running.context;
-    let (image, hosted, mut overview) = (context.services.image(), &context.services.partitions, Overview::default());
+    let image = context.services.image();
+    let hosted = &context.services.partitions;
+    let mut overview = Overview::default();
     let config = hosted.config();
     for broker in image.brokers.values().filter(|broker| !broker.fenced) {
         let space = (broker.id == config.node_id).then(|| hosted.space().ok()).flatten();
         let state = BrokerState { rack: broker.rack.clone(), free_bytes: space.map(|space| space.free_bytes) };
         overview.brokers.insert(broker.id.0, state);
     }
-    let (replicas, mut partitions) = (hosted.hosted(), Vec::new());
+    let replicas = hosted.hosted();
+    let mut partitions = Vec::new();
     for topic in image.topics() {
         let min_isr = min_isr(request, topic);
         let here = replicas.topic(topic.name.as_str());

@@ -28,7 +28,9 @@ struct Found {
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Results, HttpError> {
-    let (services, is_wanted, mut results) = (request.services(), request.name_filter(), Vec::new());
+    let services = request.services();
+    let is_wanted = request.name_filter();
+    let mut results = Vec::new();
     let mut add = |kind, names: Vec<&str>, link: fn(&str) -> String| {
         let mut names: Vec<&str> = names.into_iter().filter(|name| is_wanted(name)).collect();
         // The shortest name is the closest match.

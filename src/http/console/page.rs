@@ -138,7 +138,8 @@ fn json(value: &impl Serialize) -> Response {
 
 /// Middleware that renders a [`HttpError`] and adds the headers of all responses.
 pub(in crate::http) async fn finish(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
-    let (address, format) = (Address::from_uri(request.uri()), Format::accepted(request.headers()));
+    let address = Address::from_uri(request.uri());
+    let format = Format::accepted(request.headers());
     let mut response = next.run(request).await;
     if let Some(error) = response.extensions_mut().remove::<HttpError>() {
         let access = state.running.get().map(|running| &**running).zip(response.extensions().get::<Viewer>());

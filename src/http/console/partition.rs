@@ -72,7 +72,8 @@ impl AnyPartition {
         topic: &str,
         partition: PartitionIndex,
     ) -> Result<AnyPartition, HttpError> {
-        let (image, what) = (request.services().image(), format!("partition {partition} of topic {topic}"));
+        let image = request.services().image();
+        let what = format!("partition {partition} of topic {topic}");
         let found = image.topic(topic).filter(|found| found.partition(partition).is_some());
         let name = TopicPartition { topic: found.ok_or_else(|| HttpError::not_found(&what))?.name.clone(), partition };
         AnyPartition::available(request, vec![name]).pop().ok_or_else(|| {

@@ -62,7 +62,8 @@ impl Setting {
 
     /// The value with a unit, if it is a time or a size.
     pub(super) fn readable(&self) -> Option<String> {
-        let (number, is_time) = (self.value.as_ref()?.parse::<i64>().ok()?, self.name.ends_with(".ms"));
+        let number = self.value.as_ref()?.parse::<i64>().ok()?;
+        let is_time = self.name.ends_with(".ms");
         match number {
             _ if !is_time && !self.name.ends_with(".bytes") => None,
             i64::MAX => Some("no limit".into()),
@@ -114,8 +115,8 @@ pub(super) struct BrokerSettings {
 
 pub(super) fn build(request: &PageRequest) -> Result<BrokerSettings, HttpError> {
     request.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
-    let (is_wanted, has_defaults) =
-        (request.name_filter(), request.address.query.has("all") || !request.param("q").is_empty());
+    let is_wanted = request.name_filter();
+    let has_defaults = request.address.query.has("all") || !request.param("q").is_empty();
     let entries = broker_entries(&request.services().partitions.config()).into_iter();
     let wanted =
         entries.filter(|entry| is_wanted(entry.name) && (has_defaults || entry.source != ConfigSource::Default));

@@ -40,7 +40,9 @@ fn made_by_openssl(name: &str) -> PathBuf {
 fn the_certificate_with_the_key_comes_first_wherever_it_is_in_the_file() {
     let Made { authority, certificate, key } = make("broker");
     let other = make("other");
-    let (root, own, private) = (authority.pem(), certificate.pem(), key.serialize_pem());
+    let root = authority.pem();
+    let own = certificate.pem();
+    let private = key.serialize_pem();
     let authority_key = authority.key().serialize_pem();
     for (name, pem) in [
         ("as documented", format!("{own}{root}{private}")),
@@ -62,7 +64,8 @@ fn the_certificate_with_the_key_comes_first_wherever_it_is_in_the_file() {
 
 #[test]
 fn all_certificates_of_a_trust_store_count_and_other_blocks_are_named() {
-    let (one, two) = (make("one"), make("two"));
+    let one = make("one");
+    let two = make("two");
     let block = |label: &str, der: &[u8]| {
         let text = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, der);
         format!("-----BEGIN {label}-----\n{text}\n-----END {label}-----\n")
@@ -88,7 +91,8 @@ fn a_key_may_be_in_a_second_file() {
     let directory = tempfile::tempdir().unwrap();
     let Made { certificate, key, .. } = make("broker");
     for (first, second) in [("tls.crt", "tls.key"), ("fullchain.pem", "privkey.pem"), ("broker.pem", "broker.key")] {
-        let (first, second) = (directory.path().join(first), directory.path().join(second));
+        let first = directory.path().join(first);
+        let second = directory.path().join(second);
         std::fs::write(&first, certificate.pem()).unwrap();
         let message = read_identity(&in_file(&first, None)).unwrap_err().to_string();
         assert!(message.contains(&format!("none in {}", second.display())), "{message}");
@@ -96,7 +100,8 @@ fn a_key_may_be_in_a_second_file() {
         read_identity(&in_file(&first, None)).unwrap();
         assert_eq!(identity_files(&in_file(&first, None)), [first, second]);
     }
-    let (path, key_path) = (directory.path().join("tls.crt"), Some(directory.path().join("other")));
+    let path = directory.path().join("tls.crt");
+    let key_path = Some(directory.path().join("other"));
     let named = Store::File { path, key_path, password: None, key_password: None };
     assert!(matches!(read_identity(&named), Err(StoreError::Read { .. })));
     std::fs::write(directory.path().join("other"), key.serialize_pem()).unwrap();

@@ -50,7 +50,8 @@ impl Keys {
 
     /// Fetches the keys now, and in the background after each refresh interval.
     pub(super) async fn start(&self) {
-        let (fetched, interval) = (self.fetched.clone(), self.refresh_interval);
+        let fetched = self.fetched.clone();
+        let interval = self.refresh_interval;
         let mut started = Instant::now();
         let mut is_fetched = fetched.fetch(Duration::ZERO).await;
         let refresh = async move {
@@ -155,8 +156,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("keys.json");
         let publish = |id: &str| std::fs::write(&file, key_set(id)).unwrap();
-        let (old, new) = (token("HS256", Some("old"), &SECRET), token("HS256", Some("new"), &SECRET));
-        let (old, new) = (SignedToken::parse(&old).unwrap(), SignedToken::parse(&new).unwrap());
+        let old = token("HS256", Some("old"), &SECRET);
+        let new = token("HS256", Some("new"), &SECRET);
+        let old = SignedToken::parse(&old).unwrap();
+        let new = SignedToken::parse(&new).unwrap();
         publish("old");
         let keys = Keys::new(KeySource::File(file.clone()), INTERVAL);
         keys.start().await;
@@ -178,7 +181,8 @@ mod tests {
     fn serve(keys: String) -> (String, String) {
         let key = rcgen::KeyPair::generate().unwrap();
         let certificate = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
-        let (own, key) = (certificate.der().clone(), PrivateKeyDer::try_from(key.serialize_der()).unwrap());
+        let own = certificate.der().clone();
+        let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
         let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
         let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let config = Arc::new(config.with_single_cert(vec![own], key).unwrap());

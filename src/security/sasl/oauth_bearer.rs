@@ -69,7 +69,9 @@ fn check_claims(claims: &Claims, config: &TokensConfig, now: f64) -> Result<(), 
         None => Ok(None),
     };
     let required = |name: &str| date(name)?.ok_or_else(|| format!("it has no claim '{name}'"));
-    let (expires_at, issued_at, not_before) = (required("exp")?, required("iat")?, date("nbf")?);
+    let expires_at = required("exp")?;
+    let issued_at = required("iat")?;
+    let not_before = date("nbf")?;
     let clock_skew = config.clock_skew.as_secs_f64();
     if now - clock_skew >= expires_at {
         return Err("it has expired".into());

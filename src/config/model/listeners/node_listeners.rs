@@ -24,7 +24,8 @@ pub(in crate::config) fn listeners(settings: &Settings, selected: ListenersFor) 
         ListenersFor::Controllers => listener::split(text, &names).0,
         ListenersFor::OnlyControllers => text.to_owned(),
     };
-    let (bound, advertised) = (select(text("listeners")), settings.string("advertised.listeners").map(select));
+    let bound = select(text("listeners"));
+    let advertised = settings.string("advertised.listeners").map(select);
     let mut protocols = text("listener.security.protocol.map").to_owned();
     let is_for_controllers = selected != ListenersFor::Clients;
     if is_for_controllers
@@ -36,7 +37,8 @@ pub(in crate::config) fn listeners(settings: &Settings, selected: ListenersFor) 
     let parsed = listener::parse(&bound, advertised.as_deref(), &protocols)
         .map_err(|(name, reason)| settings.invalid(name, reason))?;
     let secured = parsed.into_iter().map(|listener| {
-        let (name, protocol) = (&listener.name, listener.protocol);
+        let name = &listener.name;
+        let protocol = listener.protocol;
         let tls = if protocol.has_tls() { Some(security::tls(settings, name)?) } else { None };
         let sasl = if protocol.has_sasl() { Some(security::sasl(settings, &listener)?) } else { None };
         Ok(Listener { tls, sasl, is_for_controllers, ..listener })

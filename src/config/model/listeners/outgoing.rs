@@ -93,7 +93,8 @@ fn login(settings: &Settings, listener: &str, name: &'static str) -> Result<Logi
     match (module_options.remove("username"), module_options.remove("password")) {
         (Some(user), Some(password)) => Ok(LoginConfig { mechanism, user, password: Password(password) }),
         _ => {
-            let (listener, mechanism) = (listener.to_lowercase(), mechanism.name().to_lowercase());
+            let listener = listener.to_lowercase();
+            let mechanism = mechanism.name().to_lowercase();
             let reason = format!(
                 "this broker has no credentials for listener {listener}: set \
                  listener.name.{listener}.{mechanism}.sasl.jaas.config = \

@@ -115,7 +115,8 @@ pub(super) fn store(settings: &Settings, what: &str) -> Result<Option<Store>, Er
 /// # Errors
 /// Mechanisms, users or keys are missing, or a value is invalid.
 pub(in crate::config) fn sasl(settings: &Settings, listener: &Listener) -> Result<SaslConfig, Error> {
-    let (is_open, listener) = (!listener.bind.is_loopback(), &listener.name);
+    let is_open = !listener.bind.is_loopback();
+    let listener = &listener.name;
     let listener_settings = &settings.for_listener(listener, None);
     let name = "sasl.enabled.mechanisms";
     let names = listener_settings.list(name);

@@ -66,7 +66,8 @@ pub(super) async fn preview(request: PageRequest) -> Response {
         Ok(target) => show(request, move |request| build_preview(request, target)).await,
         Err(error) if request.format == Format::Json => error.into_response(),
         Err(error) => {
-            let (fields, address) = (request.address.query.clone(), request.address.at("group"));
+            let fields = request.address.query.clone();
+            let address = request.address.at("group");
             show(PageRequest { address, ..request }.rejected("reset", fields, error), group::build).await
         }
     }
@@ -155,7 +156,8 @@ fn submitted_group_address(submission: &Submission) -> Address {
 }
 
 pub(super) async fn reset(submission: Submission) -> Response {
-    let (changed, page) = (submission.blocking(try_reset).await, submitted_group_address(&submission));
+    let changed = submission.blocking(try_reset).await;
+    let page = submitted_group_address(&submission);
     submission.respond(changed, page, |request| build_preview(request, Position::Committed(0))).await
 }
 
@@ -199,19 +201,23 @@ fn parse_position(request: &PageRequest, line: &str) -> Result<(TopicPartition, 
 
 fn parse_offset(line: &str) -> Option<(TopicPartition, Offset)> {
     let mut fields = line.split(',').map(|field| field.trim().trim_matches('"'));
-    let (topic, partition, offset) = (fields.next()?, fields.next()?, fields.next()?);
+    let topic = fields.next()?;
+    let partition = fields.next()?;
+    let offset = fields.next()?;
     let topic = TopicName::new(topic).ok()?;
     let partition = PartitionIndex(partition.parse().ok()?);
     fields.next().is_none().then_some((TopicPartition { topic, partition }, Offset(offset.parse().ok()?)))
 }
 
 pub(super) async fn delete(submission: Submission) -> Response {
-    let (deleted, page) = (submission.blocking(try_delete).await, submitted_group_address(&submission));
+    let deleted = submission.blocking(try_delete).await;
+    let page = submitted_group_address(&submission);
     submission.respond(deleted, page, group::build).await
 }
 
 fn try_delete(submission: &Submission) -> Result<String, HttpError> {
-    let (request, id) = (&submission.request, submission.fields.get("id"));
+    let request = &submission.request;
+    let id = submission.fields.get("id");
     request.authorize(Operation::Delete, Resource::Group(id))?;
     submission.confirm(id)?;
     brokers::change(request, Destination::Group(id), async |admin| admin.delete_group(id).await)?;

@@ -333,7 +333,8 @@ impl GroupPage {
     }
 
     fn reset_form(&self, request: &PageRequest) -> Markup {
-        let (id, reset) = (&self.group.id, Form::new(request, "reset"));
+        let id = &self.group.id;
+        let reset = Form::new(request, "reset");
         let topics: BTreeSet<&str> = self.partitions.iter().map(|row| row.topic.as_str()).collect();
         html! {
             @if request.may_change(Operation::Read, Resource::Group(id)) {

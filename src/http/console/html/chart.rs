@@ -102,15 +102,18 @@ impl Chart {
 
     fn render(&self, intervals: usize) -> Markup {
         let values = &self.values[self.values.len().saturating_sub(intervals + 1)..];
-        let (peak, last) = (values.iter().copied().fold(0.0, f64::max), values.last().copied().unwrap_or(0.0));
-        let (top, first) = (self.unit.scale(peak), intervals + 1 - values.len());
+        let peak = values.iter().copied().fold(0.0, f64::max);
+        let last = values.last().copied().unwrap_or(0.0);
+        let top = self.unit.scale(peak);
+        let first = intervals + 1 - values.len();
         let mut line = String::new();
         for (at, value) in values.iter().enumerate() {
             write!(line, "{},{:.1} ", first + at, 100.0 - 100.0 * value / top)
                 .expect("writing to a String cannot fail");
         }
         let labels: Vec<String> = values.iter().map(|value| self.unit.format(*value)).collect();
-        let (last, peak) = (self.unit.format(last), self.unit.format(peak));
+        let last = self.unit.format(last);
+        let peak = self.unit.format(peak);
         let before = |intervals: usize| TimestampMs(self.end_ms - intervals as i64 * INTERVAL_MS);
         html! {
             figure.chart {

@@ -90,7 +90,8 @@ pub(in crate::http::console) fn sorted_table(
 pub(in crate::http::console) fn paged<'a, T>(address: &Address, rows: &'a [T]) -> (&'a [T], Markup) {
     let last = rows.len().saturating_sub(1) / ROWS_MAX;
     let page = address.query.get("page").parse().unwrap_or(0).min(last);
-    let (from, to) = (page * ROWS_MAX, rows.len().min((page + 1) * ROWS_MAX));
+    let from = page * ROWS_MAX;
+    let to = rows.len().min((page + 1) * ROWS_MAX);
     let link = |page: usize| address.with("page", &page.to_string());
     let links = html! {
         @if last > 0 {

@@ -136,7 +136,8 @@ pub(in crate::http::console) fn line(bytes: &[u8], letters_max: usize) -> String
 
 /// Indents JSON. Keeps the order of names and the notation of numbers, which a parser would not.
 fn indented(json: &str) -> String {
-    let (mut written, mut depth) = (String::with_capacity(2 * json.len()), 0_usize);
+    let mut written = String::with_capacity(2 * json.len());
+    let mut depth = 0_usize;
     let mut letters = json.chars().peekable();
     // With very deep nesting, the indentation would otherwise dwarf the text.
     let line = |written: &mut String, depth: usize| {

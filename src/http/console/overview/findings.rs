@@ -139,7 +139,8 @@ mod tests {
 
     #[test]
     fn lagging_and_abandoned_groups_are_reported() {
-        let (minutes, hours) = (Duration::from_secs(120), Duration::from_secs(7200));
+        let minutes = Duration::from_secs(120);
+        let hours = Duration::from_secs(7200);
         let groups = [
             group("growing", 2, minutes),
             group("steady", 2, hours),

@@ -35,7 +35,8 @@ struct Copying {
 
 pub(super) async fn copy(Path(topic): Path<String>, submission: Submission) -> Result<Response, HttpError> {
     let query = Fields::parse(submission.fields.get("question").as_bytes());
-    let (from, question) = (topic.clone(), query.clone());
+    let from = topic.clone();
+    let question = query.clone();
     match submission.blocking(move |submission| start(submission, &from, &question)).await {
         Err(error) if submission.request.format == Format::Html && matches!(error.field, Some("to" | "most")) => {
             let mut address = Address::new(format!("topics/{}/messages", encoded(&topic)));
@@ -48,7 +49,8 @@ pub(super) async fn copy(Path(topic): Path<String>, submission: Submission) -> R
 }
 
 fn start(submission: &Submission, topic: &str, query: &Fields) -> Result<Response, HttpError> {
-    let (request, to) = (&submission.request, submission.text("to"));
+    let request = &submission.request;
+    let to = submission.text("to");
     let slot = SearchSlot::take(request)?;
     let search = whole_search(request, topic, query, Detail::Stored)?;
     search.presenter.check_unmasked("copy them")?;

@@ -55,7 +55,8 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
         }
     };
     let timeline = Timeline::new(&search.partitions, request.param("span"), request.now());
-    let (address, name) = (request.address.clone(), topic.to_owned());
+    let address = request.address.clone();
+    let name = topic.to_owned();
     let missing = missing_partitions(request, topic, &address.query, &search);
     if request.format == Format::Json {
         let errors = missing.map(|missing| format!(r#""errors":{},"#, json!([missing]))).unwrap_or_default();
@@ -77,7 +78,8 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
         (results(&address, &search, &slot))
     };
     let (start, end) = split_page(request, &topics::head(request, topic, "Records"), &content);
-    let (mut found, has_content) = (0, !search.presenter.hides_records);
+    let mut found = 0;
+    let has_content = !search.presenter.hides_records;
     let stream = Stream { slot, search, content_type: HTML, start };
     let response = stream.respond(move |event| {
         found += usize::from(matches!(event, SearchEvent::Found(_)));
@@ -88,7 +90,8 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
 }
 
 fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Markup {
-    let (form, query) = (Form::new(request, "search"), &request.address.query);
+    let form = Form::new(request, "search");
+    let query = &request.address.query;
     let field = |name, label| form.field(name, label).value(query.get(name));
     // The positions where a previous page ended mean nothing to a user.
     let at = Some(query.get("at")).filter(|at| !at.contains(':') || at.contains([' ', '-'])).unwrap_or_default();
@@ -135,12 +138,14 @@ fn offered_columns(search: &Search) -> Vec<String> {
 
 /// Links that add and remove columns, downloads, and the form that copies the matching records.
 fn actions(request: &PageRequest, topic: &str, search: &Search) -> Markup {
-    let (address, chosen) = (&request.address, columns::names(request.param("columns")));
+    let address = &request.address;
+    let chosen = columns::names(request.param("columns"));
     let toggled = |name: &str| {
         let others = chosen.iter().copied().filter(|other| *other != name);
         address.with("columns", &others.chain((!chosen.contains(&name)).then_some(name)).collect::<Vec<_>>().join(", "))
     };
-    let (offered, is_live) = (offered_columns(search), search.start_at == StartAt::Now);
+    let offered = offered_columns(search);
+    let is_live = search.start_at == StartAt::Now;
     let download = |format| address.at(format!("topics/{topic}/download")).with("format", format);
     let copy = Form::new(request, "copy");
     html! {
@@ -232,7 +237,8 @@ fn row(record: &Record, topic: &str, has_content: bool) -> Markup {
 
 /// Renders the rest of the page's JSON, from the list of records on.
 fn json_events(topic: String, address: Address) -> impl FnMut(&SearchEvent) -> std::io::Result<String> {
-    let (mut separator, mut unreadable) = ("", Vec::new());
+    let mut separator = "";
+    let mut unreadable = Vec::new();
     move |event| {
         Ok(match event {
             SearchEvent::Found(record) => {

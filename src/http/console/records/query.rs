@@ -81,7 +81,8 @@ pub(super) fn missing_partitions(
     if let Some(hiding) = search.partitions.iter().find(|partition| partition.check_end().is_err()) {
         return Some(format!("The end of partition {} is not known yet, so records may be missing.", hiding.index()));
     }
-    let (all, read) = (request.services().image().topic(topic)?.partitions.len(), search.partitions.len());
+    let all = request.services().image().topic(topic)?.partitions.len();
+    let read = search.partitions.len();
     let is_incomplete = query.get("partition").trim().is_empty() && read < all;
     is_incomplete.then(|| format!("Only {read} of {all} partitions are available."))
 }

@@ -80,9 +80,11 @@ pub(super) fn each_record(
     offsets: Range<Offset>,
     mut work: impl FnMut(Offset, &BatchInfo, &RecordView<'_>) -> Result<ControlFlow<()>, HttpError>,
 ) -> Result<(), HttpError> {
-    let (mut next, mut bytes_max) = (offsets.start.max(partition.offsets().start), FIRST_READ_BYTES);
+    let mut next = offsets.start.max(partition.offsets().start);
+    let mut bytes_max = FIRST_READ_BYTES;
     while next < offsets.end {
-        let (bytes, from) = (read(partition, next, std::mem::replace(&mut bytes_max, READ_BYTES))?, next);
+        let bytes = read(partition, next, std::mem::replace(&mut bytes_max, READ_BYTES))?;
+        let from = next;
         let mut rest = &bytes[..];
         while !rest.is_empty() && next < offsets.end {
             let start = rest;
@@ -115,7 +117,8 @@ pub(super) fn with_record<T>(
     offset: Offset,
     work: impl FnOnce(&BatchInfo, &RecordView<'_>) -> T,
 ) -> Result<T, HttpError> {
-    let (mut work, mut result) = (Some(work), None);
+    let mut work = Some(work);
+    let mut result = None;
     each_record(partition, offset..partition.offsets().end, |_, batch, record| {
         result = work.take().map(|work| work(batch, record));
         Ok(ControlFlow::Break(()))

@@ -206,9 +206,11 @@ impl Page for Preview {
 
     fn render(&self, request: &PageRequest) -> Markup {
         const COLUMNS: [Column; 3] = [Column::text("Dead letter"), Column::text("Value"), Column::text("Destination")];
-        let (select, confirm, query) =
-            (Form::new(request, "select"), Form::new(request, "redrive"), &request.address.query);
-        let (action, total) = (format!("topics/{}/redrive", self.topic), self.targets.values().sum::<usize>());
+        let select = Form::new(request, "select");
+        let confirm = Form::new(request, "redrive");
+        let query = &request.address.query;
+        let action = format!("topics/{}/redrive", self.topic);
+        let total = self.targets.values().sum::<usize>();
         let conditions: Vec<&str> = query.all("where").filter(|condition| !condition.trim().is_empty()).collect();
         html! {
             @if let Ok(sent) = query.get("sent").parse::<i64>() { p.well role="status" { "Sent " (counted(sent, "dead letter")) "." } }
@@ -264,7 +266,8 @@ async fn try_redrive(submission: &Submission, topic: &str, query: &Fields) -> Re
     let until = until.map_err(|_| HttpError::invalid("until", "Open the preview again."))?;
     // This creates the topic for committed offsets, if no group has done so.
     send(&submission.request, 4, FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await?;
-    let (topic, query) = (topic.to_owned(), query.clone());
+    let topic = topic.to_owned();
+    let query = query.clone();
     submission.request.blocking(move |request| run(request, &topic, &query, &until)).await
 }
 

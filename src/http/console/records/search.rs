@@ -236,7 +236,8 @@ impl<'a> SearchRun<'a> {
     }
 
     fn end(&self, next_start: Option<StartAt>, emit: EventSink<'_>) -> Result<(), Disconnected> {
-        let (progress, was_stopped) = (self.progress, self.stop.is_cancelled());
+        let progress = self.progress;
+        let was_stopped = self.stop.is_cancelled();
         emit(SearchEvent::Ended { progress, next_start, was_stopped })
     }
 
@@ -276,7 +277,8 @@ impl<'a> SearchRun<'a> {
                 emit(SearchEvent::Found(Box::new(record)))?;
                 continue;
             }
-            let (mut found, wanted) = (Vec::new(), ahead.min(self.search.limit - self.found));
+            let mut found = Vec::new();
+            let wanted = ahead.min(self.search.limit - self.found);
             if let Some(time) = self.read_some(&mut first.part, Wanted::First(wanted), &mut found, emit)? {
                 first.time = time;
             }
@@ -396,7 +398,8 @@ impl<'a> SearchRun<'a> {
             // The records were deleted in the meantime.
             part.next = part.end;
         }
-        let (index, mut rest) = (part.partition.index(), &bytes[..]);
+        let index = part.partition.index();
+        let mut rest = &bytes[..];
         let mut outcomes = Outcomes::default();
         while part.next < part.end && !rest.is_empty() {
             let start = rest;

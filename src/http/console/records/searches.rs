@@ -49,7 +49,8 @@ impl SearchSlot {
             let sentence = "Too many searches are running. Stop one of them, or try again in a moment.";
             return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
         }
-        let (id, stop) = (Uuid::new_v4(), request.state.stop.child_token());
+        let id = Uuid::new_v4();
+        let stop = request.state.stop.child_token();
         running.insert(id, RunningSearch { viewer, stop: stop.clone() });
         Ok(SearchSlot { id, stop, searches })
     }

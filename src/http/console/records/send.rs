@@ -179,7 +179,8 @@ impl Page for Draft {
     }
 
     fn render(&self, request: &PageRequest) -> Markup {
-        let (form, tick) = (Form::new(request, "send"), |is_ticked| if is_ticked { "1" } else { "" });
+        let form = Form::new(request, "send");
+        let tick = |is_ticked| if is_ticked { "1" } else { "" };
         let schema = self.schema.map(|id| id.to_string()).unwrap_or_default();
         let coding = if self.coding == Coding::Base64 { "base64" } else { "text" };
         form.post(&format!("topics/{}/send", self.topic), html! {
@@ -201,7 +202,9 @@ impl Page for Draft {
 fn parse(fields: &Fields) -> Result<RecordContent, HttpError> {
     let coding = if fields.get("coding") == "base64" { Coding::Base64 } else { Coding::Text };
     let of_value = if fields.get("schema").trim().is_empty() { coding } else { Coding::Text };
-    let (key, value, is_tombstone) = (fields.get("key"), fields.get("value"), fields.has("no_value"));
+    let key = fields.get("key");
+    let value = fields.get("value");
+    let is_tombstone = fields.has("no_value");
     if is_tombstone && !value.is_empty() {
         return Err(HttpError::invalid(
             "value",

@@ -58,7 +58,8 @@ impl Timeline {
         let length = SPANS.iter().find(|known| known.0 == span).and_then(|known| known.2);
         let (from, to) = length.map_or((first.min(TIME_MAX), last.min(TIME_MAX)), |length| (now.0 - length + 1, now.0));
         let mut timeline = Timeline::empty(from, to);
-        let (began, mut counted) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut counted = 0;
         for (number, (partition, (start, end))) in largest().enumerate() {
             if number >= COUNTED.0 && began.elapsed() > COUNTING_TIME {
                 break;

@@ -53,7 +53,8 @@ pub(super) struct Acls {
 
 pub(super) fn build(request: &PageRequest) -> Result<Acls, HttpError> {
     request.authorize(Operation::Describe, Resource::Cluster)?;
-    let (image, is_wanted) = (request.services().image(), request.name_filter());
+    let image = request.services().image();
+    let is_wanted = request.name_filter();
     let wanted = image.acls.iter().filter(|acl| is_wanted(&acl.principal) || is_wanted(&acl.resource_name));
     let mut acls: Vec<Arc<Acl>> = wanted.cloned().collect();
     acls.sort_by(|a, b| a.principal.cmp(&b.principal));
@@ -183,8 +184,8 @@ fn parse(submission: &Submission) -> Result<Acl, HttpError> {
         let found = all.iter().copied().find(|value| word(value) == submission.text(field));
         found.ok_or_else(|| HttpError::invalid(field, format!("Choose one of {}.", list(all.iter().map(word)))))
     }
-    let (resource_type, pattern_type) =
-        (chosen(submission, "type", &RESOURCE_TYPES)?, chosen(submission, "pattern", PatternType::ALL)?);
+    let resource_type = chosen(submission, "type", &RESOURCE_TYPES)?;
+    let pattern_type = chosen(submission, "pattern", PatternType::ALL)?;
     let resource_name = match (resource_type, submission.text("resource")) {
         (ResourceType::Cluster, _) => CLUSTER_NAME,
         (_, "") => return Err(HttpError::invalid("resource", "Enter a name, or * for all.")),

@@ -53,7 +53,8 @@ struct Quota {
 
 pub(super) fn build(request: &PageRequest) -> Result<Quotas, HttpError> {
     request.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
-    let (is_wanted, mut quotas) = (request.name_filter(), Vec::new());
+    let is_wanted = request.name_filter();
+    let mut quotas = Vec::new();
     for (entity, values) in request.services().image().client_quotas.iter() {
         let part = |(kind, name)| match name {
             EntityName::Default => (kind, None),

@@ -20,7 +20,8 @@ pub(super) fn head(request: &PageRequest, current: &'static str) -> Head {
 
 /// Checks that the viewer would have this permission on the cluster as a Kafka client.
 pub(super) fn authorize_change(request: &PageRequest, operation: Operation) -> Result<(), HttpError> {
-    let (viewer, listeners) = (&request.viewer, &request.running.context.listener_security);
+    let viewer = &request.viewer;
+    let listeners = &request.running.context.listener_security;
     let mut for_clients = listeners.iter().filter(|listener| listener.name != ADMIN);
     if viewer.user().is_none() && !for_clients.any(|listener| listener.is_open()) {
         return Err(HttpError::forbidden(

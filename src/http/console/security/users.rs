@@ -129,7 +129,8 @@ pub(super) async fn set(submission: Submission) -> Response {
 
 async fn try_set(submission: &Submission) -> Result<String, HttpError> {
     authorize_change(&submission.request, Operation::Alter)?;
-    let (user, password) = (submission.text("user"), submission.fields.get("password"));
+    let user = submission.text("user");
+    let password = submission.fields.get("password");
     if user.is_empty() || user.starts_with("User:") {
         return Err(HttpError::invalid("user", "Enter the user's name, without User: in front."));
     }
@@ -160,7 +161,8 @@ pub(super) async fn delete(submission: Submission) -> Response {
 
 async fn try_delete(submission: &Submission) -> Result<String, HttpError> {
     authorize_change(&submission.request, Operation::Alter)?;
-    let (user, image) = (submission.fields.get("user"), submission.request.services().image());
+    let user = submission.fields.get("user");
+    let image = submission.request.services().image();
     for mechanism in image.scram_users.get(user).ok_or_else(|| HttpError::not_found(&format!("user {user}")))?.keys() {
         let deletion = ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism.code());
         alter(&submission.request, AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;

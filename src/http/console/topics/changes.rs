@@ -36,7 +36,8 @@ pub(super) async fn create(submission: Submission) -> Response {
 }
 
 async fn try_create(submission: &Submission) -> Result<String, HttpError> {
-    let (request, name) = (&submission.request, submission.text("name"));
+    let request = &submission.request;
+    let name = submission.text("name");
     if !request.allows(Operation::Create, Resource::Cluster) {
         request.authorize(Operation::Create, Resource::Topic(name)).map_err(|error| error.in_field("name"))?;
     }
@@ -51,8 +52,8 @@ async fn try_create(submission: &Submission) -> Result<String, HttpError> {
         Some(..1) => Err(HttpError::invalid(field, "Enter at least 1, or leave the field empty.")),
         number => Ok(number),
     };
-    let (partitions, replicas) =
-        (positive("partitions", "the number of partitions")?, positive("replicas", "the number of replicas")?);
+    let partitions = positive("partitions", "the number of partitions")?;
+    let replicas = positive("replicas", "the number of replicas")?;
     let brokers = request.services().image().brokers.len();
     if replicas.is_some_and(|replicas| replicas as usize > brokers) {
         return Err(HttpError::invalid("replicas", format!("Enter at most {brokers}, the number of brokers.")));
@@ -105,7 +106,8 @@ pub(super) async fn change(Path(topic): Path<String>, submission: Submission) ->
 
 async fn set(submission: &Submission, topic: &str) -> Result<String, HttpError> {
     find(&submission.request, topic, Operation::AlterConfigs)?;
-    let (name, typed) = (submission.text("name"), submission.text("value"));
+    let name = submission.text("name");
+    let typed = submission.text("value");
     let value = (!typed.is_empty() && !submission.fields.has("reset")).then(|| setting_value(name, typed));
     let value = value.transpose().map_err(|error| HttpError::conflict(error).in_field("value"))?;
     let config = AlterableConfig::default()

@@ -68,7 +68,8 @@ impl Page for Topics {
     }
 
     fn render(&self, request: &PageRequest) -> Markup {
-        let (address, may_write) = (&request.address, request.services().config.admin.may_write);
+        let address = &request.address;
+        let may_write = request.services().config.admin.may_write;
         let (rows, links) = paged(address, &self.topics);
         let internal = html! {
             label.check { input type="checkbox" name="internal" value="1" checked[address.query.has("internal")]; "Internal topics" }

@@ -112,7 +112,8 @@ impl TopicSettings {
         if is_internal(&self.topic) {
             return html! {};
         }
-        let (topic, partitions) = (Resource::Topic(&self.topic), self.partitions.to_string());
+        let topic = Resource::Topic(&self.topic);
+        let partitions = self.partitions.to_string();
         let confirmed = |what: &str, title: &str, warning: String| {
             let form = Form::new(request, what);
             let fields = html! {
