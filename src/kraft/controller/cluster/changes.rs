@@ -181,6 +181,18 @@ impl<'a> Changes<'a> {
         configured.unwrap_or(self.settings.min_insync_replicas).min(partition.replicas.len())
     }
 
+    /// Whether a partition with three or more replicas would commit records on only one of them if this broker left its ISR.
+    pub(super) fn is_needed_as_second_copy(&self, id: BrokerId) -> bool {
+        self.image.topics().any(|topic| {
+            topic.partitions.iter().any(|partition| {
+                partition.replicas.len() > 2
+                    && partition.isr.len() == 2
+                    && partition.isr.contains(&id)
+                    && self.min_insync_replicas(topic, partition) < 2
+            })
+        })
+    }
+
     /// The setting of a topic, or the dynamic default of all brokers.
     fn config<'b>(&'b self, topic: &'b Topic, name: &str) -> Option<&'b str> {
         let found = topic.configs.get(name).or_else(|| self.image.default_broker_configs.get(name));

@@ -3,6 +3,7 @@
 //! Invariants:
 //! * a verdict is checked again inside its decision, together with the registration that it is about;
 //! * for silence, the last member of an ISR is not fenced. It leaves the other ISRs, and keeps its session;
+//! * a broker keeps its session if its fence would let one of three or more replicas acknowledge alone. The others may be failing too;
 //! * only the end of a process ends its session, so that a copy cannot register in place of a silent original.
 
 use super::changes::{BrokerEvent, Changes};
@@ -251,7 +252,7 @@ impl Controller {
             let mut changes = Changes::new(image, &self.cluster.settings);
             let Some(verdict) = detection.suspicions.lock().verdict(id) else { return Ok(changes.with_reply(None)) };
             let broker = image.brokers.get(&id).filter(|broker| broker.incarnation == verdict.incarnation);
-            match broker.filter(|broker| !broker.fenced) {
+            match broker.filter(|broker| !broker.fenced && !changes.is_needed_as_second_copy(id)) {
                 Some(_) if verdict.cause == FailoverCause::Silent && is_last_in_an_isr(image, id) => changes
                     .update_leaders_and_isrs(BrokerEvent::Leaves(id), |led| led.isr.len() > 1 && led.isr.contains(&id)),
                 Some(broker) => heartbeat::fence(&mut changes, broker),

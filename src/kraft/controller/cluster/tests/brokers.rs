@@ -165,3 +165,18 @@ fn an_unregistered_broker_leaves_its_isrs() {
     assert_eq!(cluster.state("a"), (2, vec![2], vec![]));
     assert!(!cluster.image.brokers.contains_key(&BrokerId(1)));
 }
+
+#[test]
+fn a_second_copy_is_needed_where_one_of_three_replicas_could_commit_alone() {
+    let is_needed = |cluster: &Cluster, id: i32| {
+        Changes::new(&cluster.image, &cluster.settings).is_needed_as_second_copy(BrokerId(id))
+    };
+    let mut cluster = Cluster::with_elr(4, 1);
+    cluster.create("a", &[&[1, 2, 3]]);
+    cluster.create("b", &[&[4, 3]]);
+    assert_eq!([1, 2, 3, 4].map(|id| is_needed(&cluster, id)), [false; 4]);
+    cluster.fence(1);
+    assert_eq!([1, 2, 3, 4].map(|id| is_needed(&cluster, id)), [false, true, true, false]);
+    cluster.settings.min_insync_replicas = 2;
+    assert!(!is_needed(&cluster, 2));
+}
