@@ -21,6 +21,7 @@ impl GroupCoordinator {
         if !(self.config.session_timeout_min..=self.config.session_timeout_max).contains(&request.session_timeout) {
             return refused(GroupError::InvalidSessionTimeout);
         }
+        self.wait_until_loaded(group).await;
         if let Some(reply) = self.join_consumer_group(group, &request).await {
             return reply;
         }
@@ -44,6 +45,7 @@ impl GroupCoordinator {
         if group.as_str().is_empty() {
             return SyncReply::refused(GroupError::InvalidGroupId);
         }
+        self.wait_until_loaded(group).await;
         let (sender, reply) = oneshot::channel();
         let image = self.images.load_full();
         match self.start(group, &image, |shard, _, cx| shard.sync(group, request, sender, &image, cx)) {

@@ -23,6 +23,7 @@ impl GroupCoordinator {
         request: HeartbeatRequest,
         may_see: impl Fn(&str) -> bool,
     ) -> Result<HeartbeatReply, DetailedGroupError> {
+        self.wait_until_loaded(group).await;
         let image = self.images.load_full();
         let expression = request.expression.as_ref();
         let unresolved = self.read(group, |shard, _| shard.unresolved(group, expression, &image))?;
@@ -100,7 +101,8 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// The client is not a member, or is in another epoch.
-    pub fn admit_fetch(&self, group: &GroupId, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+    pub async fn admit_fetch(&self, group: &GroupId, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+        self.wait_until_loaded(group).await;
         self.read(group, |shard, _| shard.admit_fetch(group, member, epoch))?
     }
 }

@@ -47,7 +47,7 @@ impl GroupCoordinator {
         images: Arc<ArcSwap<ClusterImage>>,
     ) -> GroupCoordinator {
         GroupCoordinator {
-            runtime: Arc::new(Runtime::new(clock, partitions, config.commit_timeout)),
+            runtime: Arc::new(Runtime::new(clock, partitions, images.clone(), config.commit_timeout)),
             config,
             images,
             matching: BlockingPermits::new(1),
@@ -83,6 +83,11 @@ impl GroupCoordinator {
         self.runtime.partition_of(group)
     }
 
+    /// If this broker has just been elected as the coordinator of a group, waits a moment for the group to be loaded.
+    pub(super) async fn wait_until_loaded(&self, group: &GroupId) {
+        let _ = self.runtime.loaded_slot(group).await;
+    }
+
     /// Runs an operation on a group: lets `decide` return records, appends and applies them, and completes the operation. Replies to
     /// waiting requests are sent when the records are replicated.
     pub(super) fn run<T, E: From<Unavailable>>(
@@ -114,7 +119,7 @@ impl GroupCoordinator {
         image: &ClusterImage,
         decide: impl FnOnce(&mut Groups, &GroupContext<'_>, &mut ClassicGroupContext<'_>) -> Result<GroupResult<T>, E>,
     ) -> Result<T, E> {
-        let slot = self.runtime.slot(group)?;
+        let slot = self.runtime.loaded_slot(group).await?;
         let Done { value, end } = self.run(&slot, group, image, decide)?;
         self.runtime.wait_until_replicated(&slot, end).await?;
         value

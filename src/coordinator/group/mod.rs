@@ -132,6 +132,15 @@ impl Group {
         }
     }
 
+    /// Lets the time limits that began when records were applied begin now. Other sessions begin with the first [`expire`](Group::expire).
+    pub(super) fn restart_deadlines(&mut self, now: Instant) {
+        match self {
+            Group::Classic(group) => group.restart_sessions(now),
+            Group::Consumer(group) => group.restart_revocations(now),
+            Group::Share(_) => {}
+        }
+    }
+
     /// Removes expired members and continues rebalances. During a grace period no member is removed.
     pub(super) fn expire(
         &mut self,

@@ -52,7 +52,7 @@ impl GroupCoordinator {
         commits: Vec<Commit>,
         admit: impl FnOnce(&Partition) -> Result<TransactionRole, E>,
     ) -> Result<Vec<Result<(), GroupError>>, E> {
-        let slot = self.runtime.slot(group).map_err(GroupError::from)?;
+        let slot = self.runtime.loaded_slot(group).await.map_err(GroupError::from)?;
         let role = admit(&slot.partition)?;
         let image = self.images.load_full();
         let writer = Writer::Producer(producer.id, producer.epoch, role);
@@ -91,6 +91,7 @@ impl GroupCoordinator {
     ) -> Result<Vec<Result<Option<CommittedOffset>, GroupError>>, GroupError> {
         match stability {
             Stability::AsIs => {
+                self.wait_until_loaded(group).await;
                 let offsets = self
                     .read(group, |shard, high_watermark| shard.replicated_offsets(group, partitions, high_watermark))?;
                 Ok(offsets.into_iter().map(Ok).collect())
@@ -111,8 +112,12 @@ impl GroupCoordinator {
         stability: Stability,
     ) -> Result<(TopicOffsets, Vec<TopicPartition>), GroupError> {
         match stability {
-            Stability::AsIs => self
-                .read(group, |shard, high_watermark| (shard.all_replicated_offsets(group, high_watermark), Vec::new())),
+            Stability::AsIs => {
+                self.wait_until_loaded(group).await;
+                self.read(group, |shard, high_watermark| {
+                    (shard.all_replicated_offsets(group, high_watermark), Vec::new())
+                })
+            }
             Stability::Awaited => {
                 let read = |shard: &Groups| (shard.all_offsets(group), shard.unstable_partitions(group));
                 self.runtime.read_replicated(group, read).await

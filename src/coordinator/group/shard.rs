@@ -130,6 +130,10 @@ impl Shard for Groups {
         }
     }
 
+    fn take_over(&mut self, now: Now) {
+        self.groups.values_mut().for_each(|entry| entry.group.restart_deadlines(now.instant));
+    }
+
     fn ids(&self) -> Vec<GroupId> {
         self.groups.keys().cloned().collect()
     }

@@ -63,7 +63,7 @@ impl GroupCoordinator {
         group: &GroupId,
         request: &ShareHeartbeat,
     ) -> Result<(HeartbeatReply, Partitions), DetailedGroupError> {
-        let slot = self.runtime.slot(group)?;
+        let slot = self.runtime.loaded_slot(group).await?;
         let image = self.images.load_full();
         let settings = self.runtime.partitions().config().share_group(image.group_configs.get(group.as_str()));
         let Done { value, end } = self.runtime.run(&slot, Some(group), |shard, log, now| {

@@ -17,6 +17,7 @@ impl GroupCoordinator {
             Box::pin(self.clone().follow(images)),
             Box::pin(self.clone().expire_groups()),
             Box::pin(self.clone().expire_offsets()),
+            self.runtime.standby_task(),
         ]
     }
 

@@ -6,11 +6,11 @@
 
 use super::shard::{LogRecord, Now, Shard, Unavailable};
 use crate::partition::{
-    Acks, AppendError, Bound, LeaderBatch, MarkerError, Outcome, Partition, ProducerError, Read, ReadError,
-    ReadOutcome, TransactionRole,
+    Acks, AppendError, Bound, FetchedRecords, LeaderBatch, MarkerError, Outcome, Partition, ProducerError, Read,
+    ReadError, ReadOutcome, Replica, TransactionRole,
 };
 use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed};
-use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicPartition};
 use std::io;
 use std::sync::Arc;
 use tracing::warn;
@@ -121,34 +121,76 @@ pub(crate) enum LoadError {
     Malformed(#[from] Malformed),
 }
 
-/// Loads the state of a shard from its log. Blocks on disk reads.
-pub(crate) fn load<S: Shard>(partition: &Partition, now: Now) -> Result<S, LoadError> {
-    let mut shard = S::default();
-    let positions = partition.positions();
-    // The high watermark of a new leader may still be behind. All records of its log will be committed, so all of them are applied.
-    // Reads return them at once, because the previous coordinator may have acknowledged any of them.
-    let mut from = positions.log_start;
-    let end = positions.log_end.offset;
-    let mut bytes = Vec::new();
-    while from < end {
-        let ReadOutcome::Records(found) =
-            partition.read(&Read { bound: Bound::LogEnd, ..Read::own(from, READ_BYTES) })?
-        else {
-            break;
-        };
-        let Some(slice) = found.slice else { break };
-        bytes.clear();
-        slice.read_into(&mut bytes)?;
-        let mut rest = &bytes[..];
-        while !rest.is_empty() {
-            let batch = BatchView::parse(rest)?;
-            replay(&mut shard, &batch, now)?;
-            from = batch.info().next_offset();
-            rest = &rest[batch.bytes().len()..];
-        }
-        shard.update_offsets(from, from);
+/// The state of a shard after a part of its log.
+#[derive(Debug)]
+pub(crate) struct Replayed<S> {
+    pub(crate) shard: S,
+    /// The offset at which the last [`load`] began to read.
+    pub(crate) read_from: Offset,
+    /// The offset after the last batch that was applied.
+    pub(crate) end: Offset,
+    /// The leader epoch of that batch.
+    last_epoch: Option<LeaderEpoch>,
+}
+
+/// Whether a replay accepts that offsets are missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Gaps {
+    Accepted,
+    /// A missing tombstone or marker may be for a record that the state has.
+    Refused,
+}
+
+/// Loads the state of a shard from its log, up to `bound`. Continues an `earlier` state if the log still has all that follows it. Blocks
+/// on disk reads.
+pub(crate) fn load<S: Shard>(
+    partition: &Partition,
+    bound: Bound,
+    earlier: Option<Replayed<S>>,
+    now: Now,
+) -> Result<Replayed<S>, LoadError> {
+    if let Some(mut replayed) = earlier
+        && replayed.end <= partition.positions().bound(bound).offset
+        && replayed.advance(partition, bound, Gaps::Refused, now).unwrap_or(false)
+    {
+        return Ok(replayed);
     }
-    Ok(shard)
+    let start = partition.log_start();
+    let mut replayed = Replayed { shard: S::default(), read_from: start, end: start, last_epoch: None };
+    replayed.advance(partition, bound, Gaps::Accepted, now)?;
+    Ok(replayed)
+}
+
+impl<S: Shard> Replayed<S> {
+    /// Applies the batches below `bound`, and returns whether it has reached that. It stops at a divergence or a refused gap.
+    fn advance(&mut self, partition: &Partition, bound: Bound, gaps: Gaps, now: Now) -> Result<bool, LoadError> {
+        self.read_from = self.end;
+        let end = partition.positions().bound(bound).offset;
+        let replica = if bound == Bound::LogEnd { Replica::Leader } else { Replica::Any };
+        let mut bytes = Vec::new();
+        while self.end < end {
+            let last_fetched_epoch = self.last_epoch.filter(|_| gaps == Gaps::Refused);
+            let read = Read { bound, replica, last_fetched_epoch, ..Read::own(self.end, READ_BYTES) };
+            let ReadOutcome::Records(found) = partition.read(&read)? else { break };
+            let Some(slice) = found.slice else { break };
+            bytes.clear();
+            slice.read_into(&mut bytes)?;
+            let fetched = FetchedRecords { records: &bytes, high_watermark: end, log_start: found.positions.log_start };
+            if gaps == Gaps::Refused && fetched.has_gaps(self.end) {
+                break;
+            }
+            let mut rest = &bytes[..];
+            while !rest.is_empty() {
+                let batch = BatchView::parse(rest)?;
+                replay(&mut self.shard, &batch, now)?;
+                self.end = batch.info().next_offset();
+                self.last_epoch = Some(batch.info().leader_epoch).filter(|epoch| *epoch != LeaderEpoch::NONE);
+                rest = &rest[batch.bytes().len()..];
+            }
+            self.shard.update_offsets(self.end, self.end);
+        }
+        Ok(self.end >= end)
+    }
 }
 
 fn replay<S: Shard>(shard: &mut S, batch: &BatchView<'_>, now: Now) -> Result<(), Malformed> {

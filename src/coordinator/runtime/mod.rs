@@ -1,8 +1,11 @@
 //! The runtime of the coordinators, whose state is in an internal topic.
 //!
 //! The hash of a group id or transactional id selects a partition of the topic, and the leader of this partition is the coordinator. The
-//! state of a partition is a [`Shard`]. It is loaded from the log when the broker becomes the leader, and dropped when another one does. If
-//! the topic gets more partitions, they are not used before the next start, as in Kafka: ids would lose their state while they are in use.
+//! state of a partition is a [`Shard`]. It is loaded from the log when the broker becomes the leader, and dropped when another one does.
+//! Followers load most of it in advance (`standby`).
+//!
+//! If the topic gets more partitions, they are not used before the next start, as in Kafka: ids would lose their state while they are
+//! in use.
 //!
 //! Invariants:
 //! * An operation runs under the lock of its shard, which is never held across an `await`. Records are appended under this lock, so the log
@@ -18,24 +21,33 @@ pub(super) mod grace;
 pub(super) mod journal;
 pub(super) mod record_table;
 pub(super) mod result;
+pub(super) mod retries;
 pub(super) mod shard;
+mod standby;
 pub(super) mod timers;
 
-use crate::partition::{Acks, Partition, PartitionManager, ProducerError, Unacknowledged};
+use crate::metadata::ClusterImage;
+use crate::partition::{Acks, Bound, Partition, PartitionManager, ProducerError, Unacknowledged};
 use crate::record::EndMarker;
-use crate::runtime::{Clock, DiskMutex};
-use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
+use crate::runtime::{Clock, DiskMutex, Task};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use journal::Writer;
 use parking_lot::{Mutex, MutexGuard};
 use result::CoordinatorResult;
 use shard::{JavaHash, Now, Shard, Unavailable};
+use standby::Standbys;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use timers::Timers;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tracing::{error, info};
+
+/// How long a request waits for its shard to be loaded. A client that is sent away pauses for up to a second.
+const LOAD_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// A partition of the internal topic that this broker leads, and its state.
 #[derive(Debug)]
@@ -43,6 +55,8 @@ pub(super) struct Slot<S> {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
     content: DiskMutex<Content<S>>,
+    /// Whether the content is still `Loading`, for readers that must not wait for its lock.
+    is_loading: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -110,19 +124,47 @@ pub(super) struct Done<T> {
 pub(super) struct Runtime<S: Shard> {
     clock: Clock,
     partitions: Arc<PartitionManager>,
+    images: Arc<ArcSwap<ClusterImage>>,
     replication_timeout: Duration,
     /// By partition. `None`: another broker leads the partition, or it is offline.
     slots: ArcSwap<Slots<S>>,
     hosting: Mutex<()>,
+    /// Notifies when the slots have changed, or one has been loaded.
+    slots_changed: Notify,
+    standbys: Standbys<S>,
     pub(super) timers: Timers<S::Id>,
 }
 
 impl<S: Shard> Runtime<S> {
     /// Creates a runtime. It has no shards before [`host`](Runtime::host).
-    pub(super) fn new(clock: Clock, partitions: Arc<PartitionManager>, replication_timeout: Duration) -> Runtime<S> {
-        let slots = ArcSwap::default();
-        let hosting = Mutex::default();
-        Runtime { clock, partitions, replication_timeout, slots, hosting, timers: Timers::default() }
+    pub(super) fn new(
+        clock: Clock,
+        partitions: Arc<PartitionManager>,
+        images: Arc<ArcSwap<ClusterImage>>,
+        replication_timeout: Duration,
+    ) -> Runtime<S> {
+        Runtime {
+            clock,
+            partitions,
+            images,
+            replication_timeout,
+            slots: ArcSwap::default(),
+            hosting: Mutex::default(),
+            slots_changed: Notify::new(),
+            standbys: Standbys::default(),
+            timers: Timers::default(),
+        }
+    }
+
+    /// The task that loads the shards which this broker follows.
+    pub(super) fn standby_task(self: &Arc<Self>) -> Task {
+        let runtime = self.clone();
+        Box::pin(async move { runtime.standbys.run(&runtime.partitions).await })
+    }
+
+    /// The leader of any partition, according to the newest metadata.
+    pub(super) fn leader(&self, topic: &str, index: PartitionIndex) -> Option<BrokerId> {
+        self.images.load().topic(topic)?.partition(index)?.leader
     }
 
     pub(super) fn partitions(&self) -> &Arc<PartitionManager> {
@@ -161,6 +203,7 @@ impl<S: Shard> Runtime<S> {
             (0..count).map(|i| topic.partition(index(i)).ok().and_then(|found| slot(i, found))).collect()
         });
         self.slots.store(Arc::new(slots.unwrap_or_default()));
+        self.slots_changed.notify_waiters();
         loading
     }
 
@@ -173,11 +216,21 @@ impl<S: Shard> Runtime<S> {
         let positions = partition.positions();
         let is_empty = positions.log_start == positions.log_end.offset;
         let content = if is_empty { Content::Ready(S::default()) } else { Content::Loading };
-        let slot = Arc::new(Slot { partition, epoch, content: DiskMutex::new(content) });
+        let slot = Arc::new(Slot {
+            partition,
+            epoch,
+            content: DiskMutex::new(content),
+            is_loading: AtomicBool::new(!is_empty),
+        });
         if !is_empty {
             let runtime = self.clone();
             let filled = slot.clone();
-            loading.push((slot.clone(), tokio::task::spawn_blocking(move || runtime.fill(&filled))));
+            let fill = move || {
+                runtime.fill(&filled);
+                filled.is_loading.store(false, Ordering::Release);
+                runtime.slots_changed.notify_waiters();
+            };
+            loading.push((slot.clone(), tokio::task::spawn_blocking(fill)));
         }
         slot
     }
@@ -185,16 +238,22 @@ impl<S: Shard> Runtime<S> {
     fn fill(&self, slot: &Slot<S>) {
         let TopicPartition { topic, partition } = slot.partition.topic_partition();
         let since = Instant::now();
-        let mut shard: S = match journal::load(&slot.partition, self.now()) {
-            Ok(shard) => shard,
+        // The high watermark of a new leader may still be behind. All records of its log will be committed, so all of them are applied.
+        // Reads return them at once, because the previous coordinator may have acknowledged any of them.
+        let earlier = self.standbys.take(&slot.partition);
+        let replayed = match journal::load(&slot.partition, Bound::LogEnd, earlier, self.now()) {
+            Ok(replayed) => replayed,
             Err(error) => {
                 error!(%topic, %partition, %error, "could not load coordinator state; its groups or transactions are unavailable");
                 *slot.content.lock() = Content::Failed;
                 return;
             }
         };
+        let offsets = replayed.end.0 - replayed.read_from.0;
+        let mut shard = replayed.shard;
+        shard.take_over(self.now());
         let ids = shard.ids();
-        info!(%topic, %partition, count = ids.len(), milliseconds = since.elapsed().as_millis(), "loaded coordinator state");
+        info!(%topic, %partition, count = ids.len(), offsets, milliseconds = since.elapsed().as_millis(), "loaded coordinator state");
         let timers: Vec<_> = ids.into_iter().filter_map(|id| Some((shard.next_deadline(&id)?, id))).collect();
         *slot.content.lock() = Content::Ready(shard);
         // Deadlines may have passed while the log was loaded.
@@ -218,6 +277,36 @@ impl<S: Shard> Runtime<S> {
             return Err(Unavailable::NotCoordinator);
         }
         slots[partition_for(id, slots.len()) as usize].clone().ok_or(Unavailable::NotCoordinator)
+    }
+
+    /// The slot that stores an id. If this broker has just been elected for it, waits a moment for it to be loaded.
+    pub(super) async fn loaded_slot(&self, id: &S::Id) -> Result<Arc<Slot<S>>, Unavailable> {
+        if let Ok(slot) = self.slot(id)
+            && !slot.is_loading.load(Ordering::Acquire)
+        {
+            return Ok(slot);
+        }
+        if let Some(index) = self.partition_of(id) {
+            Box::pin(self.wait_until_loaded(index)).await;
+        }
+        self.slot(id)
+    }
+
+    async fn wait_until_loaded(&self, index: PartitionIndex) {
+        let deadline = Instant::now() + LOAD_WAIT_MAX;
+        let is_coming = || match self.slot_at(index) {
+            Ok(slot) => slot.is_loading.load(Ordering::Acquire),
+            Err(_) => {
+                self.leader(S::TOPIC, index) == Some(self.partitions.config().node_id)
+                    && self.partitions.find(S::TOPIC, index).is_ok()
+            }
+        };
+        loop {
+            let changed = self.slots_changed.notified();
+            if !is_coming() || timeout_at(deadline, changed).await.is_err() {
+                return;
+            }
+        }
     }
 
     /// The slot of a partition.
@@ -307,7 +396,7 @@ impl<S: Shard> Runtime<S> {
         id: &S::Id,
         decide: impl FnOnce(&mut S, Now) -> Result<CoordinatorResult<S::Record, T>, E>,
     ) -> Result<T, E> {
-        let slot = self.slot(id)?;
+        let slot = self.loaded_slot(id).await?;
         let Done { value, end } = self.update_or_refuse(&slot, id, decide).await?;
         self.wait_until_replicated(&slot, end).await?;
         Ok(value)
@@ -336,7 +425,7 @@ impl<S: Shard> Runtime<S> {
         id: &S::Id,
         read: impl FnOnce(&S) -> T,
     ) -> Result<T, E> {
-        let slot = self.slot(id)?;
+        let slot = self.loaded_slot(id).await?;
         let Done { value, end } = self.run(&slot, Some(id), |shard, _, _| read(shard))?;
         self.wait_until_replicated(&slot, end).await?;
         Ok(value)

@@ -55,6 +55,9 @@ pub(crate) trait Shard: fmt::Debug + Default + Send + 'static {
     /// Applies the end of a producer's transaction, if producers write to the topic.
     fn end_transaction(&mut self, _marker: &EndMarker, _now: Now) {}
 
+    /// Called when this broker begins to coordinate the shard, whose records it may have applied long ago, as a follower.
+    fn take_over(&mut self, _now: Now) {}
+
     /// All ids in this shard.
     fn ids(&self) -> Vec<Self::Id>;
 

@@ -50,7 +50,7 @@ impl ShareCoordinator {
         partitions: Arc<PartitionManager>,
         images: Arc<ArcSwap<ClusterImage>>,
     ) -> ShareCoordinator {
-        let runtime = Arc::new(Runtime::new(clock, partitions, config.write_timeout));
+        let runtime = Arc::new(Runtime::new(clock, partitions, images.clone(), config.write_timeout));
         ShareCoordinator { config, images, runtime }
     }
 
@@ -118,7 +118,7 @@ impl ShareCoordinator {
 
     /// The background tasks, which follow the metadata and prune the log of states.
     pub fn tasks(self: &Arc<Self>, images: watch::Receiver<Arc<ClusterImage>>) -> Vec<Task> {
-        vec![Box::pin(self.clone().follow(images)), Box::pin(self.clone().prune())]
+        vec![Box::pin(self.clone().follow(images)), Box::pin(self.clone().prune()), self.runtime.standby_task()]
     }
 
     /// Hosts the partitions that this broker leads. Runs until the sender of `images` is dropped.

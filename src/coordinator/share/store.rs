@@ -9,8 +9,9 @@
 
 use super::{SHARE_STATE_TOPIC, ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::client::{Destination, Router, text};
+use crate::coordinator::runtime::retries::Retries;
 use crate::coordinator::runtime::shard::Unavailable;
-use crate::types::{LeaderEpoch, Offset};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use crate::wire::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,
@@ -18,6 +19,7 @@ use crate::wire::messages::{
 };
 use kafka_protocol::protocol::Request;
 use std::sync::Arc;
+use tokio::time::Instant;
 use tracing::debug;
 
 /// The states of all share partitions in the cluster.
@@ -184,17 +186,36 @@ impl StateStore {
             let is_new_topic = matches!(error, StateError::UnknownPartition) && self.local.check(key).is_ok();
             is_new_topic || matches!(error, StateError::Unavailable(_))
         };
-        self.router.retry(|| attempt(self.remote_coordinator(key)), is_transient).await
+        let runtime = &self.local.runtime;
+        let deadline = Instant::now() + self.local.config.write_timeout;
+        let mut retries = Retries::new(runtime.partitions());
+        loop {
+            let result = match self.remote_coordinator(key) {
+                None => attempt(None).await,
+                Some((index, broker)) => {
+                    let has_moved = || runtime.leader(SHARE_STATE_TOPIC, index) != Some(broker);
+                    let asked = Box::pin(retries.unless_moved(has_moved, attempt(Some(Destination::Broker(broker.0)))));
+                    asked.await.unwrap_or(Err(Unavailable::NotCoordinator.into()))
+                }
+            };
+            match result {
+                Err(error) if is_transient(&error) && Instant::now() < deadline => {}
+                result => return result,
+            }
+            retries.pause().await;
+        }
     }
 
-    fn remote_coordinator(&self, key: &ShareKey) -> Option<Destination<'static>> {
+    /// The partition that stores a state, and its leader, if that is another broker.
+    fn remote_coordinator(&self, key: &ShareKey) -> Option<(PartitionIndex, BrokerId)> {
         // Hashing a key allocates, which a broker that coordinates all states can avoid.
         let slots = self.local.runtime.slots();
         if !slots.is_empty() && slots.iter().all(Option::is_some) {
             return None;
         }
-        let coordinator = Destination::Leader(SHARE_STATE_TOPIC, self.local.partition_of(key)?.0);
-        self.router.is_remote(coordinator).then_some(coordinator)
+        let index = self.local.partition_of(key)?;
+        let broker = self.local.runtime.leader(SHARE_STATE_TOPIC, index)?;
+        self.router.is_remote(Destination::Broker(broker.0)).then_some((index, broker))
     }
 
     async fn send<R: Request + Send>(

@@ -11,21 +11,26 @@
 //! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`.
 
 use super::other_brokers::by_topic;
-use super::{ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol};
-use crate::client::{Destination, text, topic_name};
+use super::{ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TransactionCoordinator, TransactionError, TransactionProtocol};
+use crate::client::{self, Destination, text, topic_name};
 use crate::coordinator::Unavailable;
+use crate::coordinator::runtime::retries::Retries;
 use crate::partition::{Partition, TransactionRole};
-use crate::types::{PartitionIndex, TopicName, TopicPartition, TransactionalId};
+use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::{self, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 use tracing::{error, warn};
 
 /// The first version of AddPartitionsToTxn that brokers send.
 const VERSION_BROKERS: i16 = 4;
+/// How long a coordinator that has failed, or its successor, is asked again before the producer gets an error and pauses.
+const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
 
 type Outcome = Result<(), TransactionError>;
 
@@ -79,34 +84,74 @@ impl TransactionCoordinator {
         if protocol == TransactionProtocol::V1 && !self.runtime.partitions().config().transactions.is_verified {
             return vec![Ok(()); partitions.len()];
         }
-        if self.runtime.slot(id).is_err() && self.router.is_remote(Destination::Transaction(id.as_str())) {
-            return self.ask_other_broker(id, producer, partitions, protocol).await;
+        if self.remote_coordinator(id).is_some()
+            && let Some(outcomes) = Box::pin(self.ask_other_brokers(id, producer, partitions, protocol)).await
+        {
+            return outcomes;
         }
         match protocol {
             TransactionProtocol::V1 => {
+                let _ = self.runtime.loaded_slot(id).await;
                 partitions.iter().map(|partition| self.verify(id, producer, partition)).collect()
             }
             TransactionProtocol::V2 => vec![self.add(id, producer, partitions, protocol).await; partitions.len()],
         }
     }
 
-    async fn ask_other_broker(
+    /// The coordinator of a transactional id, if that is another broker.
+    fn remote_coordinator(&self, id: &TransactionalId) -> Option<BrokerId> {
+        if self.runtime.slot(id).is_ok() {
+            return None;
+        }
+        let broker = self.runtime.leader(TRANSACTIONS_TOPIC, self.partition_of(id)?)?;
+        self.router.is_remote(Destination::Broker(broker.0)).then_some(broker)
+    }
+
+    /// Asks the coordinator, and its successor if it has just failed. Returns `None` if no other broker is the coordinator any more.
+    async fn ask_other_brokers(
         &self,
         id: &TransactionalId,
         producer: ProducerIdAndEpoch,
         partitions: &[TopicPartition],
         protocol: TransactionProtocol,
-    ) -> Vec<Outcome> {
+    ) -> Option<Vec<Outcome>> {
+        let deadline = Instant::now() + SUCCESSOR_WAIT_MAX;
+        let mut retries = Retries::new(self.runtime.partitions());
+        loop {
+            let broker = self.remote_coordinator(id)?;
+            let mut version = VERSION_BROKERS;
+            let response = self.router.ask(Destination::Broker(broker.0), |served| {
+                version = served;
+                request(id, producer, partitions, protocol)
+            });
+            let has_moved = || self.remote_coordinator(id) != Some(broker);
+            let Some(response) = retries.unless_moved(has_moved, response).await else { continue };
+            let may_be_moving = match &response {
+                Ok(response) => is_unavailable(response),
+                Err(_) => version >= VERSION_BROKERS,
+            };
+            if !may_be_moving || Instant::now() >= deadline {
+                return Some(Asked { broker, version, id, partitions }.outcomes(response));
+            }
+            retries.pause().await;
+        }
+    }
+}
+
+/// A request that was sent to the coordinator on another broker.
+struct Asked<'a> {
+    broker: BrokerId,
+    version: i16,
+    id: &'a TransactionalId,
+    partitions: &'a [TopicPartition],
+}
+
+impl Asked<'_> {
+    fn outcomes(self, response: Result<AddPartitionsToTxnResponse, client::Error>) -> Vec<Outcome> {
+        let Asked { broker, version, id, partitions } = self;
         let all = |outcome: Outcome| vec![outcome; partitions.len()];
         let not_available = TransactionError::Unavailable(Unavailable::NotAvailable);
-        let coordinator = self.router.find(Destination::Transaction(id.as_str())).await;
-        let Ok(broker) = coordinator else { return all(Err(not_available)) };
-        let mut version = VERSION_BROKERS;
-        let response = self.router.ask(Destination::Broker(broker), |served| {
-            version = served;
-            request(id, producer, partitions, protocol)
-        });
-        match response.await {
+        match response {
             Ok(response) if response.error_code == 0 => {
                 let outcomes = outcomes(&response);
                 partitions.iter().map(|partition| *outcomes.get(partition).unwrap_or(&Err(not_available))).collect()
@@ -159,6 +204,14 @@ fn request(
         .with_verify_only(protocol == TransactionProtocol::V1)
         .with_topics(topics.collect());
     AddPartitionsToTxnRequest::default().with_transactions(vec![transaction])
+}
+
+/// Whether the broker that was asked is not the coordinator yet, or no longer.
+fn is_unavailable(response: &AddPartitionsToTxnResponse) -> bool {
+    use ErrorCode::{CoordinatorLoadInProgress, NotCoordinator};
+    let topics = response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
+    let mut codes = topics.flat_map(|topic| &topic.results_by_partition).map(|one| one.partition_error_code.err());
+    codes.any(|code| matches!(code, Some(NotCoordinator | CoordinatorLoadInProgress)))
 }
 
 /// The outcome for each partition in the coordinator's response.

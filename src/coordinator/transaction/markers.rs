@@ -3,18 +3,19 @@
 use super::shard::Transactions;
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator};
 use crate::coordinator::runtime::Slot;
+use crate::coordinator::runtime::retries::Retries;
 use crate::coordinator::{OFFSETS_TOPIC, Unavailable};
 use crate::partition::{Acks, LookupError, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{LeaderEpoch, Offset, TopicPartition, TransactionalId};
-use std::collections::HashSet;
+use futures_util::future::join_all;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-/// The pause between attempts to write markers.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const STUCK_PAUSE: Duration = Duration::from_millis(500);
 
 impl TransactionCoordinator {
     /// Completes a transaction when the record of its decision, which ends before `end`, is replicated. Until then, another broker could
@@ -26,9 +27,14 @@ impl TransactionCoordinator {
         end: Offset,
     ) {
         while let Err(error) = self.runtime.wait_until_replicated(&slot, end).await {
-            if error != Unavailable::NotAvailable {
+            let leadership = slot.partition.leadership();
+            if !leadership.is_local || leadership.epoch != slot.epoch {
                 // The next coordinator continues with what is in its log.
                 return;
+            }
+            if error != Unavailable::NotAvailable {
+                // The disk hangs, and no other broker may take over.
+                sleep(STUCK_PAUSE).await;
             }
         }
         self.complete_transaction(id).await;
@@ -37,12 +43,18 @@ impl TransactionCoordinator {
     /// Writes the markers of a transaction and completes it. Retries for as long as this broker is the coordinator.
     pub(super) async fn complete_transaction(self: Arc<Self>, id: TransactionalId) {
         let mut is_first = true;
+        let mut retries = Retries::new(self.runtime.partitions());
+        // The transaction of the last attempt, and the partitions that still lack its marker.
+        let mut attempted: Option<(Transaction, BTreeSet<TopicPartition>)> = None;
         while let Ok(slot) = self.runtime.slot(&id)
             && slot.partition.leadership().is_local
             && let Ok(Some(transaction)) = slot.read(|shard, _| shard.get(&id).cloned())
             && let Some(end) = transaction.state.ending()
         {
-            match self.write_markers(&transaction, end, slot.epoch).await {
+            let marker = marker(&transaction, end, slot.epoch);
+            let same = attempted.take().filter(|(before, _)| *before == transaction);
+            let mut missing = same.map_or_else(|| transaction.partitions.clone(), |(_, missing)| missing);
+            match self.write_markers(&mut missing, &marker, &retries).await {
                 Ok(()) => {
                     let completed =
                         self.update(&id, |known, now| Ok((known.and_then(|known| known.completed(now.time)), ())));
@@ -56,34 +68,43 @@ impl TransactionCoordinator {
                 }
                 Err(_) => {}
             }
-            sleep(RETRY_PAUSE).await;
+            attempted = Some((transaction, missing));
+            retries.pause().await;
         }
     }
 
+    /// Writes the markers that are `missing`, to all brokers at once, and removes those from it that are replicated.
     async fn write_markers(
         &self,
-        transaction: &Transaction,
-        end: TransactionEnd,
-        epoch: LeaderEpoch,
+        missing: &mut BTreeSet<TopicPartition>,
+        marker: &EndMarker,
+        retries: &Retries,
     ) -> Result<(), String> {
-        let ProducerIdAndEpoch { id: producer_id, epoch: producer_epoch } = transaction.producer;
-        let needs_new_epoch = transaction.commits_in_new_epoch();
-        let marker = EndMarker { producer_id, producer_epoch, end, coordinator_epoch: epoch.0, needs_new_epoch };
-        let others = self.led_by_others(transaction.partitions.iter().cloned())?;
-        let mut written = Vec::with_capacity(transaction.partitions.len());
+        let others = self.led_by_others(missing.iter().cloned())?;
         let elsewhere: HashSet<&TopicPartition> = others.values().flatten().collect();
-        for partition in transaction.partitions.iter().filter(|partition| !elsewhere.contains(partition)) {
-            written.extend(self.append_marker(partition, &marker)?);
-        }
-        for (broker, partitions) in &others {
-            self.send_marker(*broker, partitions, &marker).await?;
-        }
+        let here = missing.iter().filter(|partition| !elsewhere.contains(partition));
+        let appended: Vec<_> =
+            here.map(|partition| (partition.clone(), self.append_marker(partition, marker))).collect();
+        let sent = others.iter().map(|(broker, partitions)| self.send_marker(*broker, partitions, marker, retries));
+        let sent = join_all(sent).await;
+        let mut result = Ok(());
+        let mut finish = |partitions: &[TopicPartition], written: Result<(), String>| match written {
+            Ok(()) => partitions.iter().for_each(|partition| _ = missing.remove(partition)),
+            Err(error) => result = Err(error),
+        };
+        others.values().zip(sent).for_each(|(partitions, written)| finish(partitions, written));
         let deadline = Instant::now() + self.config.log_timeout;
-        for (partition, end) in written {
-            let replicated = partition.wait_until_acknowledged(end, Acks::All, deadline).await;
-            replicated.map_err(|error| format!("{}: {error:?}", partition.topic_partition()))?;
+        for (name, appended) in appended {
+            let written = match appended {
+                Ok(Some((partition, end))) => {
+                    let replicated = partition.wait_until_acknowledged(end, Acks::All, deadline).await;
+                    replicated.map_err(|error| format!("{name}: {error:?}"))
+                }
+                other => other.map(drop),
+            };
+            finish(&[name], written);
         }
-        Ok(())
+        result
     }
 
     /// Appends a marker to a partition that this broker leads. Returns `None` if the partition needs none: it has been deleted, or knows a
@@ -110,4 +131,10 @@ impl TransactionCoordinator {
             Err(error) => Err(format!("{to}: {error:?}")),
         }
     }
+}
+
+fn marker(transaction: &Transaction, end: TransactionEnd, coordinator_epoch: LeaderEpoch) -> EndMarker {
+    let ProducerIdAndEpoch { id: producer_id, epoch: producer_epoch } = transaction.producer;
+    let needs_new_epoch = transaction.commits_in_new_epoch();
+    EndMarker { producer_id, producer_epoch, end, coordinator_epoch: coordinator_epoch.0, needs_new_epoch }
 }

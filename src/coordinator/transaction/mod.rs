@@ -75,7 +75,7 @@ impl TransactionCoordinator {
         groups: Arc<GroupCoordinator>,
         router: Router,
     ) -> TransactionCoordinator {
-        let runtime = Arc::new(Runtime::new(clock, partitions, config.log_timeout));
+        let runtime = Arc::new(Runtime::new(clock, partitions, groups.images.clone(), config.log_timeout));
         TransactionCoordinator { config, runtime, groups, router }
     }
 
@@ -92,7 +92,11 @@ impl TransactionCoordinator {
         for (slot, loading) in self.runtime.host() {
             loading.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
             let ending = slot.read(|shard, _| shard.ending()).unwrap_or_default();
-            ending.into_iter().for_each(|id| drop(tokio::spawn(self.clone().complete_transaction(id))));
+            // The previous coordinator may not have replicated a decision.
+            let end = slot.partition.positions().log_end.offset;
+            for id in ending {
+                tokio::spawn(self.clone().complete_when_replicated(id, slot.clone(), end));
+            }
         }
     }
 
@@ -166,7 +170,7 @@ impl TransactionCoordinator {
         partitions: &[TopicPartition],
         protocol: TransactionProtocol,
     ) -> Result<(), TransactionError> {
-        let slot = self.runtime.slot(id)?;
+        let slot = self.runtime.loaded_slot(id).await?;
         let Done { end, .. } = self.runtime.update(&slot, Some(id), |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
             let next = known.with_partitions(producer, partitions, protocol, now.time)?;
@@ -241,7 +245,7 @@ impl TransactionCoordinator {
         id: &TransactionalId,
         decide: impl FnOnce(Option<&Transaction>, Now) -> Result<(Option<Transaction>, T), TransactionError>,
     ) -> Result<T, TransactionError> {
-        let slot = self.runtime.slot(id)?;
+        let slot = self.runtime.loaded_slot(id).await?;
         let decide = |shard: &mut Transactions, now| {
             let (next, reply) = decide(shard.get(id), now)?;
             let is_ending = next.as_ref().is_some_and(|next| next.state.ending().is_some());
@@ -292,6 +296,7 @@ impl TransactionCoordinator {
             Box::pin(self.clone().follow(images)),
             Box::pin(self.clone().expire()),
             Box::pin(self.clone().expire_unused_ids()),
+            self.runtime.standby_task(),
         ]
     }
 

@@ -7,6 +7,7 @@
 
 use super::TransactionCoordinator;
 use crate::client::{Destination, topic_name};
+use crate::coordinator::runtime::retries::Retries;
 use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
@@ -43,6 +44,7 @@ impl TransactionCoordinator {
         broker: BrokerId,
         partitions: &[TopicPartition],
         marker: &EndMarker,
+        retries: &Retries,
     ) -> Result<(), String> {
         let topics = by_topic(partitions).map(|(topic, indexes)| {
             WritableTxnMarkerTopic::default().with_name(topic_name(topic.as_str())).with_partition_indexes(indexes)
@@ -54,8 +56,13 @@ impl TransactionCoordinator {
             .with_coordinator_epoch(marker.coordinator_epoch)
             .with_topics(topics.collect());
         let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
+        // While the broker leads one of the partitions, a marker that it writes late could end the producer's next transaction.
+        let has_moved =
+            || partitions.iter().all(|one| self.runtime.leader(one.topic.as_str(), one.partition) != Some(broker));
         let response =
-            self.router.ask(Destination::Broker(broker.0), |_| request).await.map_err(|error| error.to_string())?;
+            retries.unless_moved(has_moved, self.router.ask(Destination::Broker(broker.0), |_| request)).await;
+        let response = response.ok_or_else(|| format!("broker {broker} is no longer the leader"))?;
+        let response = response.map_err(|error| error.to_string())?;
         let results = response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
         let refused = results.filter_map(|partition| partition.error_code.err()).find(|code| {
             // The partition knows a newer producer or coordinator, so the transaction has ended there.

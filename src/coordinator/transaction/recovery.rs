@@ -6,7 +6,6 @@
 //! It may also lose epochs that partitions have seen. The coordinator continues after these. Otherwise the partitions would refuse its
 //! markers, and take the batches of the next producer for duplicates.
 
-use super::markers::RETRY_PAUSE;
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, TransactionError, TransactionState};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::partition::ActiveProducer;
@@ -22,6 +21,8 @@ use tracing::warn;
 /// How long the start waits, in all, for transactions that were being completed. One with an offline partition does not end.
 const COMPLETION_WAIT_MAX: Duration = Duration::from_secs(5);
 const COMPLETION_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// The pause between later attempts to abort a transaction.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 impl TransactionCoordinator {
     /// Aborts transactions that are open in a partition which the coordinator's log does not know of, and fences lost epochs.

@@ -197,6 +197,11 @@ impl ClassicGroup {
         first_end.into_iter().for_each(|at| self.schedule(at));
     }
 
+    /// Lets the sessions of all members begin now.
+    pub(crate) fn restart_sessions(&mut self, now: Instant) {
+        self.members.values_mut().for_each(|member| member.expires_at = now + member.session_timeout);
+    }
+
     /// Ends an operation whose record has been appended, or could not be.
     pub(crate) fn complete(
         &mut self,

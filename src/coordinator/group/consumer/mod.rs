@@ -103,6 +103,13 @@ impl ConsumerGroup {
         }
     }
 
+    /// Gives the members that must revoke partitions their whole rebalance timeout from now on.
+    pub(crate) fn restart_revocations(&mut self, now: Instant) {
+        for member in self.members.values_mut().filter(|member| member.revokes_by.is_some()) {
+            member.revokes_by = member.subscription.as_ref().map(|subscription| now + subscription.rebalance_timeout);
+        }
+    }
+
     fn put_subscription(&mut self, id: MemberId, subscription: Arc<Subscription>, now: Instant) {
         if let Some(instance) = &subscription.instance {
             self.variant.static_members.insert(instance.clone(), id.clone());

@@ -328,6 +328,21 @@ fn members_are_removed_without_heartbeats_or_revocations() {
 }
 
 #[test]
+fn the_time_to_revoke_partitions_begins_again_when_a_follower_takes_over() {
+    let (mut world, kept, _) = with_two_members();
+    world.pass(2 * SECOND);
+    world.heartbeat(&join("c", &["t"])).unwrap();
+    world.heartbeat(&join("d", &["t"])).unwrap();
+    world.pass(2 * SECOND);
+    world.heartbeat(&reads("a", 3, &kept)).unwrap();
+    world.reload();
+    world.now.instant += 3600 * SECOND;
+    world.group.restart_revocations(world.now.instant);
+    let revokes_by = world.group.members[&MemberId::from("a")].revokes_by.expect("a must revoke a partition");
+    assert!(revokes_by > world.now.instant);
+}
+
+#[test]
 fn members_follow_their_topics_and_regular_expressions() {
     let mut world = World::new(&[("logs-a", 1), ("secret-logs", 1), ("other", 1)]);
     let by = |expression: &str| HeartbeatRequest { expression: Some(expression.into()), ..join("a", &[]) };

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::BrokerConfig;
-use crate::coordinator::group::classic::{Claim, ClassicGroup, StoredGroup};
+use crate::coordinator::group::classic::{Claim, ClassicGroup, StoredGroup, StoredMember};
 use crate::coordinator::group::consumer::{HeartbeatAction, HeartbeatRequest};
 use crate::coordinator::runtime::partition_for;
 use crate::coordinator::runtime::shard::LogRecord;
@@ -362,4 +362,41 @@ fn producers_commit_offsets_of_consumer_groups_without_naming_a_member() {
     assert_eq!(commit("", None, 3), Err(GroupError::UnknownMember));
     assert_eq!(commit("", Some("i"), -1), Err(GroupError::UnknownMember));
     assert_eq!(commit("a", None, -1), Err(GroupError::IllegalGeneration));
+}
+
+#[test]
+fn sessions_that_a_follower_loaded_long_ago_begin_when_it_takes_over() {
+    let mut world = World::new();
+    let member = StoredMember {
+        id: "a".into(),
+        instance_id: None,
+        client_id: "c".into(),
+        client_host: "/127.0.0.1".into(),
+        rebalance_timeout: MINUTE,
+        session_timeout: 2 * MINUTE,
+        subscription: Default::default(),
+        assignment: Default::default(),
+    };
+    let stored = StoredGroup {
+        protocol_type: Some("connect".into()),
+        generation: Generation(1),
+        protocol: Some("p".into()),
+        leader: Some("a".into()),
+        state_since: world.now.time,
+        members: vec![member],
+    };
+    let id = GroupId::from("g");
+    world.shard.apply(Record::Group { group: id.clone(), stored: Some(stored) }, None, world.now);
+    world.pass(60 * MINUTE);
+    world.shard.take_over(world.now);
+    let image = ClusterImage::new(ClusterId::random());
+    let broker = BrokerConfig::default();
+    for members in [1, 0] {
+        world.pass(MINUTE);
+        let cx = GroupContext { now: world.now, image: &image, config: &world.config, broker: &broker };
+        let mut classic_cx =
+            ClassicGroupContext { now: world.now, config: &world.config, replies: &mut Vec::new(), append: None };
+        let _ = world.shard.expire(&id, None, &cx, &mut classic_cx);
+        assert_eq!(world.shard.member_count(&id), members);
+    }
 }

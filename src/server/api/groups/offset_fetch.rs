@@ -62,9 +62,10 @@ pub(in crate::server) async fn handle(
         let answer = OffsetFetchResponseGroup::default();
         let (id, member, epoch) = (group.group_id.as_str(), group.member_id.as_ref(), MemberEpoch(group.member_epoch));
         let member = MemberId::from(member.map_or("", |member| member.as_str()));
-        let is_admitted = call
-            .authorize(Operation::Describe, Resource::Group(id))
-            .and_then(|()| services.groups.admit_fetch(&id.into(), &member, epoch).map_err(offsets_error));
+        let is_admitted = match call.authorize(Operation::Describe, Resource::Group(id)) {
+            Ok(()) => services.groups.admit_fetch(&id.into(), &member, epoch).await.map_err(offsets_error),
+            Err(code) => Err(code),
+        };
         let found = match is_admitted {
             Ok(()) => find(services, call, id, topics.as_ref(), stability).await,
             Err(code) => Err(code),
