@@ -9,12 +9,12 @@
 //! Source: `KafkaApis.handleWriteTxnMarkersRequest`.
 
 use crate::coordinator::OFFSETS_TOPIC;
-use crate::partition::{Acks, MarkerError};
+use crate::partition::{Acks, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged, unavailable};
 use crate::server::api::{Call, Services};
-use crate::types::{PartitionIndex, ProducerEpoch, ProducerId};
+use crate::types::{Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use crate::wire::messages::{WriteTxnMarkersRequest, write_txn_markers_request::WritableTxnMarkerTopic};
@@ -22,6 +22,7 @@ use kafka_protocol::messages::WriteTxnMarkersResponse;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -48,12 +49,23 @@ pub(in crate::server) async fn handle(
             coordinator_epoch: asked.coordinator_epoch,
             needs_new_epoch: asked.transaction_version >= LEVEL_EPOCH_PER_TRANSACTION,
         };
+        // All markers are appended before the first wait. One that is appended late could end the producer's next transaction.
+        let append_all = |topic: &WritableTxnMarkerTopic| {
+            let append =
+                |index: &i32| allowed.and_then(|()| append(services, &topic.name, PartitionIndex(*index), &marker));
+            topic.partition_indexes.iter().map(append).collect::<Vec<_>>()
+        };
+        let appended: Vec<_> = asked.topics.iter().map(append_all).collect();
+        let deadline = Instant::now() + ACKNOWLEDGED_WITHIN;
         let mut topics = Vec::with_capacity(asked.topics.len());
-        for WritableTxnMarkerTopic { name, partition_indexes, .. } in asked.topics {
+        for (WritableTxnMarkerTopic { name, partition_indexes, .. }, appended) in asked.topics.into_iter().zip(appended)
+        {
             let mut partitions = Vec::with_capacity(partition_indexes.len());
-            for index in partition_indexes {
-                let written = match allowed {
-                    Ok(()) => write(services, &name, PartitionIndex(index), &marker).await,
+            for (index, appended) in partition_indexes.into_iter().zip(appended) {
+                let written = match appended {
+                    Ok((partition, end)) => {
+                        partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(unacknowledged)
+                    }
                     Err(code) => Err(code),
                 };
                 let result = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
@@ -66,11 +78,17 @@ pub(in crate::server) async fn handle(
     WriteTxnMarkersResponse::default().with_markers(results)
 }
 
-async fn write(services: &Services, topic: &str, index: PartitionIndex, marker: &EndMarker) -> Result<(), ErrorCode> {
-    let (partition, end) = match topic {
+/// Returns the partition, and its log end offset after the marker.
+fn append(
+    services: &Services,
+    topic: &str,
+    index: PartitionIndex,
+    marker: &EndMarker,
+) -> Result<(Arc<Partition>, Offset), ErrorCode> {
+    match topic {
         OFFSETS_TOPIC => {
             let appended = services.groups.end_transaction(index, marker).map_err(unavailable)?;
-            appended.map_err(|refusal| producer_refusal(&refusal))?
+            appended.map_err(|refusal| producer_refusal(&refusal))
         }
         _ => {
             let partition = services.partitions.find(topic, index).map_err(lookup_error)?;
@@ -78,9 +96,7 @@ async fn write(services: &Services, topic: &str, index: PartitionIndex, marker: 
                 MarkerError::Append(error) => append_error(&error).0,
                 MarkerError::Refused(refusal) => producer_refusal(&refusal),
             })?;
-            (partition, end)
+            Ok((partition, end))
         }
-    };
-    let deadline = Instant::now() + ACKNOWLEDGED_WITHIN;
-    partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(unacknowledged)
+    }
 }
