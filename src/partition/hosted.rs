@@ -191,6 +191,9 @@ impl Partition {
             self.leadership.store(Arc::new(leadership));
             self.move_durable_end(&log);
             self.advance_high_watermark(&mut log);
+            if is_new_leader && metadata.leader_epoch.0 > 0 && metadata.replicas.len() > 1 {
+                self.background.isr.fetches.record_election();
+            }
         }
         self.wake_all();
         Ok(())

@@ -42,6 +42,7 @@ pub use manager::PartitionManager;
 pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
 pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use replicas::isr_queue::IsrCriteria;
+pub use replicas::link_faults::{LinkFaults, Missing, Remedy};
 pub use replicas::truncation::FollowerTruncation;
 pub use transactions::MarkerError;
 pub use waits::fetch::FetchWait;

@@ -74,6 +74,8 @@ pub struct IsrChange {
     pub isr_before: usize,
     /// The proposed ISR, with the broker epochs of the followers' fetches.
     pub isr: Vec<(BrokerId, Option<BrokerEpoch>)>,
+    /// Whether it removes a follower because of a failed link.
+    pub removes_silent: bool,
 }
 
 /// The result of a proposed change of the ISR.

@@ -7,9 +7,13 @@
 //!
 //! Source: `Partition.maybeExpandIsr`, `maybeShrinkIsr` (KIP-497, KIP-903).
 
-use super::follower_state::{Follower, IsrChange, IsrChangeResult, Proposal};
+use super::follower_fetches::FollowerFetches;
+use super::follower_state::{Follower, Followers, IsrChange, IsrChangeResult, Proposal};
+use super::link_faults::{LinkFaults, Remedy};
 use crate::partition::hosted::Partition;
 use crate::partition::leadership::Leadership;
+use crate::partition::manager::PartitionManager;
+use crate::types::PartitionEpoch;
 use std::sync::Arc;
 
 impl Partition {
@@ -26,7 +30,14 @@ impl Partition {
             Proposal::Retry(change) => return Some(change),
         }
         let (required_start, criteria) = (followers.required_start, self.background.isr.criteria());
+        let silent = match self.remedy(&followers, &leadership) {
+            Some(Remedy::Remove(silent)) => silent,
+            Some(Remedy::GiveWay(_)) | None => Vec::new(),
+        };
         let belongs = |follower: &&Follower| {
+            if silent.contains(&follower.fetcher.id) {
+                return false;
+            }
             if leadership.isr.contains(&follower.fetcher.id) {
                 return follower.end == Some(positions.log_end.offset)
                     || follower.was_caught_up_within(criteria.lag_max);
@@ -34,7 +45,7 @@ impl Partition {
             // The fetch may be a while ago.
             let is_current = follower.end >= Some(positions.high_watermark.offset) && follower.start >= required_start;
             let is_alive = follower.has_fetched_within(criteria.lag_max) && criteria.is_eligible(follower.fetcher);
-            follower.may_join && is_current && is_alive
+            follower.may_join && is_current && is_alive && self.admits(follower.fetcher.id, &leadership)
         };
         let in_sync: Vec<_> = followers.known.iter().filter(belongs).map(|follower| follower.fetcher).collect();
         followers.known.iter_mut().for_each(|follower| follower.may_join = false);
@@ -55,7 +66,13 @@ impl Partition {
             partition_epoch: leadership.partition_epoch,
             isr_before: leadership.isr.len(),
             isr: isr.collect(),
+            removes_silent: !silent.is_empty(),
         })
+    }
+
+    /// What this leader must do about silent followers.
+    pub(super) fn remedy(&self, followers: &Followers, leadership: &Leadership) -> Option<Remedy> {
+        self.background.isr.link_faults.load().remedy(followers, &leadership.isr, self.required_in_sync(leadership))
     }
 
     /// Handles the result of a proposed change (`Partition.handleAlterPartitionError`).
@@ -90,5 +107,39 @@ impl Partition {
         } else {
             self.recheck_high_watermark();
         }
+    }
+}
+
+impl PartitionManager {
+    /// The fetches that followers send to this broker.
+    pub fn follower_fetches(&self) -> &FollowerFetches {
+        &self.background.isr.fetches
+    }
+
+    /// The faults of the links to other brokers.
+    pub fn link_faults(&self) -> Arc<LinkFaults> {
+        self.background.isr.link_faults.load_full()
+    }
+
+    /// Sets the faults of the links to other brokers.
+    pub fn set_link_faults(&self, faults: LinkFaults) {
+        self.background.isr.link_faults.store(Arc::new(faults));
+    }
+
+    /// The partitions led here whose silent followers call for a remedy, each with the epoch that it applies to. Those whose ISR must
+    /// shrink become [partitions to sync](PartitionManager::partitions_to_sync). Takes no append lock.
+    pub fn find_remedies(&self) -> Vec<(Arc<Partition>, PartitionEpoch, Remedy)> {
+        if self.link_faults().silent.is_empty() {
+            return Vec::new();
+        }
+        let with_remedy = |partition: Arc<Partition>| {
+            let leadership = Some(partition.leadership()).filter(|leadership| leadership.is_local)?;
+            let remedy = partition.remedy(&partition.followers().lock(), &leadership)?;
+            if matches!(remedy, Remedy::Remove(_)) {
+                self.background.isr.push(&partition);
+            }
+            Some((partition, leadership.partition_epoch, remedy))
+        };
+        self.online().into_iter().filter_map(with_remedy).collect()
     }
 }

@@ -1,7 +1,9 @@
 //! State that the partitions of this broker share to maintain their ISRs: which followers may join, the partitions whose ISR may have to
 //! change, and how often ISRs have changed.
 
+use super::follower_fetches::FollowerFetches;
 use super::follower_state::Fetcher;
+use super::link_faults::LinkFaults;
 use crate::runtime::metrics::Counter;
 use crate::types::{BrokerEpoch, BrokerId};
 use arc_swap::ArcSwap;
@@ -19,6 +21,8 @@ pub(in crate::partition) struct IsrQueue<P> {
     waiting: Mutex<IndexMap<usize, Arc<P>>>,
     added: Notify,
     criteria: ArcSwap<IsrCriteria>,
+    pub(super) link_faults: ArcSwap<LinkFaults>,
+    pub(in crate::partition) fetches: FollowerFetches,
     pub(in crate::partition) changes: IsrChanges,
 }
 
@@ -56,6 +60,8 @@ impl<P> Default for IsrQueue<P> {
             waiting: Mutex::default(),
             added: Notify::new(),
             criteria: ArcSwap::default(),
+            link_faults: ArcSwap::default(),
+            fetches: FollowerFetches::default(),
             changes: IsrChanges::default(),
         }
     }

@@ -140,6 +140,7 @@ impl Partition {
             follower.was_caught_up_within(criteria.lag_max)
                 && follower.has_fetched_within(JOINING_PAUSE_MAX)
                 && criteria.is_eligible(follower.fetcher)
+                && self.admits(follower.fetcher.id, &leadership)
         };
         let common = self.followers().lock().common_end(own.offset, &leadership.maximal_isr, is_about_to_join);
         let Some(common) = common else { return };
@@ -171,8 +172,17 @@ impl Partition {
 
     /// Whether the ISR has `min.insync.replicas`, without which no record is committed (KIP-966).
     pub(in crate::partition) fn has_min_insync_replicas(&self, leadership: &Leadership) -> bool {
-        let required = (self.log().config().insync_replicas_min as usize).min(leadership.replicas.len());
-        leadership.isr.len() >= required
+        leadership.isr.len() >= self.required_in_sync(leadership)
+    }
+
+    /// `min.insync.replicas`, but at most the number of replicas.
+    pub(super) fn required_in_sync(&self, leadership: &Leadership) -> usize {
+        (self.log().config().insync_replicas_min as usize).min(leadership.replicas.len())
+    }
+
+    /// Whether the link to a follower lets it join the ISR.
+    pub(super) fn admits(&self, follower: BrokerId, leadership: &Leadership) -> bool {
+        self.background.isr.link_faults.load().admits(follower, &leadership.isr, self.required_in_sync(leadership))
     }
 }
 

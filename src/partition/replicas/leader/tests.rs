@@ -7,7 +7,7 @@ use crate::partition::hosted::Background;
 use crate::partition::maintenance::flushes::FlushQueue;
 use crate::partition::replicas::follower_state::{IsrChange, IsrChangeResult};
 use crate::partition::tests::registration;
-use crate::partition::{Acks, IsrCriteria, Minimum, Replica};
+use crate::partition::{Acks, IsrCriteria, LinkFaults, Minimum, Missing, Remedy, Replica};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::{Clock, ReadMode};
 use crate::storage::{DataDirectory, LeaderBatch};
@@ -345,4 +345,62 @@ fn a_slow_replica_delays_the_high_watermark_until_it_is_removed_from_the_isr() {
     assert_eq!(high_watermark(&partition), 0);
     partition.apply_metadata(&metadata(&[1, 2], 1), BrokerId(1)).unwrap();
     assert_eq!(high_watermark(&partition), 1);
+}
+
+fn ids(ids: &[i32]) -> Vec<BrokerId> {
+    ids.iter().copied().map(BrokerId).collect()
+}
+
+fn silent(brokers: &[i32], missing: Missing) -> LinkFaults {
+    LinkFaults { silent: ids(brokers).into_iter().map(|id| (id, missing)).collect(), ..LinkFaults::default() }
+}
+
+/// The remedy for these faults, and the ISR that the leader proposes.
+fn with_faults(partition: &Arc<Partition>, faults: LinkFaults) -> (Option<Remedy>, Option<Vec<BrokerId>>) {
+    partition.background.isr.link_faults.store(Arc::new(faults));
+    let remedy = partition.remedy(&partition.followers().lock(), &partition.leadership());
+    let change = partition.isr_change();
+    change.iter().for_each(|change| partition.complete_isr_change(change, IsrChangeResult::NotApplied));
+    (remedy, change.map(|change| change.isr.iter().map(|(id, _)| *id).collect()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_follower_leaves_the_isr_unless_it_has_just_fetched() {
+    let (_root, _directory, partition) = led(&[1, 2, 3]);
+    fetch(&partition, 3, 0).unwrap();
+    assert_eq!(with_faults(&partition, silent(&[3], Missing::Probes)), (None, None));
+    tokio::time::advance(Duration::from_secs(4)).await;
+    assert_eq!(with_faults(&partition, LinkFaults::default()), (None, None), "a busy follower still sends probes");
+    let removed = (Some(Remedy::Remove(ids(&[3]))), Some(ids(&[1, 2])));
+    assert_eq!(with_faults(&partition, silent(&[3], Missing::Probes)), removed);
+    assert_eq!(with_faults(&partition, silent(&[3], Missing::Fetches)), removed);
+    assert_eq!(with_faults(&partition, silent(&[2], Missing::Fetches)), (None, None), "it may be opening the log");
+}
+
+#[test]
+fn a_leader_that_is_cut_off_gives_way_instead_of_shrinking_the_isr() {
+    let (_root, _directory, partition) = led(&[1, 2, 3]);
+    let faults = LinkFaults { is_cut_off: true, ..silent(&[3], Missing::Probes) };
+    assert_eq!(with_faults(&partition, faults), (Some(Remedy::GiveWay(ids(&[2, 3]))), None));
+}
+
+#[test]
+fn silence_does_not_shrink_the_isr_below_min_insync_replicas() {
+    let (_root, _directory, partition) = led(&[1, 2]);
+    assert_eq!(with_faults(&partition, silent(&[2], Missing::Probes)), (None, None));
+    let one_way = LinkFaults { answering: [BrokerId(2)].into(), ..silent(&[2], Missing::Probes) };
+    assert_eq!(with_faults(&partition, one_way), (Some(Remedy::GiveWay(ids(&[2]))), None));
+}
+
+#[test]
+fn a_follower_that_is_held_back_delays_nothing_and_joins_only_if_it_is_needed() {
+    let (_root, _directory, partition) = led(&[1, 2]);
+    let held_back = |faults| LinkFaults { held_back: [BrokerId(3)].into(), ..faults };
+    fetch(&partition, 3, 0).unwrap();
+    assert_eq!(with_faults(&partition, held_back(LinkFaults::default())), (None, None));
+    append(&partition, Acks::All).unwrap();
+    fetch(&partition, 2, 1).unwrap();
+    assert_eq!(high_watermark(&partition), 1);
+    fetch(&partition, 3, 1).unwrap();
+    assert_eq!(with_faults(&partition, held_back(silent(&[2], Missing::Probes))).1, Some(ids(&[1, 2, 3])));
 }

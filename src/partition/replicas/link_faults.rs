@@ -1,0 +1,87 @@
+//! What a leader does about followers whose requests no longer arrive: it removes them from the ISR, or gives way to them.
+//!
+//! Invariants:
+//! * a follower that is only behind is not affected. `replica.lag.time.max.ms` decides about it;
+//! * silence never shrinks an ISR below `min.insync.replicas`, because that would commit nothing either;
+//! * a leader that no broker reaches does not shrink the ISR, because no other replica could be elected then;
+//! * a broker that is held back still joins an ISR that has too few members, or only one.
+//!
+//! This is pure. `replication/links` finds the faults, and `isr_changes` acts on them.
+
+use super::follower_state::{Follower, Followers};
+use crate::types::BrokerId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A fetch within this time is newer than the faults, which are updated a few times a second.
+const RECENT: Duration = Duration::from_secs(1);
+
+/// The faults of the links between this broker and the other active ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LinkFaults {
+    /// The brokers whose requests no longer arrive.
+    pub silent: BTreeMap<BrokerId, Missing>,
+    /// The brokers that do not answer the probes of this one.
+    pub unreachable: BTreeSet<BrokerId>,
+    /// The brokers that join an ISR only if it needs them.
+    pub held_back: BTreeSet<BrokerId>,
+    /// The silent brokers that still answer the probes of this one.
+    pub answering: BTreeSet<BrokerId>,
+    /// Whether the fault is at this broker: no other one reaches it.
+    pub is_cut_off: bool,
+}
+
+/// The requests that a silent broker was expected to send.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Missing {
+    /// Probes, which it sends whatever it has to do.
+    Probes,
+    /// Fetches. It sends no probes, so its silence says nothing about a partition that it has not fetched yet.
+    Fetches,
+}
+
+/// How a partition with silent followers can commit records again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// These followers leave the ISR.
+    Remove(Vec<BrokerId>),
+    /// The leader leaves the ISR, and one of these followers leads.
+    GiveWay(Vec<BrokerId>),
+}
+
+impl LinkFaults {
+    /// The remedy for a partition that needs `required` replicas in its `isr`; `None` if it needs none, or none would help.
+    pub(super) fn remedy(&self, followers: &Followers, isr: &[BrokerId], required: usize) -> Option<Remedy> {
+        let in_isr = || followers.known.iter().filter(|follower| isr.contains(&follower.fetcher.id));
+        let silent: Vec<_> = in_isr().filter(|one| self.is_silent(one)).map(|one| one.fetcher.id).collect();
+        if silent.is_empty() {
+            return None;
+        }
+        if self.is_cut_off && !in_isr().any(|follower| follower.has_fetched_within(RECENT)) {
+            return Some(Remedy::GiveWay(in_isr().map(|follower| follower.fetcher.id).collect()));
+        }
+        let remaining = isr.len() - silent.len();
+        if remaining >= required {
+            return Some(Remedy::Remove(silent));
+        }
+        // The link works in the other direction, so this broker can follow.
+        let can_follow = remaining == 1 && silent.iter().all(|id| self.answering.contains(id));
+        can_follow.then_some(Remedy::GiveWay(silent))
+    }
+
+    /// Whether a follower that has caught up may join an `isr` that needs `required` replicas.
+    pub(super) fn admits(&self, follower: BrokerId, isr: &[BrokerId], required: usize) -> bool {
+        let is_needed = || isr.iter().filter(|id| !self.silent.contains_key(id)).count() < required.max(2);
+        let is_silent = self.silent.get(&follower) == Some(&Missing::Probes);
+        !is_silent && (!self.held_back.contains(&follower) || is_needed())
+    }
+
+    fn is_silent(&self, follower: &Follower) -> bool {
+        let is_missed = match self.silent.get(&follower.fetcher.id) {
+            None => false,
+            Some(Missing::Probes) => true,
+            Some(Missing::Fetches) => follower.last.is_some(),
+        };
+        is_missed && !follower.has_fetched_within(RECENT)
+    }
+}
