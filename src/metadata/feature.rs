@@ -71,6 +71,8 @@ pub const RECORD_SELECTION: Feature = Feature { name: "klamm.share.selection.ver
 pub const LOG_REPORTS: Feature = Feature { name: "klamm.log.reports.version", levels: 0..=1, initial: 0 };
 /// A feature that a controller names when it registers if it responds to pings. It is never finalized.
 pub const PINGS: Feature = Feature { name: "klamm.pings.version", levels: 0..=1, initial: 0 };
+/// A feature that a broker names when it registers in a cluster if it probes its links to other brokers. It is never finalized.
+pub const LINK_PROBES: Feature = Feature { name: "klamm.link.probes.version", levels: 0..=1, initial: 0 };
 /// A feature that a broker names when it registers in a cluster if its file system ignores upper and lower case. It is never finalized.
 pub const IGNORES_CASE: Feature = Feature { name: "klamm.ignores.case.version", levels: 0..=1, initial: 0 };
 

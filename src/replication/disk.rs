@@ -18,7 +18,25 @@ use tracing::warn;
 /// How often the free space is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The ISRs that this broker asks to leave, by their cause.
+#[derive(Debug, Default)]
+pub(super) struct Exits {
+    for_disk: Vec<IsrExit>,
+    pub(super) for_links: Vec<IsrExit>,
+}
+
 impl Replication {
+    /// Changes the ISRs that the heartbeats ask to leave.
+    pub(super) fn report_exits(&self, change: impl FnOnce(&mut Exits)) {
+        self.member.report_disk(|report| self.change_exits(report, change));
+    }
+
+    fn change_exits(&self, report: &mut DiskReport, change: impl FnOnce(&mut Exits)) {
+        let mut exits = self.exits.lock();
+        change(&mut exits);
+        report.exits = exits.for_disk.iter().chain(&exits.for_links).take(IsrExit::AT_ONCE_MAX).copied().collect();
+    }
+
     /// Reports the disk until the broker stops.
     pub(super) async fn watch_disk(self: Arc<Self>) {
         // A check of the space may hang, too.
@@ -51,8 +69,10 @@ impl Replication {
             } else {
                 first_epochs.clear();
             }
-            exits.truncate(IsrExit::AT_ONCE_MAX);
-            self.member.report_disk(|report| *report = DiskReport { is_full, exits, condition: report.condition });
+            self.member.report_disk(|report| {
+                report.is_full = is_full;
+                self.change_exits(report, |all| all.for_disk = exits);
+            });
             sleep(CHECK_INTERVAL).await;
         }
     }

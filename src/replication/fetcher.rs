@@ -177,10 +177,17 @@ impl Fetcher {
         });
         let may_be_interrupted = !std::mem::take(&mut self.was_interrupted);
         let has_moved = self.replication.wait_for_moved_partition(self.id, &self.partitions, applied.clone());
+        let is_outdated = async {
+            tokio::select! {
+                biased;
+                () = has_moved => {}
+                () = self.replication.link_repaired.notified() => {}
+            }
+        };
         let response: FetchResponse = tokio::select! {
             biased;
             response = response => response?,
-            () = has_moved, if may_be_interrupted => {
+            () = is_outdated, if may_be_interrupted => {
                 // Responses arrive in order, so only a new connection can overtake this fetch.
                 (*kept, self.was_interrupted) = (None, true);
                 self.session.replace();

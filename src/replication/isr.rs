@@ -89,7 +89,10 @@ impl Replication {
             let result = change_result(change, found);
             let isr: Vec<i32> = change.isr.iter().map(|(id, _)| id.0).collect();
             let TopicPartition { topic, partition: index } = partition.topic_partition();
-            if result == IsrChangeResult::Changed {
+            if result == IsrChangeResult::Changed && change.removes_silent {
+                // `links` logs one line for all partitions.
+                debug!(%topic, partition = %index, ?isr, "ISR changed");
+            } else if result == IsrChangeResult::Changed {
                 info!(%topic, partition = %index, ?isr, "ISR changed");
             } else {
                 let error = found.map(|found| name_of(found.error_code));
@@ -164,6 +167,7 @@ mod tests {
             partition_epoch: PartitionEpoch(5),
             isr_before: 1,
             isr: vec![(types::BrokerId(1), None), (types::BrokerId(2), None)],
+            removes_silent: false,
         };
         let result =
             |error: ErrorCode| change_result(&change, Some(&PartitionResult::default().with_error_code(error.code())));

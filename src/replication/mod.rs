@@ -16,6 +16,7 @@ mod fetcher;
 mod isr;
 mod leader_offsets;
 mod leaderless;
+mod links;
 mod outdated;
 mod paused_followers;
 mod session;
@@ -31,6 +32,7 @@ use crate::quota::ReplicationTraffic;
 use crate::runtime::{Task, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
+use parking_lot::Mutex;
 use session::Key;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -47,6 +49,9 @@ pub struct Replication {
     traffic: Arc<ReplicationTraffic>,
     /// A follower has a log start offset to save.
     log_start_moved: Notify,
+    /// Another broker is reachable again.
+    link_repaired: Notify,
+    exits: Mutex<disk::Exits>,
 }
 
 /// One fetcher: the leader that it copies from, and its number among the fetchers for this leader (`num.replica.fetchers`).
@@ -60,7 +65,15 @@ impl Replication {
         cluster: ClusterConfig,
         traffic: Arc<ReplicationTraffic>,
     ) -> Arc<Replication> {
-        Arc::new(Replication { member, partitions, cluster, traffic, log_start_moved: Notify::new() })
+        Arc::new(Replication {
+            member,
+            partitions,
+            cluster,
+            traffic,
+            log_start_moved: Notify::new(),
+            link_repaired: Notify::new(),
+            exits: Mutex::default(),
+        })
     }
 
     /// The tasks that fetch from leaders, change ISRs, and let this broker give way to others.
@@ -71,6 +84,7 @@ impl Replication {
             Box::pin(self.clone().keep_in_sync()),
             Box::pin(self.clone().watch_disk()),
             Box::pin(self.clone().watch_leaders()),
+            Box::pin(self.clone().watch_links()),
         ]
     }
 

@@ -82,7 +82,10 @@ impl Replication {
         let image = self.member.image();
         let local = self.member.membership().node_id;
         let others = image.brokers.values().filter(|broker| broker.id != local && !broker.fenced);
-        let others: Vec<BrokerId> = others.map(|broker| broker.id).collect();
+        // A broker that does not respond would delay the next round.
+        let faults = self.partitions.link_faults();
+        let others: Vec<BrokerId> =
+            others.map(|broker| broker.id).filter(|id| !faults.unreachable.contains(id)).collect();
         let mut responses = FuturesUnordered::new();
         for place in 0..others.len().min(ASKED_AT_ONCE_MAX) {
             let broker = others[(round * ASKED_AT_ONCE_MAX + place) % others.len()];

@@ -44,6 +44,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.check",
     "klamm.format.version",
     "klamm.ignores.case.version",
+    "klamm.link.probes.version",
     "klamm.log.reports.version",
     "klamm.metadata",
     "klamm.registration",

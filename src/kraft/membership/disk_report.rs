@@ -16,7 +16,7 @@ pub struct DiskReport {
     pub condition: DiskCondition,
     /// Whether it has no space for records.
     pub is_full: bool,
-    /// The ISRs to leave.
+    /// The ISRs to leave, also because of a failed link.
     pub exits: Vec<IsrExit>,
 }
 

@@ -13,7 +13,7 @@ use super::heartbeats::Heartbeats;
 use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
 use crate::client::text;
 use crate::metadata::{Broker, Published};
-use crate::metadata::{CLUSTER_FEATURES, IGNORES_CASE, LOG_REPORTS, RECORD_SELECTION};
+use crate::metadata::{CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, RECORD_SELECTION};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of, replica_logs};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -189,7 +189,7 @@ impl Lifecycle {
             _ if before == state => {}
             (_, BrokerState::Serving) => info!("the controllers unfenced this broker"),
             (BrokerState::Serving, _) if desired == DesiredState::Fenced => {
-                warn!("the controllers fenced this broker at its request, because of its disk");
+                warn!("the controllers fenced this broker at its request, because of its disk or a failed link");
             }
             (BrokerState::Serving, BrokerState::Fenced | BrokerState::CatchingUp) => {
                 warn!(
@@ -255,12 +255,13 @@ impl Lifecycle {
                 .with_security_protocol(endpoint.protocol.code())
         });
         let case = self.membership.ignores_case.then_some(&IGNORES_CASE);
-        let features = CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS]).chain(case).map(|feature| {
-            Feature::default()
-                .with_name(text(feature.name))
-                .with_min_supported_version(*feature.levels.start())
-                .with_max_supported_version(*feature.levels.end())
-        });
+        let features =
+            CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS, &LINK_PROBES]).chain(case).map(|feature| {
+                Feature::default()
+                    .with_name(text(feature.name))
+                    .with_min_supported_version(*feature.levels.start())
+                    .with_max_supported_version(*feature.levels.end())
+            });
         let retained = self.membership.retained.iter().map(|retained| (replica_logs::TAG, retained.encode()));
         BrokerRegistrationRequest::default()
             .with_unknown_tagged_fields(retained.collect())

@@ -1,0 +1,189 @@
+//! Finds failed links between brokers that are all alive, long before `replica.lag.time.max.ms`.
+//!
+//! Brokers probe each other (`probe`). `link` turns what arrives into faults, and each partition finds its [`Remedy`] for them.
+//!
+//! Invariants:
+//! * only the controllers change an ISR, so a wrong suspicion loses no record that was acknowledged with `acks=all`;
+//! * a leader gives way only to followers that are known to be alive. Dead ones are silent too, and not fenced for a while;
+//! * a process that has not reached a controller probes nobody: its stored addresses may be those of another cluster.
+
+mod link;
+mod probe;
+mod report;
+
+use super::{Replication, key};
+use crate::kraft::membership::IsrExit;
+use crate::metadata::{Broker, ClusterImage};
+use crate::partition::Remedy;
+use crate::types::{BrokerEpoch, BrokerId};
+use kafka_protocol::messages::describe_quorum_response::PartitionData as QuorumDescription;
+use link::{Arrivals, Link};
+use probe::Prober;
+use report::{Leaver, Reports};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+const ROUND_PAUSE: Duration = Duration::from_millis(250);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);
+/// A broker is alive if the active controller has had contact with it within this time.
+const ALIVE_WITHIN_MS: i64 = 1500;
+/// A broker that is held back for this long is logged. The two directions of a link recover at different times.
+const LOGGED_AFTER: Duration = Duration::from_secs(3);
+
+/// One process of another broker.
+#[derive(Debug)]
+struct Peer {
+    epoch: BrokerEpoch,
+    link: Link,
+    prober: Option<Prober>,
+    /// Whether it is active, and this broker too.
+    is_watched: bool,
+    held_back_for: Duration,
+}
+
+/// The links of this broker.
+struct Links {
+    replication: Arc<Replication>,
+    peers: BTreeMap<BrokerId, Peer>,
+    reports: Reports,
+}
+
+impl Replication {
+    /// Watches the links to the other brokers until the broker stops.
+    pub(super) async fn watch_links(self: Arc<Self>) {
+        let mut applied = self.partitions.subscribe_applied();
+        let mut links = Links { replication: self, peers: BTreeMap::new(), reports: Reports::default() };
+        let mut previous_round = Instant::now();
+        loop {
+            let image = links.replication.member.image();
+            let now = Instant::now();
+            links.update(&image, now - std::mem::replace(&mut previous_round, now));
+            links.apply_remedies().await;
+            let has_peers = !links.peers.is_empty();
+            tokio::select! {
+                biased;
+                () = sleep(ROUND_PAUSE), if has_peers => {}
+                // This broker may have been elected for a partition whose followers are silent already.
+                changed = applied.changed() => changed.expect("the partitions hold the sender"),
+            }
+        }
+    }
+}
+
+impl Links {
+    /// Lets time pass on all links, and publishes their faults.
+    fn update(&mut self, image: &ClusterImage, elapsed: Duration) {
+        let Replication { member, partitions, .. } = &*self.replication;
+        let local = member.membership().node_id;
+        let has_joined = member.time_since_heartbeat().is_some();
+        let is_active = has_joined && image.brokers.get(&local).is_some_and(Broker::is_active);
+        let others = || image.brokers.values().filter(|broker| broker.id != local);
+        let fetches = partitions.follower_fetches().take(others().map(|broker| broker.id));
+        self.peers.retain(|id, peer| image.brokers.get(id).is_some_and(|broker| broker.epoch == peer.epoch));
+        for broker in others() {
+            let peer = self.peers.entry(broker.id).or_insert_with(|| Peer::new(broker));
+            if has_joined && broker.is_active() && broker.sends_probes() {
+                peer.prober.get_or_insert_with(|| Prober::start(self.replication.clone(), broker.id));
+            } else {
+                peer.prober = None;
+            }
+            let was_watched = std::mem::replace(&mut peer.is_watched, is_active && broker.is_active());
+            if peer.is_watched {
+                let step = if was_watched { elapsed } else { Duration::ZERO };
+                peer.advance(broker.id, step, fetches.get(&broker.id).copied());
+            } else {
+                peer.link.suspend();
+                self.reports.cancel(Leaver::Follower(broker.id));
+            }
+        }
+        let watched = self.peers.iter().filter(|(_, peer)| peer.is_watched);
+        partitions.set_link_faults(link::faults(&watched.map(|(id, peer)| (*id, &peer.link)).collect()));
+    }
+
+    /// Asks the controllers for the changes that let the partitions led here commit records again.
+    async fn apply_remedies(&mut self) {
+        let remedies = self.replication.partitions.find_remedies();
+        let mut alive: BTreeSet<BrokerId> =
+            self.peers.iter().filter(|(_, peer)| peer.link.is_answering()).map(|(id, _)| *id).collect();
+        let is_uncertain = |remedy: &Remedy| match remedy {
+            Remedy::Remove(_) => false,
+            Remedy::GiveWay(successors) => !successors.iter().all(|id| alive.contains(id)),
+        };
+        if remedies.iter().any(|(_, _, remedy)| is_uncertain(remedy))
+            && let Some(quorum) = self.replication.member.describe_quorum(CONTROLLER_TIMEOUT).await
+        {
+            alive.extend(in_contact(&quorum));
+        }
+        let silence = |id: &BrokerId| self.peers.get(id).map(|peer| peer.link.silence).unwrap_or_default();
+        let mut exits = Vec::new();
+        for (partition, partition_epoch, remedy) in remedies {
+            match remedy {
+                Remedy::Remove(silent) => {
+                    silent.iter().for_each(|id| self.reports.add(Leaver::Follower(*id), silence(id), &partition));
+                }
+                Remedy::GiveWay(successors) if successors.iter().all(|id| alive.contains(id)) => {
+                    let (topic, index) = key(&partition);
+                    exits.push(IsrExit { topic, index, partition_epoch });
+                    let longest = successors.iter().map(silence).max().unwrap_or_default();
+                    self.reports.add(Leaver::Leader, longest, &partition);
+                }
+                Remedy::GiveWay(_) => {}
+            }
+        }
+        self.replication.report_exits(|all| all.for_links = exits);
+        self.reports.end_round();
+    }
+}
+
+impl Peer {
+    fn new(broker: &Broker) -> Peer {
+        let link = if broker.sends_probes() { Link::with_probes() } else { Link::default() };
+        Peer { epoch: broker.epoch, link, prober: None, is_watched: false, held_back_for: Duration::ZERO }
+    }
+
+    fn advance(&mut self, broker: BrokerId, elapsed: Duration, fetch: Option<Duration>) {
+        let has_answered = self.prober.as_ref().is_some_and(Prober::take_answer);
+        self.link.advance(elapsed, Arrivals { fetch, has_answered });
+        let Some(reason) = self.link.reason_to_hold_back() else {
+            self.held_back_for = Duration::ZERO;
+            return;
+        };
+        let was_logged = self.held_back_for >= LOGGED_AFTER;
+        self.held_back_for += elapsed;
+        if !was_logged && self.held_back_for >= LOGGED_AFTER {
+            warn!(%broker, reason, "another broker joins the ISRs of this one only where they have too few replicas");
+        }
+    }
+}
+
+/// The nodes with which the active controller has just had contact. It gives the current time for itself.
+fn in_contact(quorum: &QuorumDescription) -> Vec<BrokerId> {
+    let own = quorum.current_voters.iter().find(|voter| voter.replica_id == quorum.leader_id);
+    let Some(now) = own.map(|own| own.last_fetch_timestamp).filter(|now| *now >= 0) else { return Vec::new() };
+    let nodes = quorum.current_voters.iter().chain(&quorum.observers);
+    let recent = nodes.filter(|node| node.last_fetch_timestamp >= (now - ALIVE_WITHIN_MS).max(0));
+    recent.map(|node| BrokerId(node.replica_id.0)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kafka_protocol::messages;
+    use kafka_protocol::messages::describe_quorum_response::ReplicaState;
+
+    #[test]
+    fn only_nodes_with_recent_contact_to_the_controller_are_alive() {
+        let node = |id: i32, at: i64| {
+            ReplicaState::default().with_replica_id(messages::BrokerId(id)).with_last_fetch_timestamp(at)
+        };
+        let quorum = QuorumDescription::default()
+            .with_leader_id(messages::BrokerId(1))
+            .with_current_voters(vec![node(1, 9000), node(2, 6500), node(3, -1)])
+            .with_observers(vec![node(4, 8500)]);
+        assert_eq!(in_contact(&quorum), [BrokerId(1), BrokerId(4)]);
+        assert!(in_contact(&quorum.with_leader_id(messages::BrokerId(3))).is_empty());
+    }
+}
