@@ -20,7 +20,7 @@ use indexmap::IndexMap;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 const EPOCH_INITIAL: i32 = 0;
 const EPOCH_FINAL: i32 = -1;
@@ -146,11 +146,13 @@ impl Context {
 pub(in crate::server) struct FetchSessions {
     slots_max: usize,
     slots: Mutex<HashMap<i32, Slot>>,
+    /// The position of the applied metadata when a follower last waited in vain for more.
+    pub(in crate::server) metadata_stalled_at: AtomicI64,
 }
 
 impl FetchSessions {
     pub(in crate::server) fn new(slots_max: usize) -> FetchSessions {
-        FetchSessions { slots_max, slots: Mutex::default() }
+        FetchSessions { slots_max, slots: Mutex::default(), metadata_stalled_at: AtomicI64::new(-1) }
     }
 
     /// Opens, creates or ends the session that a request names.

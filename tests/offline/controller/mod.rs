@@ -6,6 +6,7 @@ mod failover_clients;
 #[path = "../../support/shared/controller_kills.rs"]
 mod failpoint;
 mod fetch_sessions;
+mod followers;
 mod forwarding;
 mod kills;
 mod operating;

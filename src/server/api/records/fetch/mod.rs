@@ -22,6 +22,7 @@
 //!
 //! Source: `KafkaApis.handleFetchRequest`, `DelayedFetch`, `ReplicaManager.readFromLog`.
 
+mod follower;
 mod preferred_read_replica;
 mod read;
 mod response;
@@ -32,7 +33,7 @@ use crate::quota::QuotaKind;
 use crate::runtime::{Outgoing, polled};
 use crate::security::{Operation, Resource};
 use crate::server::api::finish::{Used, finish};
-use crate::server::api::{Call, RequestError, Services, TopicAccess};
+use crate::server::api::{Call, RequestError, Services, TopicAccess, milliseconds};
 use crate::server::context::fetch_sessions::Owner;
 pub use crate::wire::fetch::Request;
 use crate::wire::{ErrorCode, NONE};
@@ -68,8 +69,13 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
     let mut limits = Limits::new(services, call, &request);
     let read = async {
         limits.bound_by_quota(services, call);
-        let mut context = services.sessions.open(request, owner(call, &limits), services.clock.steady()).await?;
-        let found = read_enough(services, call, &limits, &mut context).await;
+        let owner = owner(call, &limits);
+        let wait = milliseconds(request.max_wait_ms);
+        let mut context = services.sessions.open(request, owner, services.clock.steady()).await?;
+        let found = match limits.follower.filter(|_| owner == Owner::Follower) {
+            Some(follower) => follower::read(services, call, &mut limits, &mut context, (follower.id, wait)).await,
+            None => read_enough(services, call, &limits, &mut context).await,
+        };
         Ok::<_, ErrorCode>((context, found))
     };
     let (read, spent) = polled(is_limited, pin!(read)).await;
