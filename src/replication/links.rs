@@ -54,6 +54,9 @@ struct Links {
 impl Replication {
     /// Watches the links to the other brokers until the broker stops.
     pub(super) async fn watch_links(self: Arc<Self>) {
+        if !self.member.membership().probes_links {
+            return std::future::pending().await;
+        }
         let mut applied = self.partitions.subscribe_applied();
         let mut links = Links { replication: self, peers: BTreeMap::new(), reports: Reports::default() };
         let mut previous_round = Instant::now();

@@ -42,6 +42,9 @@ struct State<S> {
 impl<S: Shard> Standbys<S> {
     /// Keeps the states up to date. Never returns.
     pub(crate) async fn run(&self, partitions: &PartitionManager) {
+        if !partitions.config().fast_failover {
+            return std::future::pending().await;
+        }
         let mut applied = partitions.subscribe_applied();
         loop {
             applied.mark_unchanged();

@@ -255,8 +255,9 @@ impl Lifecycle {
                 .with_security_protocol(endpoint.protocol.code())
         });
         let case = self.membership.ignores_case.then_some(&IGNORES_CASE);
+        let probes = self.membership.probes_links.then_some(&LINK_PROBES);
         let features =
-            CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS, &LINK_PROBES]).chain(case).map(|feature| {
+            CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS]).chain(case).chain(probes).map(|feature| {
                 Feature::default()
                     .with_name(text(feature.name))
                     .with_min_supported_version(*feature.levels.start())

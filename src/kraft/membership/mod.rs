@@ -92,6 +92,8 @@ pub struct MembershipConfig {
     pub listener: String,
     /// Whether the file system of its data directory ignores upper and lower case.
     pub ignores_case: bool,
+    /// Whether it probes its links to other brokers.
+    pub probes_links: bool,
     /// Its rack.
     pub rack: Option<String>,
     /// The addresses of controllers, as HOST:PORT. At least one, unless a controller is in this process.
