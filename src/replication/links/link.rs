@@ -16,6 +16,8 @@ const PATIENT_SILENCE_LASTS: Duration = Duration::from_secs(10);
 const IN_DOUBT: Duration = Duration::from_millis(2500);
 /// A broker that has answered a probe within this time is alive.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(1250);
+/// A broker that has answered no probe for this long is unlikely to answer another request.
+const OVERDUE: Duration = Duration::from_millis(1750);
 /// The longest step of time. After a pause of this process, requests may be waiting in its sockets.
 const STEP_MAX: Duration = Duration::from_secs(1);
 /// A link flaps if it fails again within this time.
@@ -127,7 +129,7 @@ pub(super) fn faults(links: &BTreeMap<BrokerId, &Link>) -> LinkFaults {
     LinkFaults {
         is_cut_off: !silent.is_empty() && is_own_fault && links.values().all(|link| link.is_in_doubt()),
         silent,
-        unreachable: those(Link::is_unreachable),
+        unreachable: those(|link| link.unanswered >= OVERDUE),
         held_back: those(|link| link.is_unreachable() || link.is_on_probation()),
         answering: those(|link| link.missing().is_some() && link.is_answering()),
     }

@@ -5,6 +5,7 @@
 //! | died | its connections are closed; an observer that has reached its listener before is refused; no observer is accepted |
 //! | restarted | its connections have been closed for a moment, and its successor registers from the same host |
 //! | silent | its pings have ended; another broker gets no response, and none gets one; no other broker is silent |
+//! | silent | its pings have ended two seconds longer ago; another broker gets a response; no other broker is silent |
 //!
 //! Invariants:
 //! * only a process that has contacted this controller is examined, so a copy of a cluster never probes the original;
@@ -32,6 +33,8 @@ const RECONNECT_TIME: Duration = Duration::from_millis(200);
 /// How often, and for how long at most, the controller finds out who can reach a running broker.
 const CALIBRATION_INTERVAL: Duration = Duration::from_secs(30);
 const CALIBRATION_TIME_MAX: Duration = Duration::from_secs(1);
+/// How much longer a broker may be silent if another one reaches it. Without this controller, it cannot remove a follower from an ISR.
+const CUT_OFF_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a false failover raises the bar.
 const BACKOFF_TIME: Duration = Duration::from_secs(300);
 
@@ -325,10 +328,13 @@ impl Suspicions {
         }
         let limit = if backoff.is_some() { SILENCE_MAX * 2 } else { SILENCE_MAX };
         let is_also_silent = |other: &Process| other.case.is_some() && self.is_silent(other, SUSPICIOUS_SILENCE, now);
-        let is_silent = self.is_silent(process, limit, now)
-            && reports().any(|finding| matches!(finding, Finding::Silent | Finding::Refuses))
-            && !reports().any(|finding| finding == Finding::Responds)
-            && !others.any(is_also_silent);
+        let is_confirmed = if reports().any(|finding| finding == Finding::Responds) {
+            self.is_silent(process, limit + CUT_OFF_PATIENCE, now)
+        } else {
+            self.is_silent(process, limit, now)
+                && reports().any(|finding| matches!(finding, Finding::Silent | Finding::Refuses))
+        };
+        let is_silent = is_confirmed && !others.any(is_also_silent);
         is_silent.then_some(FailoverCause::Silent)
     }
 
