@@ -7,6 +7,7 @@ mod leaders;
 mod reassignments;
 mod refusals;
 mod running;
+mod suspicions;
 
 use super::registration::decide_broker;
 use super::*;
