@@ -4,7 +4,7 @@ use rustix::process::Signal;
 
 use super::replicas::metrics;
 use crate::support::broker::Broker;
-use crate::support::cluster::{CONTROLLER, Cluster};
+use crate::support::cluster::{CONTROLLER, Cluster, reserve_address};
 use crate::support::console::Console;
 use crate::support::nodes::{partitions, replicated, wait_until_in_sync, write};
 use crate::support::requests::Topic;
@@ -48,11 +48,11 @@ fn a_broker_that_dies_restarts_or_freezes_loses_its_partitions_within_its_sessio
     assert!(["broker=3", "refused", "milliseconds=", "partitions=1"].iter().all(|part| line.contains(part)), "{line}");
     let events = Console::of(&one).get("/events").1;
     assert!(events.contains("Failed over from broker 3 after") && events.contains("1 with a new leader"), "{events}");
-    three.start_again_in_place();
+    three.restart();
     wait_until_in_sync(&one, &topic, 3);
 
     three.kill();
-    three.start_again_in_place();
+    three.restart();
     wait_until_in_sync(&three, &topic, 3);
     wait_for_metric(&controller, "klamm_false_failovers_total 0");
 
@@ -74,7 +74,7 @@ fn the_successor_of_a_dead_controller_fences_its_broker() {
     let lost = active(&nodes);
     nodes[lost].kill();
     wait_until_left(lost as i32 + 1, &nodes[(lost + 1) % 3], &topic);
-    nodes[lost].start_again_in_place();
+    nodes[lost].restart();
     wait_until_in_sync(&nodes[lost], &topic, 3);
 }
 

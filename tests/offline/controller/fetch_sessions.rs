@@ -148,7 +148,8 @@ fn delete_records(client: &mut Client, topic: &Topic, index: i32, offset: i64) {
 fn consumers_and_followers_get_the_responses_of_a_read_of_all_partitions() {
     let mut random = Random::seeded();
     // The test takes the place of broker 2, which stays in the ISR.
-    let controller = Node::controller(CONTROLLER, "127.0.0.1:0").set(["broker.session.timeout.ms=600000"]).start();
+    let controller = Node::controller(CONTROLLER, "127.0.0.1:0").set(["broker.session.timeout.ms=600000"]);
+    let controller = controller.env("KLAMM_CLUSTER_FAST_FAILOVER", "false").start();
     let leader = Node::broker(1, controller.address()).set(["replica.lag.time.max.ms=600000"]).start();
     let mut follower = start_broker(2, controller.address());
     let mut client = Client::connect(leader.address());

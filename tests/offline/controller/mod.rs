@@ -47,7 +47,10 @@ fn describe_without_a_leader(broker: &Broker, topic: &Topic) {
 
 #[test]
 fn three_brokers_replicate_while_a_broker_and_the_controller_are_killed() {
-    let [mut controller, mut brokers @ ..] = quick_cluster().start([CONTROLLER, 1, 2, 3]);
+    let cluster = quick_cluster();
+    // The session keeps the dead broker a leader while its topic is described.
+    let mut controller = cluster.node(CONTROLLER).env("KLAMM_CLUSTER_FAST_FAILOVER", "false").start();
+    let mut brokers = cluster.start([1, 2, 3]);
     let [one, two, three] = &brokers;
     let topic = replicated(&[one, two, three], 3);
     wait_until_in_sync(one, &topic, 3);

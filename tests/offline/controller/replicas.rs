@@ -36,7 +36,9 @@ struct Pair {
 impl Pair {
     fn start() -> Pair {
         let cluster = quick_cluster().on_brokers(["log.cleaner.backoff.ms=100"]);
-        let [controller, one, two] = cluster.start([CONTROLLER, 1, 2]);
+        // A frozen follower must stay in the ISR for a moment.
+        let controller = cluster.node(CONTROLLER).env("KLAMM_CLUSTER_FAST_FAILOVER", "false").start();
+        let [one, two] = cluster.start([1, 2]);
         Pair { cluster, _controller: controller, one, two }
     }
 
