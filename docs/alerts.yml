@@ -65,6 +65,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has elected leaders that may lack acknowledged records"
           description: Its log names the partitions. See "Partitions without a leader" in docs/operations/recovery.md.
+      - alert: KlammFalseFailovers
+        expr: increase(klamm_false_failovers_total[1h]) > 2
+        annotations:
+          summary: "{{ $labels.instance }} repeatedly moves partitions away from brokers that are still running"
+          description: Machines pause, or the network drops out. See "False failovers" in docs/operations/failover.md.
       - alert: KlammRecordsSetAside
         expr: klamm_set_aside_folders > 0
         annotations:

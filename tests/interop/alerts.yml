@@ -101,6 +101,16 @@ tests:
         expr: count by (instance) (ALERTS{alertname="KlammUncleanElection", alertstate="firing"})
         exp_samples: [{labels: '{instance="now"}', value: 1}, {labels: '{instance="new"}', value: 1}]
 
+  - name: false failovers
+    interval: 5m
+    input_series:
+      - {series: 'klamm_false_failovers_total{instance="once"}', values: "0x20 1x9"}
+      - {series: 'klamm_false_failovers_total{instance="often"}', values: "0+1x30"}
+    promql_expr_test:
+      - eval_time: 2h
+        expr: count by (instance) (ALERTS{alertname="KlammFalseFailovers", alertstate="firing"})
+        exp_samples: [{labels: '{instance="often"}', value: 1}]
+
   - name: logins that fail
     interval: 1m
     input_series:
