@@ -375,7 +375,6 @@ impl Suspicions {
         let holds = process.verdict.take().is_some();
         if has_changed {
             process.failover = Some((verdict.cause, if holds { process.last_sign } else { verdict.since }));
-            process.sends_pings = false;
             process.case = None;
         } else if holds && process.failover.is_none() {
             self.processes.remove(&id);
