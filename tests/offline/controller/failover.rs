@@ -36,7 +36,8 @@ fn a_broker_that_dies_restarts_or_freezes_loses_its_partitions_within_its_sessio
     let cluster = Cluster::separate().on_controllers([LONG_SESSION]);
     let controller = cluster.node(CONTROLLER).with_console().start();
     let one = cluster.node(1).with_console().start();
-    let [two, mut three] = cluster.start([2, 3]);
+    let two = cluster.node(2).start();
+    let mut three = cluster.node(3).listen(&format!("PLAINTEXT://{}", reserve_address())).start();
     let topic = replicated(&[&one], 3);
     wait_until_in_sync(&one, &topic, 3);
 
