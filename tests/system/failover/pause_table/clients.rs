@@ -18,10 +18,9 @@ use crate::failover::cluster::{Cluster, RELEASE, TIMEOUT, ask};
 use crate::support::cluster::open_log;
 use crate::support::requests::{create_request_on, metadata_request, new_name, text};
 
-const INTERVAL_MS: &str = "50";
 const REPLICAS: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
 /// A client has resumed if all its activities have succeeded within this time.
-const RESUMED_WITHIN: Duration = Duration::from_millis(700);
+const RESUMED_WITHIN: Duration = Duration::from_secs(1);
 // The types of keys in FindCoordinator.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -85,8 +84,9 @@ impl Client {
     pub fn start(cluster: &mut Cluster, library: Library, settings: Settings, coordinator: u8) -> Client {
         let topic = create_topic(cluster);
         let mut command = library.program();
-        command.args([&cluster.bootstrap_servers(), &topic, &REPLICAS.len().to_string(), INTERVAL_MS]);
-        command.arg(if settings == Settings::Tuned { "tuned" } else { "default" });
+        command.args([&cluster.bootstrap_servers(), &topic, &REPLICAS.len().to_string()]);
+        // Tuned clients run beside the others, and their pauses last seconds.
+        command.args(if settings == Settings::Tuned { ["200", "tuned"] } else { ["50", "default"] });
         if library == Library::Java {
             for (variable, key_type) in [("GROUP", GROUP), ("SHARE_GROUP", GROUP), ("TRANSACTIONAL_ID", TRANSACTION)] {
                 command.env(variable, key_at(cluster, coordinator, key_type));

@@ -42,6 +42,7 @@ fn real_clients_continue_long_before_the_session_of_a_dead_node_ends() {
     let limit = Duration::from_secs(20);
     let round = Round { failure: Failure::ControllerDies, victim, other: victim % 3 + 1, limit, clients: &clients };
     let measured = round.play(&mut cluster);
+    assert_eq!(measured.pauses.len(), 2 * libraries.len(), "each client writes and reads");
     // The session takes nine seconds.
     assert!(measured.pauses.values().all(|pause| pause.length < Duration::from_secs(4)), "{measured:?}");
     for (is_right, summary) in clients.map(Client::finish) {
