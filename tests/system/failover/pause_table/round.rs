@@ -19,8 +19,9 @@ const POLL: Duration = Duration::from_millis(25);
 /// A failure is repaired when all clients have worked for this time.
 const STEADY: Duration = Duration::from_secs(2);
 const STEADY_WAIT_MAX: Duration = Duration::from_secs(45);
-/// A node that flaps is cut off for this time, and then connected for the same.
-const FLAP: Duration = Duration::from_secs(3);
+/// A node that flaps is cut off for less than its session.
+const FLAP_DOWN: Duration = Duration::from_secs(7);
+const FLAP_UP: Duration = Duration::from_secs(3);
 const FLAPS: u32 = 3;
 
 pub struct Round<'a> {
@@ -84,9 +85,9 @@ impl Round<'_> {
             Flaps => {
                 for _ in 0..FLAPS {
                     cluster.network.cut_off(self.victim);
-                    sleep(FLAP);
+                    sleep(FLAP_DOWN);
                     cluster.network.heal();
-                    sleep(FLAP);
+                    sleep(FLAP_UP);
                 }
             }
             PortUnreachable => cluster.network.block_port(self.victim, 9092),
