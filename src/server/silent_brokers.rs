@@ -58,7 +58,7 @@ impl Server {
                 && !services.shares.has_session_on(client.peer)
         });
         if count > 0 {
-            info!(broker = %silent, connections = count, "closed connections, so that clients stop waiting for a silent broker");
+            info!(broker = %silent, count, "closed connections, so that clients stop waiting for a silent broker");
         }
     }
 }

@@ -24,7 +24,7 @@ const OWN_NAME: &str = "klamm";
 /// While this broker suspects a leader, waits until that leader is fenced or has responded; for a second at most.
 pub(super) async fn wait_for_new_leaders(services: &Services, call: &Call<'_>) {
     let Some(suspects) = services.suspects() else { return };
-    if call.api == ApiKey::Metadata && has_name(call, FRANZ_GO_NAME) && services.image().brokers.len() > 1 {
+    if call.api == ApiKey::Metadata && has_name(call, FRANZ_GO_NAME) {
         Box::pin(sleep(FRANZ_GO_DELAY)).await;
     }
     let Some(deadline) = suspects.verdict_deadline(&services.image()) else { return };
