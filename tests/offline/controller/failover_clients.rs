@@ -13,9 +13,7 @@ use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster};
 use crate::support::nodes::{batch, partitions, quick_cluster, write};
 use crate::support::raw::Client;
-use crate::support::requests::{
-    Topic, create_request_on, metadata_request, new_name, produce, produce_request, text, wait_until_led,
-};
+use crate::support::requests::{Topic, create_request_on, metadata_request, new_name, produce, produce_request, text};
 use crate::support::wait_until;
 
 const LIBRDKAFKA: (&str, &str) = ("librdkafka", "2.10.0");
@@ -37,7 +35,12 @@ fn create(brokers: &[&Broker], replicas: &[&[i32]]) -> Topic {
     let name = new_name();
     let created = Client::connect(brokers[0].address()).call(&create_request_on(&name, replicas, &[]), 7);
     assert_eq!(created.topics[0].error_code, 0);
-    let topic = Topic { id: wait_until_led(&mut Client::connect(brokers[0].address()), &name).topic_id, name };
+    let topic = Topic { id: created.topics[0].topic_id, name };
+    for broker in brokers {
+        wait_until("the broker has the topic", || {
+            !partitions(&mut Client::connect(broker.address()), &topic).is_empty()
+        });
+    }
     write(brokers, &topic, "first");
     topic
 }
