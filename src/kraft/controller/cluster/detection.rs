@@ -187,7 +187,13 @@ impl Controller {
                 tokio::select! {
                     biased;
                     () = self.cluster.detection.review_due.notified() => {}
-                    _ = leaders.changed() => {}
+                    _ = leaders.changed() => {
+                        // tokio wakes this task and the activation of the controller in an order that no seed decides.
+                        #[cfg(test)]
+                        if crate::runtime::simulation::current().is_some() {
+                            sleep(Duration::from_millis(1)).await;
+                        }
+                    }
                     () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
                 }
                 if next.is_some_and(|next| next.elapsed() > LATENESS_MAX) {
