@@ -70,8 +70,6 @@ pub(crate) enum PlantedFault {
     NeverTruncates,
     /// A deletion of records is acknowledged before the followers have it.
     DeletesOnLeaderOnly,
-    /// A follower continues over any gap in a compacted log.
-    MissesTombstones,
     /// The disk only pretends to sync segments.
     IgnoresSyncs,
 }

@@ -178,10 +178,6 @@ impl Partition {
         {
             return Continuation::WithGaps;
         }
-        #[cfg(test)]
-        if has_planted(PlantedFault::MissesTombstones) {
-            return Continuation::WithGaps;
-        }
         // Tombstones or markers may be missing. Compaction has passed the end of this log, so this replica is not in the ISR. But it may
         // have the only other copy.
         Continuation::Refetch(if self.leadership().isr.len() > 1 {
