@@ -104,7 +104,7 @@ impl Member {
             .with_session_timeout_ms(session_ms)
             .with_member_id(self.id.clone())
             .with_protocol_type(text("consumer"))
-            .with_protocols(vec![protocol.with_metadata(of_version_0(&subscription))]);
+            .with_protocols(vec![protocol.with_metadata(encode_version_0(&subscription))]);
         let request = |version| match version {
             ..VERSION_REBALANCE_TIMEOUT => request,
             _ => request.with_rebalance_timeout_ms(OUR_REBALANCE_MS),
@@ -220,7 +220,7 @@ async fn assign(
         let assignment = ConsumerProtocolAssignment::default().with_assigned_partitions(partitions);
         SyncGroupRequestAssignment::default()
             .with_member_id(member.member_id.clone())
-            .with_assignment(of_version_0(&assignment))
+            .with_assignment(encode_version_0(&assignment))
     };
     Ok(members.iter().map(assignment).collect())
 }
@@ -235,7 +235,7 @@ fn ranges(partitions: usize, members: usize) -> impl Iterator<Item = std::ops::R
 }
 
 /// Encodes a subscription or an assignment, which start with their version.
-fn of_version_0(message: &impl Encodable) -> Bytes {
+fn encode_version_0(message: &impl Encodable) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
     message.encode(&mut bytes, 0).expect("version 0 has these fields");

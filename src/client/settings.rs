@@ -137,7 +137,7 @@ impl Default for Settings {
 
 impl Settings {
     /// The settings of a broker for its connections to other nodes of the cluster.
-    pub fn of_broker(client_id: String, timeout: Duration, way: &OutgoingConfig) -> Settings {
+    pub fn for_broker(client_id: String, timeout: Duration, way: &OutgoingConfig) -> Settings {
         let unchecked = if way.checks_names { Unchecked::Nothing } else { Unchecked::Name };
         let stores = Stores { trusted: way.trusted.clone(), identity: way.identity.clone() };
         let login = way.login.as_ref().map(|login| Login {

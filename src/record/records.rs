@@ -179,13 +179,13 @@ impl ExactSizeIterator for Headers<'_> {}
 
 /// Iterates over the records of a batch. Each record borrows from the iterator until the next call.
 pub struct Records<'a> {
-    source: Source<'a>,
+    source: Payload<'a>,
     count: i32,
     index: i32,
     ended: bool,
 }
 
-enum Source<'a> {
+enum Payload<'a> {
     Plain(&'a [u8]),
     Compressed(Stream<'a>),
 }
@@ -197,8 +197,8 @@ impl<'a> Records<'a> {
         }
         let codec = info.attributes.compression()?;
         let source = match codec.open(payload, bytes_max).map_err(|_| Malformed::Compressed(codec))? {
-            None => Source::Plain(payload),
-            Some(reader) => Source::Compressed(Stream::new(reader, codec, bytes_max)),
+            None => Payload::Plain(payload),
+            Some(reader) => Payload::Compressed(Stream::new(reader, codec, bytes_max)),
         };
         Ok(Records { source, count: info.record_count, index: 0, ended: false })
     }
@@ -240,23 +240,23 @@ impl<'a> Records<'a> {
     }
 }
 
-impl Source<'_> {
+impl Payload<'_> {
     #[inline]
     fn body(&mut self, index: i32) -> Result<&[u8], Malformed> {
         match self {
-            Source::Plain(rest) => {
+            Payload::Plain(rest) => {
                 let (body, after) = split_record(rest).ok_or(Malformed::Record { index, fault: LENGTH })?;
                 *rest = after;
                 Ok(body)
             }
-            Source::Compressed(stream) => stream.body(index),
+            Payload::Compressed(stream) => stream.body(index),
         }
     }
 
     fn at_end(&mut self) -> Result<bool, Malformed> {
         match self {
-            Source::Plain(rest) => Ok(rest.is_empty()),
-            Source::Compressed(stream) => Ok(!stream.fill(1)?),
+            Payload::Plain(rest) => Ok(rest.is_empty()),
+            Payload::Compressed(stream) => Ok(!stream.fill(1)?),
         }
     }
 }

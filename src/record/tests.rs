@@ -31,7 +31,7 @@ pub(super) const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
 /// A batch of each of [`CODECS`], with the same records.
-pub(super) fn of_every_codec() -> [&'static [u8]; 5] {
+pub(super) fn batch_per_codec() -> [&'static [u8]; 5] {
     [NONE, GZIP, SNAPPY, LZ4, ZSTD]
 }
 

@@ -28,7 +28,7 @@ const BATCH_BYTES_MAX: usize = 512 << 10;
 const OVERHEAD_BYTES: usize = 512;
 
 /// Where records have failed.
-pub(super) struct Source<'a> {
+pub(super) struct DeadLetterSource<'a> {
     pub group: &'a GroupId,
     pub partition: &'a Arc<Partition>,
 }
@@ -39,7 +39,7 @@ pub(super) struct Source<'a> {
 /// The reason, for the operator.
 pub(super) async fn write(
     cx: &ShareContext,
-    source: &Source<'_>,
+    source: &DeadLetterSource<'_>,
     settings: &DeadLetterSettings,
     failed: &[(Range<Offset>, Failure)],
 ) -> Result<Offset, String> {
@@ -79,7 +79,7 @@ pub(super) async fn write(
 }
 
 /// The dead-letter topic, if it may be used. Creates it if the broker's settings allow that.
-async fn find_topic(cx: &ShareContext, source: &Source<'_>, name: &str) -> Result<Arc<Topic>, String> {
+async fn find_topic(cx: &ShareContext, source: &DeadLetterSource<'_>, name: &str) -> Result<Arc<Topic>, String> {
     if source.partition.topic_partition().topic.as_str() == name {
         return Err(format!(
             "Cannot write dead letters to {name}: the group reads this topic, so each failure would cause another."
@@ -105,7 +105,7 @@ async fn find_topic(cx: &ShareContext, source: &Source<'_>, name: &str) -> Resul
 
 /// A batch of dead letters that is being built.
 struct Letters<'a> {
-    source: &'a Source<'a>,
+    source: &'a DeadLetterSource<'a>,
     /// The settings of the dead-letter topic.
     config: &'a LogConfig,
     copies_records: bool,

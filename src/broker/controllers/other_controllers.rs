@@ -23,7 +23,7 @@ pub(in crate::broker) struct OtherControllers {
 
 /// The settings for connections of a controller to others.
 pub(in crate::broker) fn connection_settings(id: BrokerId, config: &ControllerConfig) -> Settings {
-    Settings::of_broker(format!("controller-{id}"), REQUEST_TIMEOUT, &config.to_controllers)
+    Settings::for_broker(format!("controller-{id}"), REQUEST_TIMEOUT, &config.to_controllers)
 }
 
 impl OtherControllers {

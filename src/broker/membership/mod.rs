@@ -156,7 +156,7 @@ fn has_never_joined(config: &BrokerConfig, directory: &DataDirectory) -> Result<
 }
 
 pub(super) fn connection_settings(config: &BrokerConfig, way: &OutgoingConfig) -> Settings {
-    Settings::of_broker(format!("broker-{}", config.node_id), REQUEST_TIMEOUT, way)
+    Settings::for_broker(format!("broker-{}", config.node_id), REQUEST_TIMEOUT, way)
 }
 
 /// Whether the file system of the formatted data directory ignores upper and lower case.

@@ -1,6 +1,6 @@
 //! Recompression from every codec to every other, with levels, limits and damaged batches.
 
-use super::super::tests::{CODECS, NONE, Plain, RULES, any_record, build, of_every_codec, read_all};
+use super::super::tests::{CODECS, NONE, Plain, RULES, any_record, batch_per_codec, build, read_all};
 use super::*;
 use crate::record::header::crc_of;
 use crate::record::{BatchBuilder, BatchView, HEADER_BYTES, Strictness, validate_produced};
@@ -27,7 +27,7 @@ fn records_of(bytes: &[u8]) -> Vec<Plain> {
 
 #[test]
 fn batches_of_a_real_broker_keep_records_and_producer_with_every_codec() {
-    for (codec, source) in CODECS.into_iter().zip(of_every_codec()) {
+    for (codec, source) in CODECS.into_iter().zip(batch_per_codec()) {
         let sent = BatchInfo::parse_header(source).unwrap();
         for target in TARGETS {
             let (bytes, info) = recompress(source, &RULES, target).unwrap();
@@ -47,7 +47,7 @@ fn batches_of_a_real_broker_keep_records_and_producer_with_every_codec() {
 
 #[test]
 fn only_batches_with_another_codec_than_the_topic_are_recompressed() {
-    for (codec, source) in CODECS.into_iter().zip(of_every_codec()) {
+    for (codec, source) in CODECS.into_iter().zip(batch_per_codec()) {
         for target in TARGETS {
             assert_eq!(must_recompress(source, target), Compression::from(target) != codec);
         }
@@ -60,7 +60,7 @@ fn only_batches_with_another_codec_than_the_topic_are_recompressed() {
 
 #[test]
 fn only_the_transactional_attribute_is_preserved() {
-    let mut source = of_every_codec()[1].to_vec();
+    let mut source = batch_per_codec()[1].to_vec();
     for (sent, kept) in [(0x10, 0x10), (0x70 << 4, 0)] {
         source[21..23].copy_from_slice(&(sent | 1_i16).to_be_bytes());
         let crc = crc32c::crc32c(&source[21..]);
@@ -188,7 +188,7 @@ proptest! {
         changes in vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
         target in any_target(),
     ) {
-        let mut bytes = of_every_codec()[which].to_vec();
+        let mut bytes = batch_per_codec()[which].to_vec();
         for (at, byte) in changes {
             let at = at.index(bytes.len());
             bytes[at] = byte;

@@ -27,7 +27,7 @@ pub async fn open(handlers: &Handlers, call: &Call<'_>, body: &[u8], out: &mut O
     let response = match answer(handlers, call, &request).await {
         Ok(response) => EnvelopeResponse::default().with_response_data(Some(response)),
         Err(code) => {
-            handlers.failures.note(ApiKey::Envelope, code.code());
+            handlers.failures.record(ApiKey::Envelope, code.code());
             EnvelopeResponse::default().with_response_data(None).with_error_code(code.code())
         }
     };

@@ -103,7 +103,7 @@ fn complete(
     if let Some(error) = call.fault {
         answer.refuse(error);
     }
-    answer.each_code(|code| handlers.failures.note(call.api, *code));
+    answer.each_code(|code| handlers.failures.record(call.api, *code));
     let since = handlers.quotas.has(QuotaKind::Request).then(Instant::now);
     answer.encode(out, call)?;
     if let Some(since) = since {

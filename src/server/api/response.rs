@@ -129,8 +129,9 @@ mod tests {
         let topic = MetadataResponseTopic::default().with_error_code(3).with_partitions(partitions.to_vec());
         let failures = Failures::default();
         AnyResponse::Metadata(MetadataResponse::default().with_topics(vec![topic]))
-            .each_code(|code| failures.note(ApiKey::Metadata, *code));
-        AnyResponse::Heartbeat(HeartbeatResponse::default()).each_code(|code| failures.note(ApiKey::Heartbeat, *code));
+            .each_code(|code| failures.record(ApiKey::Metadata, *code));
+        AnyResponse::Heartbeat(HeartbeatResponse::default())
+            .each_code(|code| failures.record(ApiKey::Heartbeat, *code));
         assert_eq!(failures.read(), BTreeMap::from([((ApiKey::Metadata, 3), 1), ((ApiKey::Metadata, 5), 2)]));
     }
 }

@@ -8,7 +8,7 @@
 //!
 //! Source: `SaslServerAuthenticator`, `SslTransportLayer`.
 
-use super::session::{self, Progress, Session};
+use super::session::{self, LoginOutcome, Session};
 use crate::net::{FrameError, HandshakeError, Stream, send};
 use crate::runtime::{Outgoing, timeout_at};
 use crate::security::sasl::LoginError;
@@ -150,8 +150,8 @@ impl UnauthenticatedClient<'_> {
             let received_at = Instant::now();
             if form == TokenFormat::Raw {
                 match self.session.authenticate(&frame, &self.server.handlers).await {
-                    Ok(Progress::Challenge(token)) => self.send_raw(&token).await?,
-                    Ok(Progress::Done { principal, answer, .. }) => {
+                    Ok(LoginOutcome::Challenge(token)) => self.send_raw(&token).await?,
+                    Ok(LoginOutcome::Done { principal, answer, .. }) => {
                         self.send_raw(&answer).await?;
                         return Ok(principal);
                     }
@@ -192,8 +192,8 @@ impl UnauthenticatedClient<'_> {
                     let progress = self.session.authenticate(&request.auth_bytes, &self.server.handlers).await;
                     self.answer(&header, &session::response(&progress))?;
                     match progress {
-                        Ok(Progress::Challenge(_)) => None,
-                        Ok(Progress::Done { principal, .. }) => Some(Ok(principal)),
+                        Ok(LoginOutcome::Challenge(_)) => None,
+                        Ok(LoginOutcome::Done { principal, .. }) => Some(Ok(principal)),
                         Err(refusal) => Some(Err(AuthenticationError::Refused(refusal))),
                     }
                 }

@@ -35,7 +35,7 @@ impl Connection {
                     answer
                 }
             };
-            self.handlers.failures.note(api, answer.error_code);
+            self.handlers.failures.record(api, answer.error_code);
             wire::encode_response(&mut self.out.bytes, id, version, &answer)
         } else {
             let request: SaslAuthenticateRequest = wire::decode(version, body).map_err(malformed)?;
@@ -48,11 +48,11 @@ impl Connection {
                     answer
                 }
             };
-            self.handlers.failures.note(api, answer.error_code);
+            self.handlers.failures.record(api, answer.error_code);
             wire::encode_response(&mut self.out.bytes, id, version, &answer)
         };
         encoded.map_err(|error| refused(RequestError::Encoding(error)))?;
-        self.note_answered(Answered::new(call, Duration::ZERO));
+        self.record_answered(Answered::new(call, Duration::ZERO));
         match failed {
             None => Ok(()),
             Some(refusal) => {

@@ -389,7 +389,7 @@ impl Connection {
         if self.out.is_empty() {
             // Requests without a response, such as Produce with acks=0.
             if !self.unsent.is_empty() {
-                self.note_sent(Instant::now());
+                self.record_sent(Instant::now());
             }
             return Ok(());
         }
@@ -412,7 +412,7 @@ impl Connection {
         }
         // Like Kafka, count the time of the response as activity.
         self.last_activity = Instant::now();
-        self.note_sent(self.last_activity);
+        self.record_sent(self.last_activity);
         Ok(())
     }
 
@@ -474,7 +474,7 @@ impl Connection {
             opened.map_err(refused)?;
             self.input.consume(consumed);
             let waited = if had_pinged { call.received_at.elapsed() } else { Duration::ZERO };
-            self.note_answered(Answered::new(&call, waited));
+            self.record_answered(Answered::new(&call, waited));
             if client.has_pinged.load(Ordering::Relaxed) != had_pinged
                 && let Some(thread) = self.handlers.controller().ok().and_then(|own| own.liveness()?.thread())
             {
@@ -493,7 +493,7 @@ impl Connection {
             };
             let pause = handled.map_err(refused)?;
             self.input.consume(consumed);
-            self.note_answered(Answered::new(&call, Duration::ZERO));
+            self.record_answered(Answered::new(&call, Duration::ZERO));
             self.mute(pause);
         }
         Ok(true)
@@ -510,7 +510,7 @@ impl Connection {
             () = &mut self.stop => return Err(CloseReason::Stopped),
             never = keep_parked(&mut self.input, &self.budget) => match never {},
         };
-        self.note_answered(Answered::new(call, handled.waited));
+        self.record_answered(Answered::new(call, handled.waited));
         self.mute(handled.pause);
         self.flush().await
     }
@@ -551,7 +551,7 @@ impl Connection {
     ) -> Result<(), CloseReason> {
         let pause =
             handled.map_err(|refusal| CloseReason::Refused { api: call.api, version: call.version, refusal })?;
-        self.note_answered(Answered::new(call, since.elapsed()));
+        self.record_answered(Answered::new(call, since.elapsed()));
         self.mute(pause);
         self.flush().await
     }
@@ -582,19 +582,19 @@ impl Connection {
 
     fn take_answer(&mut self, (answer, answered): (Vec<u8>, Answered)) {
         self.out.bytes.extend_from_slice(&answer);
-        self.note_answered(answered);
+        self.record_answered(answered);
     }
 
     /// Records that the response to these requests is in `out`.
     #[inline]
-    fn note_answered(&mut self, answered: Answered) {
+    fn record_answered(&mut self, answered: Answered) {
         if !self.unsent.last_mut().is_some_and(|last| last.merge(&answered)) {
             self.unsent.push(answered);
         }
     }
 
     #[inline]
-    fn note_sent(&mut self, sent: Instant) {
+    fn record_sent(&mut self, sent: Instant) {
         self.unsent.iter().for_each(|answered| self.requests.record(answered, sent));
         self.unsent.clear();
     }

@@ -119,7 +119,7 @@ impl Connection {
         let at_once = handled.count - (self.waiting.len() - waiting);
         if at_once > 0 {
             // All requests of a client have the same version.
-            self.note_answered(Answered { count: at_once as u64, ..answered });
+            self.record_answered(Answered { count: at_once as u64, ..answered });
         }
         self.mute(handled.pause);
         if handled.count > 0 {

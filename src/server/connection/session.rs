@@ -31,7 +31,7 @@ pub(in crate::server) struct Session {
 
 /// The outcome of a SASL token.
 #[derive(Debug)]
-pub(in crate::server) enum Progress {
+pub(in crate::server) enum LoginOutcome {
     /// The client must respond to this challenge.
     Challenge(Vec<u8>),
     /// The client is logged in.
@@ -100,7 +100,7 @@ impl Session {
         &mut self,
         message: &[u8],
         context: &NodeContext,
-    ) -> Result<Progress, LoginError> {
+    ) -> Result<LoginOutcome, LoginError> {
         let Some(mut login) = self.login.take() else {
             let reason = "received a SASL token without a preceding SaslHandshake".to_owned();
             return Err(LoginError { user: None, client_message: reason.clone(), reason });
@@ -108,7 +108,7 @@ impl Session {
         let (user, answer, valid_for) = match login.step(message, self.sasl(), &context.image()).await? {
             LoginStep::Challenge(challenge) => {
                 self.login = Some(login);
-                return Ok(Progress::Challenge(challenge));
+                return Ok(LoginOutcome::Challenge(challenge));
             }
             LoginStep::Done { user, response, valid_for } => (user, response, valid_for),
         };
@@ -126,16 +126,16 @@ impl Session {
         let lifetime = [longest, valid_for].into_iter().flatten().min();
         self.user = Some((login.mechanism, principal.clone()));
         self.ends_at = lifetime.map(|lifetime| Instant::now() + lifetime);
-        Ok(Progress::Done { principal, answer, lifetime })
+        Ok(LoginOutcome::Done { principal, answer, lifetime })
     }
 }
 
 /// The response to SaslAuthenticate.
-pub(in crate::server) fn response(progress: &Result<Progress, LoginError>) -> SaslAuthenticateResponse {
+pub(in crate::server) fn response(progress: &Result<LoginOutcome, LoginError>) -> SaslAuthenticateResponse {
     let response = SaslAuthenticateResponse::default();
     match progress {
-        Ok(Progress::Challenge(challenge)) => response.with_auth_bytes(Bytes::copy_from_slice(challenge)),
-        Ok(Progress::Done { answer, lifetime, .. }) => {
+        Ok(LoginOutcome::Challenge(challenge)) => response.with_auth_bytes(Bytes::copy_from_slice(challenge)),
+        Ok(LoginOutcome::Done { answer, lifetime, .. }) => {
             let lifetime_ms = lifetime.map_or(0, |lifetime| i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
             response.with_auth_bytes(Bytes::copy_from_slice(answer)).with_session_lifetime_ms(lifetime_ms)
         }

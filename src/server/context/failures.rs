@@ -17,7 +17,7 @@ pub struct Failures(PerThread<Mutex<BTreeMap<(ApiKey, i16), u64>>>);
 impl Failures {
     /// Counts an error code of a response. Ignores 0.
     #[inline]
-    pub fn note(&self, api: ApiKey, code: i16) {
+    pub fn record(&self, api: ApiKey, code: i16) {
         if code != NONE {
             self.count(api, code);
         }

@@ -6,7 +6,7 @@ use super::{RETRY_PAUSE, SharePartition, State};
 use crate::config::DeadLetterFailure;
 use crate::coordinator::share::StateError;
 use crate::partition::{Bound, FetchWait};
-use crate::share_partition::dead_letters::{self, Source};
+use crate::share_partition::dead_letters::{self, DeadLetterSource};
 use crate::share_partition::window::{Window, length};
 use crate::types::TopicPartition;
 use std::sync::Arc;
@@ -122,7 +122,7 @@ impl SharePartition {
                 continue;
             }
             let all = failed[0].0.start..failed[failed.len() - 1].0.end;
-            let source = Source { group: &self.key.group, partition: &self.partition };
+            let source = DeadLetterSource { group: &self.key.group, partition: &self.partition };
             let written = match &settings {
                 Some(settings) => dead_letters::write(&self.cx, &source, settings, &failed).await,
                 None => Err("the group no longer has a dead-letter topic".into()),

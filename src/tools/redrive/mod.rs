@@ -65,7 +65,7 @@ pub enum Access {
 /// The dead letters of a topic, up to its end at the start of the redrive.
 pub struct Redrive<'a> {
     scanner: Scanner<'a>,
-    sources: Vec<Source>,
+    sources: Vec<SourcePartition>,
 }
 
 /// Reads dead letters, and finds out what becomes of each.
@@ -78,7 +78,7 @@ struct Scanner<'a> {
 }
 
 /// A partition of dead letters.
-struct Source {
+struct SourcePartition {
     partition: Partition,
     /// The offsets that can be read.
     offsets: Range<i64>,
@@ -107,7 +107,7 @@ impl<'a> Redrive<'a> {
         // In this order, new records do not look like an open transaction.
         let high_watermarks = offsets(OffsetSpec::End, Isolation::ReadUncommitted).await?;
         let ends: BTreeMap<Partition, i64> = offsets(OffsetSpec::End, options.isolation).await?.into_iter().collect();
-        let sources = ends.into_iter().map(|(partition, end)| Source {
+        let sources = ends.into_iter().map(|(partition, end)| SourcePartition {
             offsets: starts.get(&partition).copied().unwrap_or(0)..end,
             has_open_transaction: high_watermarks.get(&partition).is_some_and(|high_watermark| end < *high_watermark),
             end,

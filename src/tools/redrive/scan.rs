@@ -4,7 +4,7 @@ use super::dead_letter::Origin;
 use super::origins::fetch_unless_gone;
 use super::outcome::{Entry, Error, Obstacle, Outcome, Reason, Step};
 use super::select::Selected;
-use super::{Redrive, Scanner, Source};
+use super::{Redrive, Scanner, SourcePartition};
 use crate::client::admin::BatchRead;
 use crate::client::{self, Chunk, Partition, Refused};
 use crate::wire::ErrorCode;
@@ -63,14 +63,14 @@ impl Redrive<'_> {
 }
 
 impl Scanner<'_> {
-    pub(super) fn first_offset(&self, source: &Source) -> i64 {
+    pub(super) fn first_offset(&self, source: &SourcePartition) -> i64 {
         if self.selection.includes_sent { source.offsets.start } else { source.progress.next_offset() }
     }
 
     /// The selected dead letters of one response; `None` at the end of the partition, which this function can move forward.
     pub(super) async fn next_step(
         &mut self,
-        source: &mut Source,
+        source: &mut SourcePartition,
         from: i64,
         budget: &mut Budget,
     ) -> Result<Option<Step>, Error> {
@@ -134,7 +134,7 @@ impl Scanner<'_> {
     fn select_from(
         &self,
         from: i64,
-        source: &Source,
+        source: &SourcePartition,
         chunk: &Chunk,
         step: &mut Step,
         budget: &Budget,

@@ -3,7 +3,7 @@
 use super::outcome::{Entry, Error, Letter, Outcome, Step};
 use super::progress::except_topics;
 use super::scan::Budget;
-use super::{GROUP, Redrive, Scanner, Source};
+use super::{GROUP, Redrive, Scanner, SourcePartition};
 use crate::client::admin::{Admin, Commits, Committer};
 use crate::client::{self, Message, Producer, Router};
 use std::collections::BTreeMap;
@@ -56,7 +56,12 @@ impl Redrive<'_> {
 }
 
 impl<F: AsyncFnMut(&str) -> Result<Producer, client::Error>> Sender<'_, F> {
-    async fn send_step(&mut self, scanner: &Scanner<'_>, source: &mut Source, step: &Step) -> Result<(), Error> {
+    async fn send_step(
+        &mut self,
+        scanner: &Scanner<'_>,
+        source: &mut SourcePartition,
+        step: &Step,
+    ) -> Result<(), Error> {
         let in_flight_max = self.delivery.in_flight_max.min(STEP_LETTERS);
         let letters: Vec<(i64, &Letter)> = step.letters().collect();
         let mut rest = letters.as_slice();
@@ -108,14 +113,17 @@ impl<F: AsyncFnMut(&str) -> Result<Producer, client::Error>> Sender<'_, F> {
     }
 
     /// Stores that the selected dead letters before `until` were sent.
-    async fn complete(&self, scanner: &Scanner<'_>, source: &mut Source, until: i64) -> Result<(), Error> {
+    async fn complete(&self, scanner: &Scanner<'_>, source: &mut SourcePartition, until: i64) -> Result<(), Error> {
         source.progress.add(&except_topics(&scanner.selection.conditions, &source.missing), until);
         store(&self.delivery.router, source).await.map_err(Error::NotStored)
     }
 }
 
 /// Commits the progress. Waits for a coordinator that is moving, because dead letters without a commit are sent again.
-async fn store(router: &Router, Source { partition, progress, .. }: &Source) -> Result<(), client::Error> {
+async fn store(
+    router: &Router,
+    SourcePartition { partition, progress, .. }: &SourcePartition,
+) -> Result<(), client::Error> {
     let admin = Admin::new(router.clone());
     let commits = Commits::from([(partition.clone(), (progress.next_offset(), progress.metadata()))]);
     let commit = || admin.commit_with_metadata(GROUP, Committer::ADMINISTRATOR, &commits);

@@ -4,7 +4,7 @@
 
 use super::outcome::{Error, Letter, Obstacle, Outcome, Reason, Step};
 use super::progress::except_topics;
-use super::{Access, Scanner, Source};
+use super::{Access, Scanner, SourcePartition};
 use crate::client::admin::Admin;
 use crate::client::{self, Partition};
 use crate::record::{BatchBuilder, partition_of};
@@ -29,7 +29,7 @@ pub(super) struct Target {
 
 impl Scanner<'_> {
     /// Chooses the partition for each record, and finds those that cannot go there.
-    pub(super) async fn check_targets(&mut self, source: &mut Source, step: &mut Step) -> Result<(), Error> {
+    pub(super) async fn check_targets(&mut self, source: &mut SourcePartition, step: &mut Step) -> Result<(), Error> {
         for entry in &mut step.entries {
             let Outcome::Send(letter) = &mut entry.outcome else { continue };
             let offset = entry.offset;

@@ -7,7 +7,7 @@
 
 use super::origins::{at, fetch_unless_gone};
 use super::outcome::{Error, Letter, Obstacle, Outcome, Reason, Step};
-use super::{Access, Scanner, Source};
+use super::{Access, Scanner, SourcePartition};
 use crate::client::admin::Admin;
 use crate::client::{self, Chunk, DamagedBatch, Isolation, Partition};
 use crate::wire::ErrorCode;
@@ -27,7 +27,7 @@ type ByOrigin<'a> = BTreeMap<i64, Vec<(i64, &'a Letter)>>;
 
 impl Scanner<'_> {
     /// Skips the dead letters of aborted records, and ends the step at the first one that must wait for its origin.
-    pub(super) async fn check_transactions(&self, source: &mut Source, step: &mut Step) -> Result<(), Error> {
+    pub(super) async fn check_transactions(&self, source: &mut SourcePartition, step: &mut Step) -> Result<(), Error> {
         if self.options.isolation == Isolation::ReadUncommitted {
             return Ok(());
         }

@@ -20,7 +20,7 @@ use super::ClusterSettings;
 use super::changes::Changes;
 use super::heartbeat::check_epoch;
 use super::partition_change::{Election, PartitionChange};
-use super::refusal::Refusal;
+use super::request_error::RequestError;
 use crate::kraft::controller::{Controller, Decision};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
@@ -50,8 +50,12 @@ struct Reports {
 
 impl Controller {
     /// Stores the logs in the tagged `field` of a request, and elects the leaders that follow from them. Returns the field of the response.
-    pub(super) async fn compare_logs(&self, request: &AlterPartitionRequest, field: &[u8]) -> Result<Bytes, Refusal> {
-        let malformed = || Refusal::new(ErrorCode::InvalidRequest, "The logs of replicas are malformed.");
+    pub(super) async fn compare_logs(
+        &self,
+        request: &AlterPartitionRequest,
+        field: &[u8],
+    ) -> Result<Bytes, RequestError> {
+        let malformed = || RequestError::new(ErrorCode::InvalidRequest, "The logs of replicas are malformed.");
         let logs = ReplicaLog::decode(field).ok_or_else(malformed)?;
         let compared = request.unknown_tagged_fields.get(&COMPARED_TAG).map_or(&[][..], |field| field);
         let compared = ReplicaLog::decode(compared).ok_or_else(malformed)?;
@@ -124,7 +128,7 @@ impl ReportedLogs {
             let outdated = reports.logs.extract_if(.., |log| !is_current(image, log));
             reports.earlier.extend(outdated.map(|log| (log.broker, log)));
             reports.compared.retain(|process, _| reports.logs.iter().any(|log| log.broker_epoch == *process));
-            reports.earlier.retain(|id, log| image.brokers.contains_key(id) && is_of_this_outage(image, log));
+            reports.earlier.retain(|id, log| image.brokers.contains_key(id) && is_from_current_outage(image, log));
             !reports.logs.is_empty() || !reports.earlier.is_empty()
         });
     }
@@ -263,11 +267,11 @@ pub(super) fn best_electable<'a>(
 
 fn is_current(image: &ClusterImage, log: &ReplicaLog) -> bool {
     let is_same_process = image.brokers.get(&log.broker).is_some_and(|broker| broker.epoch == log.broker_epoch);
-    is_same_process && is_of_this_outage(image, log)
+    is_same_process && is_from_current_outage(image, log)
 }
 
 /// Whether the report is from a replica of a partition that has had no leader since.
-fn is_of_this_outage(image: &ClusterImage, log: &ReplicaLog) -> bool {
+fn is_from_current_outage(image: &ClusterImage, log: &ReplicaLog) -> bool {
     find(image, log.topic, log.index).is_some_and(|(_, partition)| {
         partition.leader.is_none()
             && partition.leader_epoch == log.leader_epoch

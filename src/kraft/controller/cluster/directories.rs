@@ -6,7 +6,7 @@ use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::heartbeat::check_epoch;
 use super::partition_change::PartitionChange;
-use super::refusal::Refusal;
+use super::request_error::RequestError;
 use crate::kraft::controller::Decision;
 use crate::metadata::{Broker, ClusterImage, Topic};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
@@ -19,7 +19,7 @@ pub(super) fn decide(
     image: &ClusterImage,
     settings: &ClusterSettings,
     request: &AssignReplicasToDirsRequest,
-) -> Result<Decision<Vec<DirectoryData>>, Refusal> {
+) -> Result<Decision<Vec<DirectoryData>>, RequestError> {
     let broker = check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
     let mut changes = Changes::new(image, settings);
     let directories = request.directories.iter().map(|directory| {

@@ -6,7 +6,7 @@ use super::ClusterSettings;
 use super::best_replica::best_electable;
 use super::changes::Changes;
 use super::partition_change::{Election, PartitionChange};
-use super::refusal::Refusal;
+use super::request_error::RequestError;
 use crate::client::topic_name;
 use crate::kraft::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
@@ -36,11 +36,11 @@ pub(super) fn decide(
     settings: &ClusterSettings,
     request: &ElectLeadersRequest,
     logs: &[ReplicaLog],
-) -> Result<Decision<Vec<ReplicaElectionResult>>, Refusal> {
+) -> Result<Decision<Vec<ReplicaElectionResult>>, RequestError> {
     let election = match request.election_type {
         0 => Election::Preferred,
         1 => Election::Forced,
-        other => return Err(Refusal::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"))),
+        other => return Err(RequestError::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"))),
     };
     let accepted = request.unknown_tagged_fields.get(&TAG).and_then(|field| ReplicaLog::decode(field));
     let needs_log = election == Election::Forced && accepted.is_some();
@@ -57,11 +57,11 @@ pub(super) fn decide(
 }
 
 /// The results of a request that is rejected as a whole.
-pub(super) fn refuse_all(request: &ElectLeadersRequest, refusal: &Refusal) -> Vec<ReplicaElectionResult> {
+pub(super) fn refuse_all(request: &ElectLeadersRequest, error: &RequestError) -> Vec<ReplicaElectionResult> {
     let topics = request.topic_partitions.iter().flatten().map(|wanted| {
         let partitions = wanted.partitions.iter().map(|index| {
             let result = PartitionResult::default().with_partition_id(*index);
-            result.with_error_code(refusal.code.code()).with_error_message(refusal.text())
+            result.with_error_code(error.code.code()).with_error_message(error.message())
         });
         ReplicaElectionResult::default().with_topic(wanted.topic.clone()).with_partition_result(partitions.collect())
     });
@@ -80,15 +80,15 @@ fn elect_needed(changes: &mut Changes<'_>, topic: &Topic, requested: &Requested)
 fn elect_in(changes: &mut Changes<'_>, wanted: &TopicPartitions, requested: &Requested) -> ReplicaElectionResult {
     let partitions = wanted.partitions.iter().map(|index| {
         let elected = elect(changes, wanted.topic.as_str(), *index, requested);
-        let (code, text) = elected.map_or_else(|refusal| (refusal.code.code(), refusal.text()), |()| (NONE, None));
+        let (code, text) = elected.map_or_else(|error| (error.code.code(), error.message()), |()| (NONE, None));
         PartitionResult::default().with_partition_id(*index).with_error_code(code).with_error_message(text)
     });
     let partitions = partitions.collect();
     ReplicaElectionResult::default().with_topic(wanted.topic.clone()).with_partition_result(partitions)
 }
 
-fn elect(changes: &mut Changes<'_>, name: &str, index: i32, requested: &Requested) -> Result<(), Refusal> {
-    let unknown = |text: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, text);
+fn elect(changes: &mut Changes<'_>, name: &str, index: i32, requested: &Requested) -> Result<(), RequestError> {
+    let unknown = |text: String| RequestError::new(ErrorCode::UnknownTopicOrPartition, text);
     let topic = changes.image().topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
     let index = PartitionIndex(index);
     let partition = changes.partition(topic, index);
@@ -102,22 +102,22 @@ fn elect(changes: &mut Changes<'_>, name: &str, index: i32, requested: &Requeste
     };
     if !is_needed {
         let text = "Leader election not needed for topic partition.";
-        return Err(Refusal::new(ErrorCode::ElectionNotNeeded, text));
+        return Err(RequestError::new(ErrorCode::ElectionNotNeeded, text));
     }
     let election = match requested.logs.get(&(topic.id, index)) {
         None if requested.needs_log => {
-            return Err(Refusal::new(code, format!("{name} was deleted and created again: repeat the command")));
+            return Err(RequestError::new(code, format!("{name} was deleted and created again: repeat the command")));
         }
         None => requested.election,
         Some(logs) => {
             let current = logs.iter().filter(|log| log.leader_epoch == partition.leader_epoch);
-            let best = best_electable(changes, partition, current).ok_or_else(|| Refusal::new(code, text))?.broker;
+            let best = best_electable(changes, partition, current).ok_or_else(|| RequestError::new(code, text))?.broker;
             if partition.placement.eligible.contains(&best) { Election::Complete(best) } else { Election::Best(best) }
         }
     };
     match changes.change(topic, index, &PartitionChange { election, ..PartitionChange::default() }) {
         true => Ok(()),
-        false => Err(Refusal::new(code, text)),
+        false => Err(RequestError::new(code, text)),
     }
 }
 

@@ -16,7 +16,7 @@
 use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::partition_change::PartitionChange;
-use super::refusal::Refusal;
+use super::request_error::RequestError;
 use crate::kraft::controller::Decision;
 use crate::kraft::membership::IsrExit;
 use crate::metadata::records::BrokerRegistrationChangeRecord;
@@ -42,7 +42,7 @@ pub(super) enum BrokerState {
 
 /// The progress of a broker in the metadata log.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Progress {
+pub(super) struct MetadataProgress {
     /// The offset of the broker's registration.
     pub(super) registered_at: Offset,
     /// Whether all active brokers know that this one has left its ISRs. Only for a broker in controlled shutdown.
@@ -61,8 +61,8 @@ pub(super) struct HeartbeatReply {
 ///
 /// # Errors
 /// `STALE_BROKER_EPOCH`: it is not registered, or another process of it is.
-pub(super) fn check_epoch(image: &ClusterImage, id: BrokerId, epoch: i64) -> Result<&Broker, Refusal> {
-    let stale = |text: String| Refusal::new(ErrorCode::StaleBrokerEpoch, text);
+pub(super) fn check_epoch(image: &ClusterImage, id: BrokerId, epoch: i64) -> Result<&Broker, RequestError> {
+    let stale = |text: String| RequestError::new(ErrorCode::StaleBrokerEpoch, text);
     let broker = image.brokers.get(&id);
     let broker = broker.ok_or_else(|| stale(format!("No broker registration found for broker id {id}")))?;
     if broker.epoch.0 != epoch {
@@ -76,8 +76,8 @@ pub(super) fn decide(
     image: &ClusterImage,
     settings: &ClusterSettings,
     request: &BrokerHeartbeatRequest,
-    progress: impl FnOnce(&Broker) -> Progress,
-) -> Result<Decision<HeartbeatReply>, Refusal> {
+    progress: impl FnOnce(&Broker) -> MetadataProgress,
+) -> Result<Decision<HeartbeatReply>, RequestError> {
     let broker = check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
     let progress = progress(broker);
     let is_caught_up = request.current_metadata_offset >= progress.registered_at.0;

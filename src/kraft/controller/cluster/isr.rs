@@ -8,7 +8,7 @@ use super::ClusterSettings;
 use super::changes::Changes;
 use super::heartbeat::check_epoch;
 use super::partition_change::{PartitionChange, recovery_state};
-use super::refusal::Refusal;
+use super::request_error::RequestError;
 use crate::kraft::controller::Decision;
 use crate::metadata::records::LeaderRecoveryState;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
@@ -22,7 +22,7 @@ pub(super) fn decide(
     image: &ClusterImage,
     settings: &ClusterSettings,
     request: &AlterPartitionRequest,
-) -> Result<Decision<Vec<TopicData>>, Refusal> {
+) -> Result<Decision<Vec<TopicData>>, RequestError> {
     let sender = check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?.id;
     let mut changes = Changes::new(image, settings);
     let topics = request.topics.iter().map(|wanted| {

@@ -20,8 +20,8 @@ mod heartbeat;
 mod isr;
 mod partition_change;
 mod reassignment;
-mod refusal;
 mod registration;
+mod request_error;
 mod sessions;
 mod suspicions;
 
@@ -43,7 +43,7 @@ use best_replica::ReportedLogs;
 use bytes::Bytes;
 use changes::{BrokerEvent, Changes};
 use detection::Detection;
-use heartbeat::{BrokerState, HeartbeatReply, Progress};
+use heartbeat::{BrokerState, HeartbeatReply, MetadataProgress};
 use kafka_protocol::messages::{
     self, AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse, AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest,
@@ -53,7 +53,7 @@ use kafka_protocol::messages::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 use parking_lot::Mutex;
-use refusal::Refusal;
+use request_error::RequestError;
 use sessions::Sessions;
 use std::time::Duration;
 use tracing::info;
@@ -156,12 +156,12 @@ impl Controller {
                 info!(broker = %id, broker_epoch = epoch, "registered broker");
                 BrokerRegistrationResponse::default().with_broker_epoch(epoch)
             }
-            Err(refusal) => {
+            Err(error) => {
                 // Brokers retry during an election.
-                if refusal.code != ErrorCode::NotController {
-                    info!(broker = %id, error = %refusal, "rejected the registration of a broker");
+                if error.code != ErrorCode::NotController {
+                    info!(broker = %id, error = %error, "rejected the registration of a broker");
                 }
-                BrokerRegistrationResponse::default().with_error_code(refusal.code.code()).with_broker_epoch(-1)
+                BrokerRegistrationResponse::default().with_error_code(error.code.code()).with_broker_epoch(-1)
             }
         }
     }
@@ -182,7 +182,7 @@ impl Controller {
                     let shutdown_at = sessions.shutdown_at(image, broker);
                     sessions.lowest_applied(image).is_none_or(|applied| shutdown_at <= applied)
                 };
-                Progress { registered_at, is_shutdown_applied }
+                MetadataProgress { registered_at, is_shutdown_applied }
             })
         });
         match decided.await {
@@ -199,7 +199,7 @@ impl Controller {
                     .with_should_shut_down(state == BrokerState::ShutdownNow)
                     .with_unknown_tagged_fields(IsrExit::confirmation(&request.unknown_tagged_fields))
             }
-            Err(refusal) => BrokerHeartbeatResponse::default().with_error_code(refusal.code.code()),
+            Err(error) => BrokerHeartbeatResponse::default().with_error_code(error.code.code()),
         }
     }
 
@@ -208,12 +208,12 @@ impl Controller {
         if let Some(logs) = request.unknown_tagged_fields.get(&replica_logs::TAG) {
             return match self.compare_logs(&request, logs).await {
                 Ok(field) => AlterPartitionResponse::default().with_unknown_tagged_field(replica_logs::TAG, field),
-                Err(refusal) => AlterPartitionResponse::default().with_error_code(refusal.code.code()),
+                Err(error) => AlterPartitionResponse::default().with_error_code(error.code.code()),
             };
         }
         match self.answer(|image| isr::decide(image, &self.cluster.settings, &request)).await {
             Ok(decided) => AlterPartitionResponse::default().with_topics(decided.reply),
-            Err(refusal) => AlterPartitionResponse::default().with_error_code(refusal.code.code()),
+            Err(error) => AlterPartitionResponse::default().with_error_code(error.code.code()),
         }
     }
 
@@ -221,7 +221,7 @@ impl Controller {
     pub async fn assign_replicas_to_dirs(&self, request: AssignReplicasToDirsRequest) -> AssignReplicasToDirsResponse {
         match self.answer(|image| directories::decide(image, &self.cluster.settings, &request)).await {
             Ok(decided) => AssignReplicasToDirsResponse::default().with_directories(decided.reply),
-            Err(refusal) => AssignReplicasToDirsResponse::default().with_error_code(refusal.code.code()),
+            Err(error) => AssignReplicasToDirsResponse::default().with_error_code(error.code.code()),
         }
     }
 
@@ -235,7 +235,7 @@ impl Controller {
             Ok(Decided { reply: ids, .. }) => AllocateProducerIdsResponse::default()
                 .with_producer_id_start(messages::ProducerId(ids.start))
                 .with_producer_id_len(i32::try_from(ids.end - ids.start).expect("a block has 1000 ids")),
-            Err(refusal) => AllocateProducerIdsResponse::default().with_error_code(refusal.code.code()),
+            Err(error) => AllocateProducerIdsResponse::default().with_error_code(error.code.code()),
         }
     }
 
@@ -244,9 +244,9 @@ impl Controller {
         let id = BrokerId(request.broker_id.0);
         match self.answer(|image| registration::decide_removal(image, &self.cluster.settings, id)).await {
             Ok(_) => UnregisterBrokerResponse::default().with_error_message(None),
-            Err(refusal) => UnregisterBrokerResponse::default()
-                .with_error_code(refusal.code.code())
-                .with_error_message(refusal.text()),
+            Err(error) => UnregisterBrokerResponse::default()
+                .with_error_code(error.code.code())
+                .with_error_message(error.message()),
         }
     }
 
@@ -262,9 +262,9 @@ impl Controller {
             Ok(decided) => ElectLeadersResponse::default()
                 .with_unknown_tagged_fields(accepted.iter().map(|_| (replica_logs::TAG, Bytes::new())).collect())
                 .with_replica_election_results(decided.reply),
-            Err(refusal) => ElectLeadersResponse::default()
-                .with_error_code(refusal.code.code())
-                .with_replica_election_results(elections::refuse_all(&request, &refusal)),
+            Err(error) => ElectLeadersResponse::default()
+                .with_error_code(error.code.code())
+                .with_replica_election_results(elections::refuse_all(&request, &error)),
         }
     }
 
@@ -278,7 +278,7 @@ impl Controller {
             .with_error_message(None);
         match self.answer_user(|image| Ok(reassignment::decide(image, &self.cluster.settings, &request))).await {
             Ok(decided) => response.with_responses(decided.reply),
-            Err(refusal) => response.with_error_code(refusal.code.code()).with_error_message(refusal.text()),
+            Err(error) => response.with_error_code(error.code.code()).with_error_message(error.message()),
         }
     }
 
@@ -290,7 +290,7 @@ impl Controller {
         let response = ListPartitionReassignmentsResponse::default().with_error_message(None);
         match self.answer(|image| Ok((Vec::new(), reassignment::list(image, &request)))).await {
             Ok(decided) => response.with_topics(decided.reply),
-            Err(refusal) => response.with_error_code(refusal.code.code()).with_error_message(refusal.text()),
+            Err(error) => response.with_error_code(error.code.code()).with_error_message(error.message()),
         }
     }
 
@@ -301,31 +301,31 @@ impl Controller {
     ) -> ControllerRegistrationResponse {
         match self.answer(|image| registration::decide_controller(image, &request)).await {
             Ok(_) => ControllerRegistrationResponse::default().with_error_message(None),
-            Err(refusal) => ControllerRegistrationResponse::default()
-                .with_error_code(refusal.code.code())
-                .with_error_message(refusal.text()),
+            Err(error) => ControllerRegistrationResponse::default()
+                .with_error_code(error.code.code())
+                .with_error_message(error.message()),
         }
     }
 
     /// As [`answer`](Controller::answer), within the limits for a user's request.
     async fn answer_user<T>(
         &self,
-        mut decide: impl FnMut(&ClusterImage) -> Result<Decision<T>, Refusal>,
-    ) -> Result<Decided<T>, Refusal> {
+        mut decide: impl FnMut(&ClusterImage) -> Result<Decision<T>, RequestError>,
+    ) -> Result<Decided<T>, RequestError> {
         self.answer(|image| Ok(limits::check_size(image, decide(image)?)?)).await
     }
 
     /// Decides a request as the active controller, and commits the records.
     async fn answer<T>(
         &self,
-        mut decide: impl FnMut(&ClusterImage) -> Result<Decision<T>, Refusal>,
-    ) -> Result<Decided<T>, Refusal> {
+        mut decide: impl FnMut(&ClusterImage) -> Result<Decision<T>, RequestError>,
+    ) -> Result<Decided<T>, RequestError> {
         if !self.is_active() {
-            return Err(Refusal::not_controller());
+            return Err(RequestError::not_controller());
         }
         let decided = self.decide(|image| match decide(image) {
             Ok((records, reply)) => Ok((records, Ok(reply))),
-            Err(refusal) => Ok((Vec::new(), Err(refusal))),
+            Err(error) => Ok((Vec::new(), Err(error))),
         });
         let Decided { reply, end } = decided.await?;
         Ok(Decided { reply: reply?, end })

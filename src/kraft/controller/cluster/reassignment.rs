@@ -8,7 +8,7 @@
 use super::ClusterSettings;
 use super::changes::Changes;
 use super::partition_change::{Election, PartitionChange, drops_needed_copy};
-use super::refusal::Refusal;
+use super::request_error::RequestError;
 use crate::client::topic_name;
 use crate::kraft::controller::Decision;
 use crate::kraft::controller::topic::check_assignment;
@@ -40,7 +40,7 @@ pub(super) fn decide(
                     Some(target) => reassign(&mut changes, topic, index, target, may_change_factor),
                     None => cancel(&mut changes, topic, index),
                 });
-            let (code, text) = altered.map_or_else(|refusal| (refusal.code.code(), refusal.text()), |()| (NONE, None));
+            let (code, text) = altered.map_or_else(|error| (error.code.code(), error.message()), |()| (NONE, None));
             let answer = ReassignablePartitionResponse::default().with_partition_index(wanted.partition_index);
             answer.with_error_code(code).with_error_message(text)
         });
@@ -51,8 +51,8 @@ pub(super) fn decide(
     changes.with_reply(topics)
 }
 
-fn find<'a>(changes: &Changes<'a>, name: &str, index: i32) -> Result<(&'a Topic, PartitionIndex), Refusal> {
-    let unknown = |text: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, text);
+fn find<'a>(changes: &Changes<'a>, name: &str, index: i32) -> Result<(&'a Topic, PartitionIndex), RequestError> {
+    let unknown = |text: String| RequestError::new(ErrorCode::UnknownTopicOrPartition, text);
     let topic = changes.image().topic(name);
     let topic = topic.ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
     match topic.partition(PartitionIndex(index)) {
@@ -68,13 +68,13 @@ fn reassign<'a>(
     index: PartitionIndex,
     target: Vec<BrokerId>,
     may_change_factor: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), RequestError> {
     let Some(partition) = changes.partition(topic, index) else { return Ok(()) };
     check_target(changes.image(), partition, &target)?;
     let factor = partition.replicas.len() - partition.placement.removing.len();
     if !may_change_factor && factor != target.len() {
         let text = format!("The replication factor is changed from {factor} to {}", target.len());
-        return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, text));
+        return Err(RequestError::new(ErrorCode::InvalidReplicationFactor, text));
     }
     // Replicas that an earlier reassignment has added stay in the list, so that a cancellation returns to the original ones.
     let (current, added) = (&partition.replicas, &partition.placement.adding);
@@ -89,7 +89,11 @@ fn reassign<'a>(
 }
 
 /// A reassignment in progress may keep earlier replicas on unregistered brokers, as its cancellation would. Kafka refuses that.
-fn check_target(image: &ClusterImage, partition: &PartitionRegistration, target: &[BrokerId]) -> Result<(), Refusal> {
+fn check_target(
+    image: &ClusterImage,
+    partition: &PartitionRegistration,
+    target: &[BrokerId],
+) -> Result<(), RequestError> {
     let is_registered = |id: &BrokerId| image.brokers.contains_key(id);
     let may_keep = is_in_progress(partition) && target.iter().any(is_registered);
     let mut missing = BTreeSet::new();
@@ -106,10 +110,10 @@ fn check_target(image: &ClusterImage, partition: &PartitionRegistration, target:
 }
 
 /// Returns to the replicas before the reassignment.
-fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex) -> Result<(), Refusal> {
+fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex) -> Result<(), RequestError> {
     let Some(partition) = changes.partition(topic, index) else { return Ok(()) };
     if !is_in_progress(partition) {
-        return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, ""));
+        return Err(RequestError::new(ErrorCode::NoReassignmentInProgress, ""));
     }
     let is_original = |id: &&BrokerId| !partition.placement.adding.contains(id);
     let replicas: Vec<_> = partition.replicas.iter().filter(is_original).copied().collect();
@@ -123,7 +127,7 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
                 "Unable to revert partition assignment for {}:{index} because it would require an unclean leader election.",
                 topic.name
             );
-            return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
+            return Err(RequestError::new(ErrorCode::InvalidReplicaAssignment, text));
         }
         if !can_compare_logs(changes, &replicas) {
             let eligible = replicas.iter().find(|id| partition.placement.eligible.contains(id));
@@ -140,7 +144,7 @@ fn cancel<'a>(changes: &mut Changes<'a>, topic: &'a Topic, index: PartitionIndex
              of new replicas that are gone for good.",
             topic.name
         );
-        return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
+        return Err(RequestError::new(ErrorCode::InvalidReplicaAssignment, text));
     }
     let (isr, replicas, adding, removing) = (Some(isr), Some(replicas), Some(Vec::new()), Some(Vec::new()));
     let change = PartitionChange { isr, replicas, adding, removing, recovery, election, ..PartitionChange::default() };

@@ -9,7 +9,7 @@
 
 use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
-use super::refusal::Refusal;
+use super::request_error::RequestError;
 use crate::kraft::controller::Decision;
 use crate::kraft::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
 use crate::kraft::controller::share_settings;
@@ -32,7 +32,7 @@ pub(super) fn decide_broker(
     settings: &ClusterSettings,
     request: &BrokerRegistrationRequest,
     is_live: impl Fn(&Broker) -> bool,
-) -> Result<Decision<BrokerEpoch>, Refusal> {
+) -> Result<Decision<BrokerEpoch>, RequestError> {
     let id = BrokerId(request.broker_id.0);
     let registered = image.brokers.get(&id);
     check_identity(image, request)?;
@@ -40,7 +40,7 @@ pub(super) fn decide_broker(
     if known.is_none() && registered.is_some_and(is_live) {
         let text = "Another broker is registered with that broker id. If the broker was recently restarted this should \
                     self-resolve once the heartbeat manager expires the broker's session.";
-        return Err(Refusal::new(ErrorCode::DuplicateBrokerRegistration, text));
+        return Err(RequestError::new(ErrorCode::DuplicateBrokerRegistration, text));
     }
     check_directories(image, id, request)?;
     let endpoints = request
@@ -61,7 +61,8 @@ pub(super) fn decide_broker(
         cordoned_log_dirs: known.and_then(|broker| broker.cordoned_log_dirs.clone()),
     };
     let (epoch, broker) = (record.broker_epoch, Broker::from(&record));
-    share_settings::check_broker(image, &broker).map_err(|text| Refusal::new(ErrorCode::UnsupportedVersion, text))?;
+    share_settings::check_broker(image, &broker)
+        .map_err(|text| RequestError::new(ErrorCode::UnsupportedVersion, text))?;
     if known == Some(&broker) {
         return Ok((Vec::new(), epoch));
     }
@@ -76,28 +77,28 @@ pub(super) fn decide_broker(
 }
 
 /// Checks the ID and the lengths of the lists, which later checks compare with those of other registrations.
-pub(super) fn check_bounds(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+pub(super) fn check_bounds(request: &BrokerRegistrationRequest) -> Result<(), RequestError> {
     check_node_id(request.broker_id.0)?;
     if request.listeners.len().max(request.log_dirs.len()) <= REGISTERED_ITEMS_MAX {
         return Ok(());
     }
     let text = format!("A broker can register at most {REGISTERED_ITEMS_MAX} listeners, and as many log directories.");
-    Err(Refusal::new(ErrorCode::InvalidRegistration, text))
+    Err(RequestError::new(ErrorCode::InvalidRegistration, text))
 }
 
-fn check_node_id(id: i32) -> Result<(), Refusal> {
+fn check_node_id(id: i32) -> Result<(), RequestError> {
     if id >= 0 {
         return Ok(());
     }
-    Err(Refusal::new(ErrorCode::InvalidRegistration, format!("The node ID {id} is negative.")))
+    Err(RequestError::new(ErrorCode::InvalidRegistration, format!("The node ID {id} is negative.")))
 }
 
-fn check_size(image: &ClusterImage, registration: &MetadataRecord) -> Result<(), Refusal> {
+fn check_size(image: &ClusterImage, registration: &MetadataRecord) -> Result<(), RequestError> {
     if registration.encode(image.metadata_version()).len() <= REGISTRATION_BYTES_MAX {
         return Ok(());
     }
     let text = format!("The registration is larger than {REGISTRATION_BYTES_MAX} bytes.");
-    Err(Refusal::new(ErrorCode::InvalidRegistration, text))
+    Err(RequestError::new(ErrorCode::InvalidRegistration, text))
 }
 
 /// Lets a broker with new addresses wait until each other one has sent a heartbeat or is fenced. In a copy of a cluster, it would otherwise
@@ -106,14 +107,14 @@ pub(super) fn check_move(
     image: &ClusterImage,
     request: &BrokerRegistrationRequest,
     has_heartbeat: impl Fn(&Broker) -> bool,
-) -> Result<(), Refusal> {
+) -> Result<(), RequestError> {
     let id = BrokerId(request.broker_id.0);
     let is_kept = |old: &Endpoint| request.listeners.iter().any(|new| *new.host == *old.host && new.port == old.port);
     let has_moved = image.brokers.get(&id).is_some_and(|broker| !broker.endpoints.iter().all(is_kept));
     let is_doubtful = |other: &&Broker| has_moved && other.id != id && !other.fenced && !has_heartbeat(other);
     let Some(other) = image.brokers.values().find(is_doubtful) else { return Ok(()) };
     let text = format!("The broker has new addresses, and broker {} has not confirmed its own yet.", other.id);
-    Err(Refusal::new(ErrorCode::DuplicateBrokerRegistration, text))
+    Err(RequestError::new(ErrorCode::DuplicateBrokerRegistration, text))
 }
 
 /// Removes the previous process of a broker from ISRs, and from the eligible leader replicas where it may have lost records.
@@ -137,21 +138,25 @@ fn remove_replicas(changes: &mut Changes<'_>, previous: Option<&Broker>, request
     changes.update_leaders_and_isrs(BrokerEvent::Leaves(id), |partition| partition.isr.contains(&id));
 }
 
-fn check_identity(image: &ClusterImage, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+fn check_identity(image: &ClusterImage, request: &BrokerRegistrationRequest) -> Result<(), RequestError> {
     let (expected, given) = (&*image.cluster_id.0, request.cluster_id.as_str());
     if expected != given {
         let text = format!("Expected cluster ID {expected}, but got cluster ID {given}");
-        return Err(Refusal::new(ErrorCode::InconsistentClusterId, text));
+        return Err(RequestError::new(ErrorCode::InconsistentClusterId, text));
     }
     if request.is_migrating_zk_broker {
         let text = "Controller does not support registering ZK brokers.";
-        return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, text));
+        return Err(RequestError::new(ErrorCode::BrokerIdNotRegistered, text));
     }
     Ok(())
 }
 
-fn check_directories(image: &ClusterImage, id: BrokerId, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
-    let refuse = |text: String| Err(Refusal::new(ErrorCode::InvalidRegistration, text));
+fn check_directories(
+    image: &ClusterImage,
+    id: BrokerId,
+    request: &BrokerRegistrationRequest,
+) -> Result<(), RequestError> {
+    let refuse = |text: String| Err(RequestError::new(ErrorCode::InvalidRegistration, text));
     let directories = &request.log_dirs;
     if directories.is_empty() {
         return refuse("No directories specified in request".into());
@@ -172,7 +177,10 @@ fn check_directories(image: &ClusterImage, id: BrokerId, request: &BrokerRegistr
 }
 
 /// Checks that the broker supports the finalized level of every feature. A feature that it does not name counts as level 0.
-fn check_features(image: &ClusterImage, request: &BrokerRegistrationRequest) -> Result<Vec<SupportedFeature>, Refusal> {
+fn check_features(
+    image: &ClusterImage,
+    request: &BrokerRegistrationRequest,
+) -> Result<Vec<SupportedFeature>, RequestError> {
     let check = |feature: &SupportedFeature, finalized: i16| {
         if (feature.min_level..=feature.max_level).contains(&finalized) {
             return Ok(());
@@ -182,7 +190,7 @@ fn check_features(image: &ClusterImage, request: &BrokerRegistrationRequest) -> 
              wants a version between {} and {}, inclusive.",
             feature.name, feature.min_level, feature.max_level
         );
-        Err(Refusal::new(ErrorCode::UnsupportedVersion, text))
+        Err(RequestError::new(ErrorCode::UnsupportedVersion, text))
     };
     let supported = request.features.iter().map(|feature| {
         let (min_level, max_level) = (feature.min_supported_version, feature.max_supported_version);
@@ -198,7 +206,7 @@ fn check_features(image: &ClusterImage, request: &BrokerRegistrationRequest) -> 
     }
     if !supported.iter().any(|feature| feature.name == METADATA_VERSION) {
         let text = "Request features do not contain 'metadata.version'";
-        return Err(Refusal::new(ErrorCode::InvalidRegistration, text));
+        return Err(RequestError::new(ErrorCode::InvalidRegistration, text));
     }
     for (name, level) in finalized {
         if !supported.iter().any(|feature| feature.name == name) {
@@ -208,8 +216,8 @@ fn check_features(image: &ClusterImage, request: &BrokerRegistrationRequest) -> 
     Ok(supported)
 }
 
-fn endpoint(name: &str, host: &str, port: u16, protocol: i16) -> Result<Endpoint, Refusal> {
-    let unknown = || Refusal::new(ErrorCode::InvalidRegistration, format!("Unknown security protocol {protocol}"));
+fn endpoint(name: &str, host: &str, port: u16, protocol: i16) -> Result<Endpoint, RequestError> {
+    let unknown = || RequestError::new(ErrorCode::InvalidRegistration, format!("Unknown security protocol {protocol}"));
     let protocol = SecurityProtocol::from_code(protocol).ok_or_else(unknown)?;
     Ok(Endpoint { name: name.to_owned(), host: host.to_owned(), port, protocol })
 }
@@ -219,14 +227,14 @@ pub(super) fn decide_removal(
     image: &ClusterImage,
     settings: &ClusterSettings,
     id: BrokerId,
-) -> Result<Decision<()>, Refusal> {
+) -> Result<Decision<()>, RequestError> {
     if settings.permanent_broker == Some(id) {
         let text = format!("Broker ID {id} is running; only a stopped broker can be unregistered");
-        return Err(Refusal::new(ErrorCode::InvalidRequest, text));
+        return Err(RequestError::new(ErrorCode::InvalidRequest, text));
     }
     let Some(broker) = image.brokers.get(&id) else {
         let text = format!("Broker ID {id} is not currently registered");
-        return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, text));
+        return Err(RequestError::new(ErrorCode::BrokerIdNotRegistered, text));
     };
     let mut changes = Changes::new(image, settings);
     changes.update_leaders_and_isrs(BrokerEvent::Leaves(id), |partition| partition.isr.contains(&id));
@@ -238,7 +246,7 @@ pub(super) fn decide_removal(
 pub(super) fn decide_controller(
     image: &ClusterImage,
     request: &ControllerRegistrationRequest,
-) -> Result<Decision<()>, Refusal> {
+) -> Result<Decision<()>, RequestError> {
     check_node_id(request.controller_id)?;
     let endpoints = request
         .listeners

@@ -73,7 +73,7 @@ impl Cluster {
     /// Sends a heartbeat from a broker that has applied everything, as all others have.
     fn beat(&mut self, id: i32, change: impl Fn(BrokerHeartbeatRequest) -> BrokerHeartbeatRequest) -> BrokerState {
         let request = change(heartbeat(id, self.broker(id).epoch.0));
-        let progress = |_: &Broker| Progress { registered_at: Offset(0), is_shutdown_applied: true };
+        let progress = |_: &Broker| MetadataProgress { registered_at: Offset(0), is_shutdown_applied: true };
         let decision = heartbeat::decide(&self.image, &self.settings, &request, progress);
         self.apply(decision.unwrap()).state
     }

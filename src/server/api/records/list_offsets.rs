@@ -52,7 +52,7 @@ enum Point {
 }
 
 impl Point {
-    fn of(timestamp: i64, version: i16) -> Option<Point> {
+    fn from_timestamp(timestamp: i64, version: i16) -> Option<Point> {
         match timestamp {
             LATEST => Some(Point::Latest),
             EARLIEST => Some(Point::Earliest),
@@ -138,7 +138,7 @@ async fn find(
     version: i16,
     bound: Bound,
 ) -> Result<Option<TimestampOffset>, ErrorCode> {
-    let point = Point::of(wanted.timestamp, version).ok_or(ErrorCode::UnsupportedVersion)?;
+    let point = Point::from_timestamp(wanted.timestamp, version).ok_or(ErrorCode::UnsupportedVersion)?;
     let partition = services.partitions.find(topic, PartitionIndex(wanted.partition_index)).map_err(lookup_error)?;
     let epoch = LeaderEpoch(wanted.current_leader_epoch);
     let epoch = (version >= 4 && epoch != LeaderEpoch::NONE).then_some(epoch);
@@ -174,14 +174,14 @@ mod tests {
 
     #[test]
     fn a_special_timestamp_is_valid_only_from_its_version_on() {
-        assert_eq!(Point::of(MAX_TIMESTAMP, 6), None);
-        assert_eq!(Point::of(MAX_TIMESTAMP, 7), Some(Point::MaxTimestamp));
-        assert_eq!(Point::of(EARLIEST_LOCAL, 7), None);
-        assert_eq!(Point::of(EARLIEST_LOCAL, 8), Some(Point::Earliest));
-        assert_eq!(Point::of(LATEST_TIERED, 8), None);
-        assert_eq!(Point::of(EARLIEST_PENDING_UPLOAD, 10), None);
-        assert_eq!(Point::of(EARLIEST_PENDING_UPLOAD, 11), Some(Point::Tiered));
-        assert_eq!(Point::of(-7, 11), None);
-        assert_eq!(Point::of(0, 1), Some(Point::Time(TimestampMs(0))));
+        assert_eq!(Point::from_timestamp(MAX_TIMESTAMP, 6), None);
+        assert_eq!(Point::from_timestamp(MAX_TIMESTAMP, 7), Some(Point::MaxTimestamp));
+        assert_eq!(Point::from_timestamp(EARLIEST_LOCAL, 7), None);
+        assert_eq!(Point::from_timestamp(EARLIEST_LOCAL, 8), Some(Point::Earliest));
+        assert_eq!(Point::from_timestamp(LATEST_TIERED, 8), None);
+        assert_eq!(Point::from_timestamp(EARLIEST_PENDING_UPLOAD, 10), None);
+        assert_eq!(Point::from_timestamp(EARLIEST_PENDING_UPLOAD, 11), Some(Point::Tiered));
+        assert_eq!(Point::from_timestamp(-7, 11), None);
+        assert_eq!(Point::from_timestamp(0, 1), Some(Point::Time(TimestampMs(0))));
     }
 }

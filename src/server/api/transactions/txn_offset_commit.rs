@@ -46,7 +46,7 @@ impl From<GroupError> for CommitError {
 }
 
 impl CommitError {
-    fn of(version: i16, error: TransactionError) -> CommitError {
+    fn for_version(version: i16, error: TransactionError) -> CommitError {
         CommitError(match error {
             TransactionError::Unavailable(_) | TransactionError::Concurrent => ErrorCode::CoordinatorNotAvailable,
             TransactionError::ProducerFenced => ErrorCode::InvalidProducerEpoch,
@@ -96,7 +96,7 @@ pub(in crate::server) async fn handle(
             None => Err(Unavailable::NotCoordinator.into()),
         };
         let committed = services.groups.commit_in_transaction(&group, &claim, producer, commits, |_| {
-            role.map_err(|error| CommitError::of(call.version, error))
+            role.map_err(|error| CommitError::for_version(call.version, error))
         });
         let committed = match committed.await {
             Ok(committed) => committed.into_iter().map(|outcome| outcome.map_err(group_error)).collect(),

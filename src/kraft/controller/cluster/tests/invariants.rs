@@ -70,7 +70,7 @@ impl Run {
         let mut request = heartbeat(id, self.cluster.broker(id).epoch.0);
         (request.want_fence, request.want_shut_down) = (one_in(4), one_in(6));
         request.offline_log_dirs.extend(one_in(10).then(|| directory(id)));
-        let progress = Progress { registered_at: Offset(0), is_shutdown_applied: one_in(2) };
+        let progress = MetadataProgress { registered_at: Offset(0), is_shutdown_applied: one_in(2) };
         heartbeat::decide(&self.cluster.image, &self.cluster.settings, &request, |_| progress).unwrap().0
     }
 

@@ -83,7 +83,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
         Ok(read) => read,
         Err(code) => {
             let pause = finish(services, call, Used::Nothing, spent);
-            services.failures.note(call.api, code.code());
+            services.failures.record(call.api, code.code());
             write_empty(call, code.code(), 0, pause, out);
             return Handled { pause, waited: Duration::ZERO };
         }
@@ -92,7 +92,7 @@ pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out:
         if limits.is_consumer {
             found.count_read();
         }
-        services.failures.note(call.api, found.code);
+        services.failures.record(call.api, found.code);
     });
     retain_changed(&context, &mut found);
     let mark = out.mark();

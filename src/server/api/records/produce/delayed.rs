@@ -56,7 +56,7 @@ impl DelayedProduce {
         for wait in &self.waits {
             if let Err(e) = wait.partition.wait_until_acknowledged(wait.end, wait.acks, self.deadline).await {
                 let code = unacknowledged(e).code();
-                services.failures.note(ApiKey::Produce, code);
+                services.failures.record(ApiKey::Produce, code);
                 self.frame[wait.error_at..wait.error_at + 2].copy_from_slice(&code.to_be_bytes());
                 self.has_failed = true;
             }

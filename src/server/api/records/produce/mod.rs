@@ -140,7 +140,7 @@ fn handle_run(
         let batches = &run.batches[request.batches.clone()];
         let leaders = name_leaders(services, request.call, &mut partitions, batches);
         let partitions = &partitions[request.partitions.clone()];
-        partitions.iter().for_each(|partition| services.failures.note(ApiKey::Produce, partition.answer.error_code));
+        partitions.iter().for_each(|partition| services.failures.record(ApiKey::Produce, partition.answer.error_code));
         if request.acks == 0 {
             if let Some(failed) = partitions.iter().find(|partition| partition.answer.error_code != 0) {
                 return Err(RequestError::UnansweredError(failed.answer.error_code));

@@ -80,7 +80,7 @@ pub(super) struct Target<'a> {
 }
 
 /// How far a request was checked.
-pub(super) enum Progress {
+pub(super) enum CheckOutcome {
     /// Every batch is checked, or its partition has an error.
     Done,
     /// All partitions have an error.
@@ -155,9 +155,9 @@ impl<'a> Run<'a> {
             (self.call, self.transactional_id) = (call, transactional_id);
             let mut progress = match transactional_id {
                 Some(id) => self.verify_transaction(id, partitions, partitions_from),
-                None => Progress::Done,
+                None => CheckOutcome::Done,
             };
-            if matches!(progress, Progress::Done) {
+            if matches!(progress, CheckOutcome::Done) {
                 progress = self.check_request(acks, partitions, partitions_from);
             }
             let (partitions_to, batches_to) = (partitions.len(), self.batches.len());
@@ -168,7 +168,7 @@ impl<'a> Run<'a> {
                 partitions: partitions_from..partitions_to,
                 batches: batches_from..batches_to,
             });
-            if let Progress::Stopped(reason) = progress {
+            if let CheckOutcome::Stopped(reason) = progress {
                 return self.leave_worker(reason, &frames[position + 1..], partitions, requests);
             }
             if transactional_id.is_some() {
@@ -224,20 +224,20 @@ impl<'a> Run<'a> {
 
     /// Checks the batches of a request, from the partition at `from` on.
     #[inline(always)]
-    fn check_request(&mut self, acks: i16, partitions: &mut [produce::Partition<'a>], from: usize) -> Progress {
+    fn check_request(&mut self, acks: i16, partitions: &mut [produce::Partition<'a>], from: usize) -> CheckOutcome {
         self.batches.reserve(partitions.len() - from);
         for at in from..partitions.len() {
             match self.check(acks, at, &partitions[at]) {
                 Ok(()) => {}
                 Err(Unfit::Rejected(answer)) => self.reject(&mut partitions[at], answer),
-                Err(Unfit::TooLargeForWorker) => return Progress::Stopped(Stopped::TooLargeForWorker { at }),
+                Err(Unfit::TooLargeForWorker) => return CheckOutcome::Stopped(Stopped::TooLargeForWorker { at }),
             }
             // A worker thread recompresses far less than this.
             if self.copied_bytes > RECOMPRESSED_BYTES_MAX && self.allowance == Allowance::BlockingThread {
                 self.append(partitions);
             }
         }
-        Progress::Done
+        CheckOutcome::Done
     }
 
     #[cold]

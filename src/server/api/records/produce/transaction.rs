@@ -8,7 +8,7 @@
 //! Source: `KafkaApis.handleProduceRequest`, `ReplicaManager.handleProduceAppend`.
 
 use super::blocked::{Blocked, VerifiedPartitions};
-use super::run::{Progress, Run, Stopped, Target, Unfit};
+use super::run::{CheckOutcome, Run, Stopped, Target, Unfit};
 use super::{VERSION_ABORTABLE, VERSION_ADDS_PARTITIONS};
 use crate::coordinator::transaction::{
     ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol,
@@ -36,16 +36,16 @@ impl<'a> Run<'a> {
         id: &str,
         partitions: &mut [produce::Partition<'a>],
         from: usize,
-    ) -> Progress {
+    ) -> CheckOutcome {
         let (id, producer) = match transaction(self.call, id, &partitions[from..]) {
             Ok(Some(transaction)) => transaction,
-            Ok(None) => return Progress::Done,
+            Ok(None) => return CheckOutcome::Done,
             Err(code) => {
                 debug!(transactional_id = id, error = ?code, peer = %self.call.client.peer, "rejected transactional request");
                 partitions[from..]
                     .iter_mut()
                     .for_each(|partition| partition.answer = PartitionResponse::error(code.code()));
-                return Progress::Rejected;
+                return CheckOutcome::Rejected;
             }
         };
         let protocol = if self.call.version >= VERSION_ADDS_PARTITIONS {
@@ -56,7 +56,7 @@ impl<'a> Run<'a> {
         loop {
             let unverified = self.find_unverified(producer, partitions, from);
             if unverified.is_empty() {
-                return Progress::Done;
+                return CheckOutcome::Done;
             }
             if self.has_pending_batches() {
                 // An earlier request of the run may begin the same transaction in these partitions.
@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
             let mut verification = Box::pin(verify(coordinator, id.clone(), producer, unverified, protocol));
             match verification.as_mut().now_or_never() {
                 Some(verified) => self.verified.get_or_insert_default().extend(verified),
-                None => return Progress::Stopped(Stopped::Blocked(Blocked::Transaction(verification))),
+                None => return CheckOutcome::Stopped(Stopped::Blocked(Blocked::Transaction(verification))),
             }
         }
     }

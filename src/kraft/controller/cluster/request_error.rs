@@ -1,4 +1,4 @@
-//! The refusal of a request, with Kafka's error code and message.
+//! The error of a request, with Kafka's error code and message.
 
 use crate::kraft::controller::{Error, ProposeError, TopicError};
 use crate::wire::ErrorCode;
@@ -7,29 +7,29 @@ use kafka_protocol::protocol::StrBytes;
 /// Why the controller rejects a request, or one of its parts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub(super) struct Refusal {
+pub(super) struct RequestError {
     pub(super) code: ErrorCode,
     message: String,
 }
 
-impl Refusal {
-    pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Refusal {
-        Refusal { code, message: message.into() }
+impl RequestError {
+    pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> RequestError {
+        RequestError { code, message: message.into() }
     }
 
     /// Another node is the active controller, or none is.
-    pub(super) fn not_controller() -> Refusal {
-        Refusal::new(ErrorCode::NotController, "This is not the correct controller for this cluster.")
+    pub(super) fn not_controller() -> RequestError {
+        RequestError::new(ErrorCode::NotController, "This is not the correct controller for this cluster.")
     }
 
     /// The message for responses. As in Kafka, there is none if the code says the same.
-    pub(super) fn text(&self) -> Option<StrBytes> {
+    pub(super) fn message(&self) -> Option<StrBytes> {
         (!self.message.is_empty()).then(|| StrBytes::from_string(self.message.clone()))
     }
 }
 
-impl From<Error> for Refusal {
-    fn from(error: Error) -> Refusal {
+impl From<Error> for RequestError {
+    fn from(error: Error) -> RequestError {
         let code = match &error {
             Error::Quorum(ProposeError::NotLeader | ProposeError::Stale)
             | Error::OnlyControllers
@@ -40,13 +40,13 @@ impl From<Error> for Refusal {
             | Error::ProducerIdsExhausted
             | Error::UnsupportedFeature { .. } => ErrorCode::UnknownServerError,
         };
-        Refusal::new(code, error.to_string())
+        RequestError::new(code, error.to_string())
     }
 }
 
 /// A refused list of replicas.
-impl From<TopicError> for Refusal {
-    fn from(error: TopicError) -> Refusal {
-        Refusal::new(ErrorCode::InvalidReplicaAssignment, error.to_string())
+impl From<TopicError> for RequestError {
+    fn from(error: TopicError) -> RequestError {
+        RequestError::new(ErrorCode::InvalidReplicaAssignment, error.to_string())
     }
 }
