@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * a follower that is only behind is not affected. `replica.lag.time.max.ms` decides about it;
-//! * silence never shrinks an ISR below `min.insync.replicas`, because that would commit nothing either;
+//! * silence never shrinks an ISR below `min.insync.replicas`, because that would commit nothing either, nor to one of three or more replicas;
 //! * a leader that no broker reaches does not shrink the ISR, because no other replica could be elected then;
 //! * a broker that is held back still joins an ISR that has too few members, or only one.
 //!
@@ -61,7 +61,9 @@ impl LinkFaults {
             return Some(Remedy::GiveWay(in_isr().map(|follower| follower.fetcher.id).collect()));
         }
         let remaining = isr.len() - silent.len();
-        if remaining >= required {
+        // Brokers that fail one after the other must not leave one of three replicas to acknowledge alone.
+        let copies_min = if followers.known.len() > 1 { 2 } else { 1 };
+        if remaining >= required.max(copies_min) {
             return Some(Remedy::Remove(silent));
         }
         // The link works in the other direction, so this broker can follow.

@@ -404,3 +404,11 @@ fn a_follower_that_is_held_back_delays_nothing_and_joins_only_if_it_is_needed() 
     fetch(&partition, 3, 1).unwrap();
     assert_eq!(with_faults(&partition, held_back(silent(&[2], Missing::Probes))).1, Some(ids(&[1, 2, 3])));
 }
+
+#[test]
+fn silence_does_not_leave_one_of_three_replicas_to_acknowledge_alone() {
+    let (_root, _directory, partition) = led(&[1, 2]);
+    fetch(&partition, 3, 0).unwrap();
+    let remedy = silent(&[2], Missing::Probes).remedy(&partition.followers().lock(), &ids(&[1, 2]), 1);
+    assert_eq!(remedy, None);
+}
