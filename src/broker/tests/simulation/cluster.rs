@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 pub(super) struct Cluster {
     pub(super) world: Arc<World>,
-    nodes: BTreeMap<BrokerId, Node>,
+    pub(super) nodes: BTreeMap<BrokerId, Node>,
     /// The nodes that may have lost records since all were in sync.
     pub(super) have_lost_data: BTreeSet<BrokerId>,
     /// The nodes that may have lost their vote, or their metadata log.
@@ -166,11 +166,9 @@ impl Cluster {
     }
 
     pub(super) fn has_fault(&self, id: BrokerId) -> bool {
-        let is_connected =
-            |other| [(id, other), (other, id)].map(|(from, to)| self.world.link(from, to)) == [Link::Healthy; 2];
         self.world.process(id).is_none_or(|process| process.freezer.is_frozen())
             || self.nodes[&id].disk.is_full()
-            || !NODES.into_iter().all(is_connected)
+            || !NODES.into_iter().all(|other| self.world.are_connected(id, other))
     }
 
     /// Ends all faults, except for those of one node and its links.

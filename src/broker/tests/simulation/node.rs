@@ -37,6 +37,8 @@ pub(super) struct Node {
     config: BrokerConfig,
     pub(super) disk: Arc<SimulatedDisk>,
     run: Option<Run>,
+    /// Whether a process has ended during its start, after which its replica may not count as complete.
+    pub(super) has_ended_early: bool,
 }
 
 /// A process whose end has not been awaited.
@@ -59,7 +61,7 @@ impl Node {
     /// A machine with an empty disk.
     pub(super) fn new(world: Arc<World>, id: BrokerId) -> Node {
         let config = CONFIGS.with(|(configs, _)| configs[&id].clone());
-        let node = Node { world, config, disk: Arc::default(), run: None };
+        let node = Node { world, config, disk: Arc::default(), run: None, has_ended_early: false };
         remove(&node.config.data_dir);
         remove(&node.backup());
         node
@@ -83,7 +85,13 @@ impl Node {
         self.world.processes.lock().insert(process.id, process.clone());
         let disk = Disk::watched(Arc::new(Mount { disk: self.disk.clone(), killed: process.killed.clone() }));
         let stop = CancellationToken::new();
-        let life = Life { world: self.world.clone(), process: process.clone(), stop: stop.clone(), expected_errors };
+        let life = Life {
+            world: self.world.clone(),
+            process: process.clone(),
+            stop: stop.clone(),
+            disk: self.disk.clone(),
+            expected_errors,
+        };
         let task = tokio::spawn(InProcess::new(life.run(self.config.clone(), disk), process.freezer.clone()));
         self.run = Some(Run { process, stop, task });
     }
@@ -106,6 +114,7 @@ impl Node {
     /// If the process is ending, waits until it has released the data directory.
     pub(super) async fn wait_for_exit(&mut self) -> Option<Exit> {
         let run = self.run.take_if(|run| run.process.killed.is_cancelled() || run.stop.is_cancelled())?;
+        self.has_ended_early |= !run.process.has_started();
         Some(timeout(TIMEOUT * 60, run.task).await.expect("the process ends").unwrap())
     }
 
@@ -212,6 +221,7 @@ struct Life {
     world: Arc<World>,
     process: Arc<Process>,
     stop: CancellationToken,
+    disk: Arc<SimulatedDisk>,
     /// Any other failure is a violation.
     expected_errors: &'static [&'static str],
 }
@@ -225,6 +235,12 @@ impl Life {
             Some(Ok(())) => Exit::Stopped,
             Some(Err(reason)) if self.expected_errors.iter().any(|error| reason.to_string().contains(error)) => {
                 Exit::OldMetadata
+            }
+            // The simulated disk allocates nothing ahead, so there is no reserve for a start.
+            Some(Err(reason))
+                if self.disk.is_full() && !self.process.has_started() && reason.to_string().contains("space") =>
+            {
+                Exit::Stopped
             }
             Some(Err(reason)) => {
                 self.world.ledger.lock().violations.push(format!("node {id} failed: {reason}"));

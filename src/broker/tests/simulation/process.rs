@@ -70,6 +70,10 @@ impl Process {
         })
     }
 
+    pub(super) fn has_started(&self) -> bool {
+        self.started.get().is_some()
+    }
+
     /// The broker, while it serves clients.
     pub(super) fn serving(&self) -> Option<&Started> {
         self.started.get().filter(|started| !started.stopped.is_cancelled() && !self.killed.is_cancelled())

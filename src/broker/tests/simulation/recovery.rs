@@ -3,7 +3,7 @@
 //! | what is repaired | within [`BOUND`] |
 //! |---|---|
 //! | two nodes that are a majority of the voters | a controller changes the metadata, and a leader acknowledges a record |
-//! | the same, but one of them has lost data | the partition may instead wait for the third node, if neither of the two is eligible |
+//! | the same, but one has lost data, or has crashed during a start | the partition may instead wait for the third node, if neither of the two is eligible |
 //! | all nodes | also, all are in the ISR and have equal logs |
 
 use super::clients::{self, change_metadata, produce};
@@ -39,15 +39,19 @@ impl Cluster {
         self.check_settings();
     }
 
-    /// Whether this node may have records that the other two have lost.
+    /// Whether only a missing node is known to be complete, and a fault of another one explains that. If the abandoned node is the active
+    /// controller, the missing nodes are those that cannot reach it.
     fn must_wait_for(&self, abandoned: BrokerId) -> bool {
-        let Some((_, quorum)) = self.world.active() else { return false };
+        let Some((active, quorum)) = self.world.active() else { return false };
+        let is_missing = |id: &BrokerId| {
+            if active.id == abandoned { !self.world.are_connected(*id, abandoned) } else { *id == abandoned }
+        };
+        let may_be_incomplete = |id: &BrokerId| self.have_lost_data.contains(id) || self.nodes[id].has_ended_early;
         let image = quorum.image();
         let partition = &image.topic(TOPIC).unwrap().partitions[0];
-        let mut electable = partition.isr.iter().chain(&partition.placement.eligible);
-        self.have_lost_data.iter().any(|id| *id != abandoned)
-            && partition.leader.is_none()
-            && electable.all(|id| *id == abandoned)
+        partition.leader.is_none()
+            && partition.isr.iter().chain(&partition.placement.eligible).all(is_missing)
+            && NODES.iter().any(|id| !is_missing(id) && may_be_incomplete(id))
     }
 
     /// Ends all faults, and waits until all nodes have the same metadata and the same records.
@@ -65,6 +69,7 @@ impl Cluster {
         }
         self.check_settings();
         self.have_lost_data.clear();
+        self.nodes.values_mut().for_each(|node| node.has_ended_early = false);
     }
 
     /// Whether all nodes follow the active controller, and are in the ISR.

@@ -102,6 +102,10 @@ impl World {
         self.links.lock().get(&(from, to)).copied().unwrap_or(Link::Healthy)
     }
 
+    pub(super) fn are_connected(&self, one: BrokerId, other: BrokerId) -> bool {
+        self.link(one, other) == Link::Healthy && self.link(other, one) == Link::Healthy
+    }
+
     pub(super) fn set_link(&self, from: BrokerId, to: BrokerId, link: Link) {
         if from != to && self.links.lock().insert((from, to), link).unwrap_or(Link::Healthy) != link {
             self.record(format_args!("link from {from} to {to}: {link:?}"));
