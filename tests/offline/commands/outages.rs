@@ -169,7 +169,7 @@ fn a_redrive_asks_no_leader_that_has_none_of_its_origins() {
 }
 
 #[test]
-fn a_redrive_in_the_console_stops_if_another_broker_throttles_it() {
+fn a_consumer_quota_on_another_broker_does_not_stop_a_redrive_in_the_console() {
     let cluster = new_cluster();
     let _controller = cluster.node(CONTROLLER).start();
     let one = cluster.node(1).start();
@@ -180,8 +180,11 @@ fn a_redrive_in_the_console_stops_if_another_broker_throttles_it() {
     assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
     shell.output(&dead_letter("d", "a", 0));
     shell.output("klamm quota set --client-id '<default>' consumer_byte_rate=1");
-    // The original could belong to an aborted transaction.
-    wait_until("the redrive stops", || console.get("/topics/d/redrive").1.contains("could not be read at offset 0"));
+    // Each preview reads the original from the other broker, and one read would use up the quota.
+    wait_until("the broker has the topic", || console.get("/topics/d").0 == 200);
+    for _ in 0..3 {
+        assert_eq!(console.json("/topics/d/redrive")["targets"], json!({"t": 1}));
+    }
 }
 
 #[test]
