@@ -88,7 +88,7 @@ impl Cluster {
     }
 
     fn lose_unsynced_writes(&mut self, id: BrokerId) {
-        self.nodes[&id].cut_power();
+        self.node(id).cut_power();
         if self.world.plan.flush == Flush::Never {
             self.count_loss(id);
         }

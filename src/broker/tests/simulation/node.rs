@@ -37,8 +37,8 @@ pub(super) struct Node {
     config: BrokerConfig,
     pub(super) disk: Arc<SimulatedDisk>,
     run: Option<Run>,
-    /// Whether a process has ended during its start, after which its replica may not count as complete.
-    pub(super) has_ended_early: bool,
+    /// Whether its replica may not count as complete although it has lost nothing, as after a crash during a start.
+    pub(super) may_seem_incomplete: bool,
 }
 
 /// A process whose end has not been awaited.
@@ -61,7 +61,7 @@ impl Node {
     /// A machine with an empty disk.
     pub(super) fn new(world: Arc<World>, id: BrokerId) -> Node {
         let config = CONFIGS.with(|(configs, _)| configs[&id].clone());
-        let node = Node { world, config, disk: Arc::default(), run: None, has_ended_early: false };
+        let node = Node { world, config, disk: Arc::default(), run: None, may_seem_incomplete: false };
         remove(&node.config.data_dir);
         remove(&node.backup());
         node
@@ -114,15 +114,18 @@ impl Node {
     /// If the process is ending, waits until it has released the data directory.
     pub(super) async fn wait_for_exit(&mut self) -> Option<Exit> {
         let run = self.run.take_if(|run| run.process.killed.is_cancelled() || run.stop.is_cancelled())?;
-        self.has_ended_early |= !run.process.has_started();
+        self.may_seem_incomplete |= !run.process.has_started();
         Some(timeout(TIMEOUT * 60, run.task).await.expect("the process ends").unwrap())
     }
 
     /// Loses writes that were not synced. No process may run.
-    pub(super) fn cut_power(&self) {
+    pub(super) fn cut_power(&mut self) {
         let id = self.config.node_id;
         self.world.record(format_args!("node {id} loses power"));
         self.disk.cut_power(self.world.pick(("kept", id), &[0, 0, 30, 70]));
+        // Unlike a real power failure, this moves the ctime of the file, so that the folder looks like a copy.
+        let topic_id = self.config.data_dir.join(format!("{TOPIC}-0/partition.metadata"));
+        self.may_seem_incomplete |= topic_id.exists() && self.disk.is_torn(&topic_id);
         // Without this file, the next start counts as another boot of the machine.
         let _ = fs::remove_file(self.config.data_dir.join("klamm.boot"));
     }

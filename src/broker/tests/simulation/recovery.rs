@@ -46,7 +46,7 @@ impl Cluster {
         let is_missing = |id: &BrokerId| {
             if active.id == abandoned { !self.world.are_connected(*id, abandoned) } else { *id == abandoned }
         };
-        let may_be_incomplete = |id: &BrokerId| self.have_lost_data.contains(id) || self.nodes[id].has_ended_early;
+        let may_be_incomplete = |id: &BrokerId| self.have_lost_data.contains(id) || self.nodes[id].may_seem_incomplete;
         let image = quorum.image();
         let partition = &image.topic(TOPIC).unwrap().partitions[0];
         partition.leader.is_none()
@@ -69,7 +69,7 @@ impl Cluster {
         }
         self.check_settings();
         self.have_lost_data.clear();
-        self.nodes.values_mut().for_each(|node| node.has_ended_early = false);
+        self.nodes.values_mut().for_each(|node| node.may_seem_incomplete = false);
     }
 
     /// Whether all nodes follow the active controller, and are in the ISR.
