@@ -268,7 +268,12 @@ fn the_coordinator_adds_the_partition_of_the_first_batch_kip_890() {
     ] {
         cluster.coordinator.respond_with(Some(answer));
         assert_eq!(cluster.write(12, 0), error.code(), "{answer:?}");
-        assert_eq!(cluster.coordinator.take_requests(), [("t".to_owned(), false)]);
+        let mut requests = cluster.coordinator.take_requests();
+        if answer == ResponseError::CoordinatorLoadInProgress {
+            // The broker asks again for a second, to spare the producer its back-off.
+            requests.dedup();
+        }
+        assert_eq!(requests, [("t".to_owned(), false)]);
     }
     cluster.coordinator.respond_with(None);
     assert_eq!((cluster.write(12, 0), cluster.write(12, 1)), (NONE, NONE));

@@ -14,15 +14,15 @@ use crate::support::requests::{Topic, create_request_on, fetch_request, new_name
 const VERSION: i16 = 12;
 const WAIT: Duration = Duration::from_secs(20);
 
-/// A topic with one record in each of two partitions, of which brokers 1 and 2 lead one each.
-fn create(one: &Broker, two: &Broker) -> Topic {
+/// A topic with one record in one partition, of which the first of these replicas is the `leader`.
+fn create(leader: &Broker, replicas: &[i32]) -> Topic {
+    let mut client = Client::connect(leader.address());
     let name = new_name();
-    let mut client = Client::connect(one.address());
-    let request = create_request_on(&name, &[&[1, 2], &[2, 1]], &[("min.insync.replicas", "1")]);
+    let request = create_request_on(&name, &[replicas], &[("min.insync.replicas", "1")]);
     assert_eq!(client.call(&request, 7).topics[0].error_code, 0);
     let topic = Topic { id: wait_until_led(&mut client, &name).topic_id, name };
-    wait_until_in_sync(one, &topic, 2);
-    write(&[one, two], &topic, "first");
+    wait_until_in_sync(leader, &topic, 2);
+    write(&[leader], &topic, "first");
     topic
 }
 
@@ -35,7 +35,8 @@ fn waiting_fetch(topic: &Topic) -> FetchRequest {
 #[test]
 fn a_waiting_fetch_of_a_follower_ends_when_the_leader_gains_a_partition() {
     let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
-    let topic = create(&one, &two);
+    let topic = create(&one, &[1, 2]);
+    create(&two, &[2, 1]);
     let mut follower = Client::connect(one.address());
     let since = Instant::now();
     follower.send(&waiting_fetch(&topic), VERSION);
@@ -46,8 +47,8 @@ fn a_waiting_fetch_of_a_follower_ends_when_the_leader_gains_a_partition() {
 
 #[test]
 fn a_fetch_with_a_newer_leader_epoch_is_refused_only_after_a_wait_for_metadata() {
-    let [_controller, one, two] = quick_cluster().start([CONTROLLER, 1, 2]);
-    let topic = create(&one, &two);
+    let [_controller, one, _two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    let topic = create(&one, &[1, 2]);
     let mut request = waiting_fetch(&topic);
     request.topics[0].partitions[0].current_leader_epoch = 50;
     let since = Instant::now();

@@ -1,13 +1,11 @@
 //! A follower of an internal topic, whose state is the list of its keys.
 
 use super::*;
-use crate::config::BrokerConfig;
 use crate::coordinator::runtime::shard::LogRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic, topic_records};
 use crate::partition::{FetchedRecords, FollowerTruncation, Truncation};
 use crate::record::BatchBuilder;
 use crate::runtime::Clock;
-use crate::storage::DataDirectory;
 use crate::types::{BrokerId, ClusterId, GroupId, Offset, PartitionEpoch, ProducerId, TimestampMs, TopicId, TopicName};
 use crate::wire::codec::DecodeError;
 
@@ -59,11 +57,7 @@ struct Follower {
 impl Follower {
     fn new() -> Follower {
         let root = tempfile::tempdir().unwrap();
-        let directory = DataDirectory::open(root.path(), LOCAL).unwrap();
-        let mut config = BrokerConfig::default();
-        config.node_id = LOCAL;
-        let partitions = PartitionManager::new(Arc::new(config), directory, Clock::manual(NOW));
-        partitions.begin().unwrap();
+        let partitions = PartitionManager::for_test(root.path(), LOCAL, Clock::manual(NOW));
         let follower = Follower { partitions, standbys: Standbys::default(), _root: root };
         follower.elect(0, &[OTHER, LOCAL]);
         follower
