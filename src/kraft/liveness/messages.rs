@@ -5,6 +5,9 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+/// The size limit of a message, which has room for a case or finding of 5,000 brokers. Parsing delays the pings of all other nodes.
+const MESSAGE_BYTES_MAX: usize = 256 << 10;
+
 /// A sign of life. The controller delays its response until the next one is due on this connection, or it has a new case.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ping {
@@ -62,7 +65,27 @@ pub fn encode(prefix: &[u8], message: &impl Serialize) -> Bytes {
     bytes.into()
 }
 
-/// Decodes a message; `None` if it is malformed.
+/// Decodes a message; `None` if it is malformed or too large.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    if bytes.len() > MESSAGE_BYTES_MAX {
+        return None;
+    }
     serde_json::from_slice(bytes).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ping_above_the_size_limit_is_refused() {
+        let findings = vec![(u64::MAX, Finding::Responds); 5000];
+        let ping = Ping { node: BrokerId(1), incarnation: None, lane: 0, findings, has_slow_disk: false };
+        let mut bytes = encode(&[], &ping).to_vec();
+        assert!(bytes.len() < MESSAGE_BYTES_MAX);
+        bytes.resize(MESSAGE_BYTES_MAX, b' ');
+        assert!(decode::<Ping>(&bytes).is_some());
+        bytes.push(b' ');
+        assert!(decode::<Ping>(&bytes).is_none());
+    }
 }
