@@ -130,13 +130,17 @@ impl Page for Overview {
         let has_other_brokers = request.services().image().brokers.keys().any(|id| *id != node_id);
         let here = if has_other_brokers { " here" } else { "" };
         let heading = if has_other_brokers { "All brokers" } else { "This broker" };
+        // A node that is only a controller knows no groups and gets no reports.
+        let is_broker = request.services().broker.is_some();
+        let lagging = format!("{} of {}", count(self.lagging_groups), count(self.groups));
+        let charted = self.broker.as_ref().filter(|_| is_broker);
         html! {
             (live("findings", self.render_findings(request)))
             (live("figures", html! {
                 dl.tiles {
                     (tile("Topics", count(self.topics)))
                     (tile("Partitions", count(self.partitions)))
-                    (tile("Groups with lag", format!("{} of {}", count(self.lagging_groups), count(self.groups))))
+                    (tile("Groups with lag", if is_broker { lagging.as_str() } else { "unknown" }))
                     @if let Some(load) = &self.broker {
                         (tile("Connections", at_least(count(load.connections), load.lacks_brokers)))
                         (tile(&format!("Free disk space{here}"), load.free_bytes.map_or("unknown".into(), bytes)))
@@ -144,13 +148,14 @@ impl Page for Overview {
                     }
                 }
             }))
-            @if let Some(load) = &self.broker { (live("charts", charts(&request.address, heading, &load.charts))) }
+            @if let Some(load) = charted { (live("charts", charts(&request.address, heading, &load.charts))) }
             (live("top", html! {
                 div.halves {
                     div { h2 { "Busiest topics" } (self.render_topics()) }
                     div {
                         h2 { "Groups with the largest lag" }
-                        @if self.slowest_groups.is_empty() { p.empty { "No group has unread records." } }
+                        @if !is_broker { p.empty { "Open this page on a broker to see groups." } }
+                        @else if self.slowest_groups.is_empty() { p.empty { "No group has unread records." } }
                         @else { (groups::table(&self.slowest_groups, None)) }
                     }
                 }
