@@ -4,7 +4,8 @@
 //! * each request has the highest version that both sides support, according to ApiVersions;
 //! * memory for a response is allocated as its bytes arrive, not by its length field;
 //! * if the broker limits the lifetime of a login, the client logs in again before it expires (KIP-368);
-//! * callers drop the connection after an error.
+//! * callers drop the connection after an error;
+//! * once it is dropped, the kernel does not send a request again that [`Connection::ask`] gave up on.
 //!
 //! Generic functions only encode and decode, and the others return boxed futures. The compiler copies an `async fn` with all that it awaits
 //! for each type of request and into each calling module.
@@ -19,6 +20,7 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::{Message, Request, StrBytes, VersionRange};
+use socket2::SockRef;
 use std::collections::HashMap;
 use std::fmt;
 use std::marker::PhantomData;
@@ -27,6 +29,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
+use tokio_rustls::client::TlsStream;
 
 /// A length above this limit means that the peer is not a Kafka broker.
 const RESPONSE_BYTES_MAX: u32 = 1 << 30;
@@ -34,8 +37,29 @@ const RESPONSE_BYTES_MAX: u32 = 1 << 30;
 const LOGIN_RENEWAL: f64 = 0.5;
 
 /// A TCP or TLS stream.
-trait Stream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> Stream for T {}
+trait Stream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {
+    /// `None` in a simulation.
+    fn socket(&self) -> Option<&TcpStream>;
+}
+
+impl Stream for TcpStream {
+    fn socket(&self) -> Option<&TcpStream> {
+        Some(self)
+    }
+}
+
+impl Stream for TlsStream<TcpStream> {
+    fn socket(&self) -> Option<&TcpStream> {
+        Some(self.get_ref().0)
+    }
+}
+
+#[cfg(test)]
+impl Stream for tokio::io::DuplexStream {
+    fn socket(&self) -> Option<&TcpStream> {
+        None
+    }
+}
 
 /// A connection to a broker.
 #[derive(Debug)]
@@ -50,6 +74,21 @@ pub struct Connection {
     versions: HashMap<i16, RangeInclusive<i16>>,
     topics_by: TopicsBy,
     next_id: i32,
+    /// Whether an exchange has begun and has no response yet.
+    awaits_response: bool,
+}
+
+impl Drop for Connection {
+    /// Resets the connection if a request was abandoned. After an ordinary close, the kernel retransmits the request for minutes, so it can
+    /// arrive after its retry. A late marker would then end the next transaction of its producer.
+    fn drop(&mut self) {
+        if self.awaits_response
+            && let Some(socket) = self.stream.get_ref().socket()
+        {
+            // This fails only for a socket that is already broken.
+            let _ = SockRef::from(socket).set_linger(Some(Duration::ZERO));
+        }
+    }
 }
 
 /// How requests identify topics, for APIs that support both.
@@ -122,6 +161,7 @@ impl Connection {
             versions: HashMap::from([(ApiKey::ApiVersions.code(), 0..=3)]),
             topics_by: TopicsBy::Name,
             next_id: 0,
+            awaits_response: false,
         };
         let api_versions = |version| match version {
             0..=2 => ApiVersionsRequest::default(),
@@ -252,8 +292,11 @@ impl Connection {
 
     fn exchange_frames(&mut self, frame: BytesMut) -> BoxFuture<'_, Result<Bytes, Error>> {
         Box::pin(async move {
+            self.awaits_response = true;
             self.send_frame(frame).await?;
-            self.receive_frame().await
+            let response = self.receive_frame().await?;
+            self.awaits_response = false;
+            Ok(response)
         })
     }
 
@@ -364,5 +407,30 @@ impl Connection {
 
     fn unreachable(&self, reason: &str) -> Error {
         Error::Unreachable { address: self.address.to_string(), reason: reason.to_owned() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::ErrorKind;
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn a_connection_with_an_abandoned_request_is_reset() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let settings = Settings::default();
+        let receive_request = async {
+            let (mut peer, _) = listener.accept().await.unwrap();
+            peer.read_u32().await.unwrap();
+            peer
+        };
+        let mut peer = tokio::select! {
+            opened = Connection::open(&address, &settings) => panic!("nothing has responded: {opened:?}"),
+            peer = receive_request => peer,
+        };
+        let mut rest = Vec::new();
+        assert_eq!(peer.read_to_end(&mut rest).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
 }
