@@ -13,7 +13,7 @@ pub enum FailoverCause {
     Died,
     /// A new process has replaced it.
     Restarted,
-    /// Its pings ended, and a second node got no response either.
+    /// Its pings ended. A second node got no response either, or the silence lasted two seconds longer.
     Silent,
     /// It sent no heartbeat for `broker.session.timeout.ms`.
     SessionExpired,
@@ -69,7 +69,7 @@ impl fmt::Display for FailoverCause {
         f.write_str(match self {
             FailoverCause::Died => "its connections closed, and new ones were refused",
             FailoverCause::Restarted => "a new process replaced it",
-            FailoverCause::Silent => "two nodes got no response from it",
+            FailoverCause::Silent => "its pings to the controller ended",
             FailoverCause::SessionExpired => "it sent no heartbeats until its session expired",
         })
     }
