@@ -8,10 +8,10 @@
 * At the end, each acknowledged record must exist once, in order and at its offset. Aborted records must not.
 """
 
+import faulthandler
 import logging
 import random
 import re
-import signal
 import sys
 import threading
 import time
@@ -250,8 +250,8 @@ class Work:
 
         threading.Thread(target=tell).start()
         sys.stdin.read()
-        # After a failed test, the cluster is gone and clients would retry without end.
-        signal.alarm(5 * SECONDS)
+        # After a failed test, the cluster is gone and clients would retry without end. A client that hangs shows where.
+        faulthandler.dump_traceback_later(5 * SECONDS, file=sys.stdout, exit=True)
         self.is_over.set()
         for thread in threads:
             thread.join()
