@@ -269,6 +269,10 @@ impl FileResolver for Imports {
             Some(file) => FileDescriptorProto { name: Some(name.into()), ..file },
             None => File::from_source(name, text)?.file_descriptor_proto().clone(),
         };
+        // prost-reflect panics when it reports this error itself.
+        if !matches!(file.syntax.as_deref(), None | Some("proto2" | "proto3")) {
+            return Err(protox::Error::new("the syntax must be proto2 or proto3"));
+        }
         self.limits.admit(file).map(File::from_file_descriptor_proto).map_err(protox::Error::new)
     }
 }

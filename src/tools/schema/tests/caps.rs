@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use proptest::sample::{Index, select};
 use prost_reflect::prost::Message;
+use prost_reflect::prost_types::FileDescriptorProto;
 use std::sync::LazyLock;
 
 /// The stack is that of the broker's threads.
@@ -27,6 +28,12 @@ fn record_data() -> impl Strategy<Value = Vec<u8>> {
     let bytes = prop::collection::vec(prop_oneof![0..6_u8, Just(0x12_u8), any::<u8>()], 1..6);
     let run = (bytes, select(vec![1_usize, 1, 1, 1, 60, 3000])).prop_map(|(bytes, count)| bytes.repeat(count));
     prop::collection::vec(run, 0..6).prop_map(|runs| runs.concat())
+}
+
+#[test]
+fn a_serialized_descriptor_with_an_unknown_syntax_is_an_error() {
+    let file = FileDescriptorProto { syntax: Some("editions".into()), ..FileDescriptorProto::default() };
+    assert!(protobuf::Schema::parse(&BASE64_STANDARD.encode(file.encode_to_vec()), &[]).is_err());
 }
 
 proptest! {
