@@ -13,7 +13,7 @@ mod partition;
 mod records;
 
 use super::acls::Acls;
-use super::feature::{METADATA_VERSION, METADATA_VERSION_MIN};
+use super::feature::{METADATA_VERSION, METADATA_VERSION_MIN, PINGS};
 use super::model::{Broker, Topic};
 use super::quota::{QuotaEntity, Quotas};
 use super::records::{DelegationTokenRecord, MetadataRecord, RegisterControllerRecord};
@@ -124,6 +124,12 @@ impl ClusterImage {
     /// The level of `metadata.version`, which determines how records are encoded; the lowest supported one if it is not finalized.
     pub fn metadata_version(&self) -> i16 {
         self.features.get(METADATA_VERSION).map_or(METADATA_VERSION_MIN, |level| METADATA_VERSION_MIN.max(*level))
+    }
+
+    /// Whether this controller has registered as one that responds to pings.
+    pub fn answers_pings(&self, controller: BrokerId) -> bool {
+        let registered = self.controllers.get(&controller);
+        registered.is_some_and(|registered| registered.features.iter().any(|feature| feature.name == PINGS.name))
     }
 
     /// The topic with this name.

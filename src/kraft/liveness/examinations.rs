@@ -2,6 +2,7 @@
 
 use super::messages::{Case, Finding};
 use super::thread::OwnedTask;
+use super::{PAUSE, QUICK_ATTEMPTS, QUICK_PAUSE};
 use crate::client::{Connection, Probe, Settings, probe};
 use crate::types::BrokerId;
 use parking_lot::Mutex;
@@ -12,10 +13,6 @@ use tokio::time::{sleep, timeout};
 
 /// How long a broker has for accepting a connection, and for its response.
 const RESPONSE_TIME_MAX: Duration = Duration::from_millis(500);
-/// The first attempts follow each other quickly, because a dying process closes its listener last or first.
-const QUICK_ATTEMPTS: u32 = 10;
-const QUICK_PAUSE: Duration = Duration::from_millis(25);
-const PAUSE: Duration = Duration::from_millis(250);
 
 type Latest = Arc<Mutex<Option<Finding>>>;
 

@@ -29,3 +29,9 @@ pub const SUSPICIOUS_SILENCE: Duration = Duration::from_millis(700);
 pub const SILENCE_MAX: Duration = Duration::from_millis(1400);
 /// An observer whose timer is later than this may have missed signs of life, and counts all silences from zero.
 pub const LATENESS_MAX: Duration = Duration::from_millis(250);
+
+/// The first attempts to connect follow each other quickly, because a dying process closes its listener last or first.
+const QUICK_ATTEMPTS: u32 = 10;
+const QUICK_PAUSE: Duration = Duration::from_millis(25);
+/// The pause between later attempts.
+const PAUSE: Duration = Duration::from_millis(250);

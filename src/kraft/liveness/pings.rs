@@ -7,9 +7,9 @@
 use super::examinations::Examinations;
 use super::messages::{Ping, Pong, decode, encode};
 use super::thread::{Liveness, OwnedTask};
-use super::{LANES, LATENESS_MAX, SILENCE_MAX, SUSPICIOUS_SILENCE};
+use super::{LANES, LATENESS_MAX, PAUSE, QUICK_ATTEMPTS, QUICK_PAUSE, SILENCE_MAX, SUSPICIOUS_SILENCE};
 use crate::client::{Connection, Probe, Settings, address, probe};
-use crate::metadata::{PINGS, Published};
+use crate::metadata::Published;
 use crate::runtime::DiskCondition;
 use crate::types::{BrokerId, TopicId};
 use crate::wire::api::PING_MESSAGE;
@@ -25,9 +25,6 @@ use uuid::Uuid;
 
 /// A connection without a response is replaced after this time, because TCP would retransmit ever more rarely.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-const QUICK_ATTEMPTS: u32 = 10;
-const QUICK_PAUSE: Duration = Duration::from_millis(25);
-const PAUSE: Duration = Duration::from_millis(250);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The interval of checks while the controller is silent.
 const TICK: Duration = Duration::from_millis(100);
@@ -72,11 +69,11 @@ pub struct Witness {
 pub struct Predecessor {
     /// Its node id.
     pub id: BrokerId,
-    /// Its incarnation at the controller's last response.
+    /// Its incarnation.
     pub incarnation: Uuid,
     /// How it was lost.
     pub loss: Loss,
-    /// The time of that response.
+    /// The time of the controller's last response.
     pub last_sign: Instant,
     /// When its last connection closed, if none is open.
     pub closed_at: Option<Instant>,
@@ -99,6 +96,7 @@ pub struct Pinger {
 /// The contact with one controller in one epoch.
 struct Contact {
     target: Target,
+    began_at: Instant,
     state: Mutex<ContactState>,
     closed: Notify,
     examinations: Mutex<Option<Examinations>>,
@@ -107,7 +105,6 @@ struct Contact {
 #[derive(Clone, Copy, Default)]
 struct ContactState {
     process: Option<u64>,
-    incarnation: Option<Uuid>,
     last_sign: Option<Instant>,
     open_lanes: u8,
     closed_at: Option<Instant>,
@@ -145,9 +142,16 @@ impl Pinger {
     /// Returns, once, the broker of the previous controller if that was lost a moment ago.
     pub fn take_predecessor(&self) -> Option<Predecessor> {
         let contact = self.contact.lock().take()?;
-        let ContactState { incarnation, last_sign, closed_at, loss, .. } = *contact.state.lock();
-        let last_sign = last_sign.filter(|time| time.elapsed() < ELECTION_WITHIN)?;
-        Some(Predecessor { id: contact.target.id, incarnation: incarnation?, loss: loss?, last_sign, closed_at })
+        // Only an active controller registers brokers, so this is still the process that was lost.
+        let image = self.published.image();
+        let broker = image.brokers.get(&contact.target.id)?;
+        let ContactState { last_sign, closed_at, loss, .. } = *contact.state.lock();
+        // It may have failed before its first response.
+        let is_overdue = last_sign.is_none() && broker.sends_probes() && contact.began_at.elapsed() >= SILENCE_MAX;
+        let loss = loss.or(is_overdue.then_some(Loss::Silent))?;
+        let last_sign = last_sign.unwrap_or(contact.began_at);
+        let predecessor = Predecessor { id: broker.id, incarnation: broker.incarnation, loss, last_sign, closed_at };
+        (last_sign.elapsed() < ELECTION_WITHIN).then_some(predecessor)
     }
 
     /// Pings each active controller until another one is elected. Never returns.
@@ -173,9 +177,13 @@ impl Pinger {
     }
 
     fn start(self: Arc<Self>, liveness: &Liveness, target: Target) -> OwnedTask {
-        let contact =
-            Contact { target, state: Mutex::default(), closed: Notify::new(), examinations: Mutex::default() };
-        let contact = Arc::new(contact);
+        let contact = Arc::new(Contact {
+            target,
+            began_at: Instant::now(),
+            state: Mutex::default(),
+            closed: Notify::new(),
+            examinations: Mutex::default(),
+        });
         *self.contact.lock() = Some(contact.clone());
         let runtime = liveness.thread().cloned().unwrap_or_else(Handle::current);
         OwnedTask(runtime.spawn(crate::runtime::in_process(self.follow(contact))).abort_handle())
@@ -185,12 +193,7 @@ impl Pinger {
         Box::pin(async move {
             let _examining = Examining(&contact);
             let mut images = self.published.subscribe();
-            while !images
-                .borrow_and_update()
-                .controllers
-                .get(&contact.target.id)
-                .is_some_and(|controller| controller.features.iter().any(|feature| feature.name == PINGS.name))
-            {
+            while !images.borrow_and_update().answers_pings(contact.target.id) {
                 if images.changed().await.is_err() {
                     return;
                 }
@@ -233,16 +236,15 @@ impl Pinger {
             self.report(contact, Loss::Restarted);
             return None;
         }
-        let image = self.published.image();
         {
             let mut state = contact.state.lock();
-            state.incarnation = image.brokers.get(&pong.node).map(|broker| broker.incarnation);
             state.last_sign = Some(Instant::now());
             state.loss = None;
         }
         let disk = if pong.has_slow_disk { DiskCondition::Slow } else { DiskCondition::Responsive };
         (self.listener)(&contact.target, None, disk);
         if let Some(Witness { listener, to_brokers, .. }) = self.witness() {
+            let image = self.published.image();
             let address_of = |id| {
                 let endpoint = image.brokers.get(&id)?.endpoints.iter().find(|endpoint| endpoint.name == *listener)?;
                 Some(address(&endpoint.host, endpoint.port))
