@@ -445,6 +445,12 @@ impl<S: Shard> Runtime<S> {
 }
 
 impl<S> Slot<S> {
+    /// Whether this broker still leads the partition in the epoch in which it loaded the shard.
+    pub(super) fn is_current(&self) -> bool {
+        let leadership = self.partition.leadership();
+        leadership.is_local && leadership.epoch == self.epoch
+    }
+
     /// Locks the shard, unless another broker coordinates by now, or the holder of the lock is stuck in an append.
     fn lock(&self) -> Result<MutexGuard<'_, Content<S>>, Unavailable> {
         if self.partition.is_replaced() {

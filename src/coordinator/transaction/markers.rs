@@ -1,9 +1,13 @@
 //! End markers, which commit or abort a transaction in its partitions.
+//!
+//! Invariant: each decision has one task in each epoch of the coordinator, which ends with the transaction or with that epoch. The marker
+//! of a second task could arrive after the first one has completed the transaction, and end the producer's next one.
 
 use super::shard::Transactions;
-use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator};
+use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, result};
 use crate::coordinator::runtime::Slot;
 use crate::coordinator::runtime::retries::Retries;
+use crate::coordinator::runtime::shard::Now;
 use crate::coordinator::{OFFSETS_TOPIC, Unavailable};
 use crate::partition::{Acks, LookupError, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
@@ -27,8 +31,7 @@ impl TransactionCoordinator {
         end: Offset,
     ) {
         while let Err(error) = self.runtime.wait_until_replicated(&slot, end).await {
-            let leadership = slot.partition.leadership();
-            if !leadership.is_local || leadership.epoch != slot.epoch {
+            if !slot.is_current() {
                 // The next coordinator continues with what is in its log.
                 return;
             }
@@ -37,31 +40,25 @@ impl TransactionCoordinator {
                 sleep(STUCK_PAUSE).await;
             }
         }
-        self.complete_transaction(id).await;
+        self.complete_transaction(&id, &slot).await;
     }
 
-    /// Writes the markers of a transaction and completes it. Retries for as long as this broker is the coordinator.
-    pub(super) async fn complete_transaction(self: Arc<Self>, id: TransactionalId) {
+    /// Writes the markers of a transaction and completes it. Retries until the epoch of the slot ends.
+    async fn complete_transaction(&self, id: &TransactionalId, slot: &Slot<Transactions>) {
         let mut is_first = true;
         let mut retries = Retries::new(self.runtime.partitions());
         // The transaction of the last attempt, and the partitions that still lack its marker.
         let mut attempted: Option<(Transaction, BTreeSet<TopicPartition>)> = None;
-        while let Ok(slot) = self.runtime.slot(&id)
-            && slot.partition.leadership().is_local
-            && let Ok(Some(transaction)) = slot.read(|shard, _| shard.get(&id).cloned())
+        while slot.is_current()
+            && let Ok(Some(transaction)) = slot.read(|shard, _| shard.get(id).cloned())
             && let Some(end) = transaction.state.ending()
         {
             let marker = marker(&transaction, end, slot.epoch);
             let same = attempted.take().filter(|(before, _)| *before == transaction);
             let mut missing = same.map_or_else(|| transaction.partitions.clone(), |(_, missing)| missing);
             match self.write_markers(&mut missing, &marker, &retries).await {
-                Ok(()) => {
-                    let completed =
-                        self.update(&id, |known, now| Ok((known.and_then(|known| known.completed(now.time)), ())));
-                    if completed.await.is_ok() {
-                        return;
-                    }
-                }
+                Ok(()) if self.append_completion(id, slot).is_ok() => return,
+                Ok(()) => {}
                 Err(error) if is_first => {
                     warn!(transactional_id = %id, error, "could not write all markers of a transaction; will retry");
                     is_first = false;
@@ -71,6 +68,15 @@ impl TransactionCoordinator {
             attempted = Some((transaction, missing));
             retries.pause().await;
         }
+    }
+
+    /// Nothing waits for the replication of this record: the next transaction begins with a later one, and waits for that.
+    fn append_completion(&self, id: &TransactionalId, slot: &Slot<Transactions>) -> Result<(), Unavailable> {
+        let complete = |shard: &mut Transactions, now: Now| {
+            let completed = shard.get(id).and_then(|known| known.completed(now.time));
+            slot.is_current().then(|| result(id, completed, ())).ok_or(Unavailable::NotCoordinator)
+        };
+        self.runtime.update(slot, Some(id), complete).map(drop)
     }
 
     /// Writes the markers that are `missing`, to all brokers at once, and removes those from it that are replicated.

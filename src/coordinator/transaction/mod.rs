@@ -91,7 +91,7 @@ impl TransactionCoordinator {
     pub async fn host(self: &Arc<Self>) {
         for (slot, loading) in self.runtime.host() {
             loading.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
-            let ending = slot.read(|shard, _| shard.ending()).unwrap_or_default();
+            let ending = slot.read(|shard, _| shard.inherited()).unwrap_or_default();
             // The previous coordinator may not have replicated a decision.
             let end = slot.partition.positions().log_end.offset;
             for id in ending {
@@ -238,13 +238,26 @@ impl TransactionCoordinator {
         .await
     }
 
-    /// Updates a transactional id, and waits until that is replicated. If this ends a transaction, its partitions get their markers even if
-    /// replication takes longer than the caller waits.
+    /// Like [`update`](TransactionCoordinator::update), but also waits a moment for the markers.
     async fn update_and_end<T>(
         self: &Arc<Self>,
         id: &TransactionalId,
         decide: impl FnOnce(Option<&Transaction>, Now) -> Result<(Option<Transaction>, T), TransactionError>,
     ) -> Result<T, TransactionError> {
+        let (reply, completed) = self.update(id, decide).await?;
+        if let Some(completed) = completed {
+            let _ = timeout(MARKERS_WAIT_MAX, completed).await;
+        }
+        Ok(reply)
+    }
+
+    /// Updates a transactional id, and waits until that is replicated. If this ends a transaction, returns the task that writes its
+    /// markers, which runs even if replication takes longer than the caller waits.
+    async fn update<T>(
+        self: &Arc<Self>,
+        id: &TransactionalId,
+        decide: impl FnOnce(Option<&Transaction>, Now) -> Result<(Option<Transaction>, T), TransactionError>,
+    ) -> Result<(T, Option<JoinHandle<()>>), TransactionError> {
         let slot = self.runtime.loaded_slot(id).await?;
         let decide = |shard: &mut Transactions, now| {
             let (next, reply) = decide(shard.get(id), now)?;
@@ -255,23 +268,7 @@ impl TransactionCoordinator {
         let completed =
             is_ending.then(|| tokio::spawn(self.clone().complete_when_replicated(id.clone(), slot.clone(), end)));
         self.runtime.wait_until_replicated(&slot, end).await?;
-        if let Some(completed) = completed {
-            let _ = timeout(MARKERS_WAIT_MAX, completed).await;
-        }
-        Ok(reply)
-    }
-
-    /// Updates a transactional id, and waits until that is replicated.
-    async fn update<T>(
-        &self,
-        id: &TransactionalId,
-        decide: impl FnOnce(Option<&Transaction>, Now) -> Result<(Option<Transaction>, T), TransactionError>,
-    ) -> Result<T, TransactionError> {
-        let decide = |shard: &mut Transactions, now| {
-            let (next, reply) = decide(shard.get(id), now)?;
-            Ok::<_, TransactionError>(result(id, next, reply))
-        };
-        self.runtime.update_and_replicate(id, decide).await
+        Ok((reply, completed))
     }
 
     /// The state of a transactional id; `None` if it is unknown.

@@ -72,9 +72,7 @@ impl TransactionCoordinator {
                 sleep(COMPLETION_CHECK_INTERVAL).await;
                 aborted = self.abort_with(id, seen, &partitions).await;
             }
-            if aborted.is_ok() {
-                tokio::spawn(self.clone().complete_transaction(id.clone()));
-            } else {
+            if aborted.is_err() {
                 // A previous transaction is being completed.
                 tokio::spawn(self.clone().abort_later(id.clone(), seen, partitions));
             }
@@ -110,13 +108,13 @@ impl TransactionCoordinator {
 
     /// Adds partitions to a transaction, and aborts it in a later epoch than they have `seen`.
     async fn abort_with(
-        &self,
+        self: &Arc<Self>,
         id: &TransactionalId,
         seen: ProducerIdAndEpoch,
         partitions: &[TopicPartition],
     ) -> Result<(), TransactionError> {
         let protocol = self.protocol();
-        self.update(id, |known, now| {
+        let aborted = self.update(id, |known, now| {
             let known = known.ok_or(TransactionError::InvalidProducerIdMapping)?;
             let mut next = known
                 .with_partitions(known.producer, partitions, known.protocol, now.time)?
@@ -125,8 +123,8 @@ impl TransactionCoordinator {
                 next.producer.epoch = next.producer.epoch.max(seen.epoch);
             }
             Ok((Some(next.fenced(protocol, now.time)), ()))
-        })
-        .await
+        });
+        aborted.await.map(drop)
     }
 
     async fn abort_later(
@@ -138,7 +136,6 @@ impl TransactionCoordinator {
         while let Err(TransactionError::Concurrent) = self.abort_with(&id, seen, &partitions).await {
             sleep(RETRY_PAUSE).await;
         }
-        self.complete_transaction(id).await;
     }
 }
 

@@ -12,7 +12,11 @@ use tokio::time::Instant;
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 #[derive(Debug, Default)]
-pub(crate) struct Transactions(HashMap<TransactionalId, Entry>);
+pub(crate) struct Transactions {
+    by_id: HashMap<TransactionalId, Entry>,
+    /// The ids whose transactions an earlier coordinator has decided, but not completed.
+    inherited: Vec<TransactionalId>,
+}
 
 #[derive(Debug)]
 struct Entry {
@@ -64,8 +68,8 @@ impl Shard for Transactions {
 
     fn apply(&mut self, record: TransactionRecord, _producer: Option<ProducerId>, now: Now) {
         let TransactionRecord { id, transaction } = record;
-        let Some(transaction) = transaction else { return drop(self.0.remove(&id)) };
-        let known = self.0.get(&id).filter(|known| {
+        let Some(transaction) = transaction else { return drop(self.by_id.remove(&id)) };
+        let known = self.by_id.get(&id).filter(|known| {
             known.transaction.state == TransactionState::Ongoing
                 && known.transaction.started_at == transaction.started_at
         });
@@ -77,34 +81,38 @@ impl Shard for Transactions {
                 Deadline { at: now.instant + Duration::from_millis(left), is_reported: false }
             }
         });
-        self.0.insert(id, Entry { transaction, deadline });
+        self.by_id.insert(id, Entry { transaction, deadline });
+    }
+
+    fn take_over(&mut self, _now: Now) {
+        let ending = self.by_id.iter().filter(|(_, entry)| entry.transaction.state.ending().is_some());
+        self.inherited = ending.map(|(id, _)| id.clone()).collect();
     }
 
     fn ids(&self) -> Vec<TransactionalId> {
-        self.0.keys().cloned().collect()
+        self.by_id.keys().cloned().collect()
     }
 
     fn next_deadline(&mut self, id: &TransactionalId) -> Option<Instant> {
-        let deadline = self.0.get_mut(id)?.deadline.as_mut()?;
+        let deadline = self.by_id.get_mut(id)?.deadline.as_mut()?;
         (!std::mem::replace(&mut deadline.is_reported, true)).then_some(deadline.at)
     }
 }
 
 impl Transactions {
     pub(super) fn get(&self, id: &TransactionalId) -> Option<&Transaction> {
-        self.0.get(id).map(|entry| &entry.transaction)
+        self.by_id.get(id).map(|entry| &entry.transaction)
     }
 
     /// The transaction, if it has timed out.
     pub(super) fn expired(&self, id: &TransactionalId, now: Instant) -> Option<&Transaction> {
-        let entry = self.0.get(id)?;
+        let entry = self.by_id.get(id)?;
         entry.deadline.filter(|deadline| deadline.at <= now).map(|_| &entry.transaction)
     }
 
-    /// The ids whose transactions have been decided, but not completed.
-    pub(super) fn ending(&self) -> Vec<TransactionalId> {
-        let ending = self.0.iter().filter(|(_, entry)| entry.transaction.state.ending().is_some());
-        ending.map(|(id, _)| id.clone()).collect()
+    /// The ids whose transactions were decided, but not completed, when the shard was loaded. Later decisions complete themselves.
+    pub(super) fn inherited(&self) -> Vec<TransactionalId> {
+        self.inherited.clone()
     }
 
     /// The transactional ids and their states by producer.
@@ -112,7 +120,7 @@ impl Transactions {
         let with_producer = |(id, entry): (&TransactionalId, &Entry)| {
             (entry.transaction.producer.id, (id.clone(), entry.transaction.clone()))
         };
-        self.0.iter().map(with_producer).collect()
+        self.by_id.iter().map(with_producer).collect()
     }
 
     pub(super) fn list(&self) -> Vec<ListedTransaction> {
@@ -122,15 +130,15 @@ impl Transactions {
             state: transaction.state,
             started_at: Some(transaction.started_at).filter(|at| *at != TimestampMs::NONE),
         };
-        self.0.iter().map(list).collect()
+        self.by_id.iter().map(list).collect()
     }
 
     /// The ids without an open transaction that have not changed since then.
     pub(super) fn unused(&self, since: i64) -> Vec<TransactionalId> {
-        self.0.iter().filter(|(_, entry)| entry.is_unused(since)).map(|(id, _)| id.clone()).collect()
+        self.by_id.iter().filter(|(_, entry)| entry.is_unused(since)).map(|(id, _)| id.clone()).collect()
     }
 
     pub(super) fn is_unused(&self, id: &TransactionalId, since: i64) -> bool {
-        self.0.get(id).is_some_and(|entry| entry.is_unused(since))
+        self.by_id.get(id).is_some_and(|entry| entry.is_unused(since))
     }
 }
