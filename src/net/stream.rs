@@ -14,9 +14,11 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, Shutdown, recv, shutdown};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
+use socket2::SockRef;
 use std::io;
 use std::os::fd::AsFd;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -42,6 +44,14 @@ impl Disconnector {
             // It fails if the client has left already.
             let _ = shutdown(&socket, Shutdown::Both);
         }
+    }
+
+    /// Ends the connection with a reset, which also reaches a client whose acknowledgements are lost. Unsent responses are dropped.
+    pub fn reset(&self) {
+        if let Some(socket) = self.0.upgrade() {
+            let _ = SockRef::from(&*socket).set_linger(Some(Duration::ZERO));
+        }
+        self.disconnect();
     }
 
     /// Lets the connection's task see the end of the input, after the bytes that have arrived. It can still respond.

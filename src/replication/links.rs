@@ -1,12 +1,14 @@
 //! Finds failed links between brokers that are all alive, long before `replica.lag.time.max.ms`.
 //!
 //! Brokers probe each other (`probe`). `link` turns what arrives into faults, and each partition finds its [`Remedy`] for them.
+//! `coordinators` moves the coordinators that need the link.
 //!
 //! Invariants:
 //! * only the controllers change an ISR, so a wrong suspicion loses no record that was acknowledged with `acks=all`;
 //! * a leader gives way only to followers that are known to be alive. Dead ones are silent too, and not fenced for a while;
 //! * a process that has not reached a controller probes nobody: its stored addresses may be those of another cluster.
 
+mod coordinators;
 mod link;
 mod probe;
 mod report;
@@ -16,6 +18,7 @@ use crate::kraft::membership::IsrExit;
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::Remedy;
 use crate::types::{BrokerEpoch, BrokerId};
+use coordinators::{CoordinatorMoves, OtherEnd};
 use kafka_protocol::messages::describe_quorum_response::PartitionData as QuorumDescription;
 use link::{Arrivals, Link};
 use probe::Prober;
@@ -48,6 +51,7 @@ struct Peer {
 struct Links {
     replication: Arc<Replication>,
     peers: BTreeMap<BrokerId, Peer>,
+    moves: CoordinatorMoves,
     reports: Reports,
 }
 
@@ -58,7 +62,12 @@ impl Replication {
             return std::future::pending().await;
         }
         let mut applied = self.partitions.subscribe_applied();
-        let mut links = Links { replication: self, peers: BTreeMap::new(), reports: Reports::default() };
+        let mut links = Links {
+            replication: self,
+            peers: BTreeMap::new(),
+            moves: CoordinatorMoves::default(),
+            reports: Reports::default(),
+        };
         let mut previous_round = Instant::now();
         loop {
             let image = links.replication.member.image();
@@ -136,8 +145,34 @@ impl Links {
                 Remedy::GiveWay(_) => {}
             }
         }
+        exits.extend(self.coordinator_exits());
         self.replication.report_exits(|all| all.for_links = exits);
-        self.reports.end_round();
+        let Replication { member, partitions, .. } = &*self.replication;
+        if self.reports.end_round().contains(&Leaver::Leader) && partitions.link_faults().is_cut_off {
+            member.suspects().report_silent(member.membership().node_id);
+        }
+    }
+
+    /// The exits that move coordinators away from broken links.
+    fn coordinator_exits(&mut self) -> Vec<IsrExit> {
+        let Replication { member, partitions, .. } = &*self.replication;
+        let image = member.image();
+        // With other controllers, both ends of the link would have to be fenced.
+        if !image.controllers.keys().all(|id| image.answers_pings(*id)) {
+            return Vec::new();
+        }
+        let broken = || self.peers.iter().filter(|(_, peer)| peer.is_watched && peer.link.is_broken());
+        let end = |link: &Link| if link.is_answering() { OtherEnd::Answers } else { OtherEnd::Unreachable };
+        let ends = broken().map(|(id, peer)| (*id, end(&peer.link))).collect();
+        let exits = self.moves.exits(&image, member.membership().node_id, &ends, Instant::now());
+        let longest = broken().map(|(_, peer)| peer.link.broken_for()).max().unwrap_or_default();
+        let hosted = partitions.hosted();
+        for exit in &exits {
+            if let Some(partition) = hosted.topic_by_id(exit.topic).and_then(|topic| topic.partition(exit.index).ok()) {
+                self.reports.add(Leaver::Coordinator, longest, partition);
+            }
+        }
+        exits
     }
 }
 

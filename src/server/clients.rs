@@ -37,6 +37,13 @@ impl Clients {
         }
     }
 
+    /// Resets all connections. Returns their number.
+    pub(super) fn reset_all(&self) -> usize {
+        let clients = &self.0.lock().1;
+        clients.values().for_each(|(_, disconnector)| disconnector.reset());
+        clients.len()
+    }
+
     /// Ends the selected connections once they have responded to their Produce requests. Returns their number.
     pub(super) fn finish_if(&self, mut is_selected: impl FnMut(&Client) -> bool) -> usize {
         let mut clients: Vec<_> = self.0.lock().1.values().cloned().collect();

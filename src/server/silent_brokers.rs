@@ -1,8 +1,9 @@
 //! Makes clients request metadata after a broker was fenced for silence. They would wait for its responses for up to a minute.
 //!
-//! A broker cannot send metadata unasked, but clients request it when a connection ends.
+//! A broker cannot send metadata unasked, but clients request it when a connection ends. A broker that has given up its partitions because
+//! nobody reaches it resets all its connections, since its own packets may still get out.
 //!
-//! Invariants:
+//! Invariants for the other brokers:
 //! * only clients that [then abandon the silent broker](Software::drops_unlisted_brokers) are disconnected, and only if they use a topic
 //!   with a replica there;
 //! * every Produce request that was read gets its response first, so a producer without idempotence writes nothing twice;
@@ -30,6 +31,11 @@ impl Server {
         let mut silent = suspects.subscribe_silent();
         loop {
             let broker = match silent.recv().await {
+                Ok(broker) if broker == services.config.node_id => {
+                    let count = self.clients.reset_all();
+                    info!(count, "reset all connections, so that clients stop waiting for this unreachable broker");
+                    continue;
+                }
                 Ok(broker) => broker,
                 Err(RecvError::Lagged(_)) => continue,
                 Err(RecvError::Closed) => unreachable!("the membership holds the sender"),

@@ -97,6 +97,16 @@ impl Link {
         self.has_probes && self.unanswered < ANSWERED_WITHIN
     }
 
+    /// Whether requests fail in at least one direction.
+    pub(super) fn is_broken(&self) -> bool {
+        self.missing() == Some(Missing::Probes) || self.unanswered >= SILENCE_MAX
+    }
+
+    /// The longer one of the times without requests and without responses.
+    pub(super) fn broken_for(&self) -> Duration {
+        self.silence.max(self.unanswered)
+    }
+
     fn missing(&self) -> Option<Missing> {
         if self.has_probes {
             let limit = if self.wait.is_some() { SILENCE_MAX } else { PATIENT_SILENCE_MAX };

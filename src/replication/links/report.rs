@@ -16,6 +16,8 @@ pub(super) enum Leaver {
     Follower(BrokerId),
     /// This broker.
     Leader,
+    /// This broker, as the coordinator of transactions and share groups.
+    Coordinator,
 }
 
 /// The failovers that have not ended.
@@ -46,31 +48,42 @@ impl Reports {
         self.0.remove(&leaver);
     }
 
-    /// Ends a round, and logs the failovers for which no partition waits any more.
-    pub(super) fn end_round(&mut self) {
+    /// Ends a round, and logs the failovers for which no partition waits any more. Returns those that have changed a partition.
+    pub(super) fn end_round(&mut self) -> Vec<Leaver> {
+        let mut completed = Vec::new();
         self.0.retain(|leaver, report| {
-            if !report.is_pending {
-                report.log(*leaver);
+            let partitions = if report.is_pending { 0 } else { report.count_changed(*leaver) };
+            // Without a change, the link has recovered in time.
+            if partitions > 0 {
+                report.log(*leaver, partitions);
+                completed.push(*leaver);
             }
             std::mem::take(&mut report.is_pending)
         });
+        completed
     }
 }
 
 impl Report {
-    fn log(&self, leaver: Leaver) {
+    fn count_changed(&self, leaver: Leaver) -> usize {
         let has_left = |partition: &&Arc<Partition>| {
             let leadership = partition.leadership();
             match leaver {
                 Leaver::Follower(broker) => leadership.is_local && !leadership.isr.contains(&broker),
-                Leaver::Leader => !leadership.is_local,
+                Leaver::Leader | Leaver::Coordinator => !leadership.is_local,
             }
         };
-        let partitions = self.partitions.values().filter(has_left).count();
+        self.partitions.values().filter(has_left).count()
+    }
+
+    fn log(&self, leaver: Leaver, partitions: usize) {
         let milliseconds = (self.silence + self.began.elapsed()).as_millis();
         match leaver {
-            // The link has recovered in time.
-            _ if partitions == 0 => {}
+            Leaver::Coordinator => warn!(
+                milliseconds,
+                partitions,
+                "gave up coordinating transactions and share groups because a link to a leader has failed; check the network between the brokers"
+            ),
             Leaver::Follower(broker) => warn!(
                 %broker, milliseconds, partitions,
                 "removed a follower from ISRs because none of its requests arrive; check the network between the brokers"

@@ -51,6 +51,25 @@ fn real_clients_continue_long_before_the_session_of_a_dead_node_ends() {
 }
 
 #[test]
+fn transactions_and_share_groups_continue_while_a_link_or_a_port_is_down() {
+    let _alone = ONE_AT_A_TIME.lock();
+    install(&[Library::Java]);
+    let mut cluster = Cluster::start(&layout(Program::Klamm));
+    let other = cluster.active_controller() % 3 + 1;
+    let clients = [Client::start(&mut cluster, Library::Java, Settings::Default, other)];
+    for failure in [Failure::LinkFails, Failure::PortUnreachable] {
+        wait_until_steady(&mut cluster, &clients, Duration::from_millis(500));
+        // Shorter than the timeouts of requests.
+        let limit = Duration::from_secs(25);
+        let measured = Round { failure, victim: other % 3 + 1, other, limit, clients: &clients }.play(&mut cluster);
+        assert_eq!(measured.pauses.len(), 5, "writes, reads, commits, transactions and the share group");
+        assert!(measured.pauses.values().all(|pause| !pause.is_open), "{failure:?}: {measured:?}");
+    }
+    let [(is_right, summary)] = clients.map(Client::finish);
+    assert!(is_right, "{summary}");
+}
+
+#[test]
 #[ignore = "prints figures; needs an optimized broker"]
 fn pauses_of_clients_after_each_failure() {
     let _alone = ONE_AT_A_TIME.lock();

@@ -1,0 +1,135 @@
+//! Moves the coordinators of transactions and share groups away from a failed link. This is pure.
+//!
+//! These coordinators exchange requests with the leaders of all partitions, so removing a follower from ISRs does not help them. Both ends of
+//! the link leave the ISRs of their coordinators, and a third broker takes over.
+//!
+//! Invariants:
+//! * nothing moves because of a broker that may be dead, or whose listener nobody reaches. That broker loses its partitions instead;
+//! * a broker gives a partition away at most once a minute, because its successor may have a failed link too.
+
+use crate::kraft::membership::IsrExit;
+use crate::metadata::{ClusterImage, PartitionRegistration};
+use crate::replication::session::Key;
+use crate::types::{BrokerId, LeaderEpoch, PartitionIndex};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+use tokio::time::Instant;
+
+const TOPICS: [&str; 2] = ["__transaction_state", "__share_group_state"];
+const MOVE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The other end of a broken link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OtherEnd {
+    /// It answers probes, but its own requests do not arrive.
+    Answers,
+    /// It answers no probes.
+    Unreachable,
+}
+
+/// The partitions that this broker has lately given away, with the epoch in which it led them.
+#[derive(Debug, Default)]
+pub(super) struct CoordinatorMoves(HashMap<Key, (LeaderEpoch, Instant)>);
+
+impl CoordinatorMoves {
+    /// The ISRs that the broker `local` must leave, so that its coordinators move.
+    pub(super) fn exits(
+        &mut self,
+        image: &ClusterImage,
+        local: BrokerId,
+        broken: &BTreeMap<BrokerId, OtherEnd>,
+        now: Instant,
+    ) -> Vec<IsrExit> {
+        self.0.retain(|_, (_, since)| now < *since + MOVE_INTERVAL);
+        let followers: Vec<_> = broken.iter().filter_map(|(id, end)| followers_of(image, *id, *end, local)).collect();
+        if followers.is_empty() {
+            return Vec::new();
+        }
+        let has_successor = |partition: &PartitionRegistration| {
+            let mut candidates = partition.isr.iter().filter(|id| **id != local && !broken.contains_key(id)).peekable();
+            candidates.peek().is_some() && candidates.all(|id| followers.iter().all(|of_one| of_one.contains(id)))
+        };
+        let mut exits = Vec::new();
+        for topic in TOPICS.into_iter().filter_map(|name| image.topic(name)) {
+            for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+                if partition.leader == Some(local)
+                    && has_successor(partition)
+                    && self.0.entry((topic.id, index)).or_insert((partition.leader_epoch, now)).0
+                        == partition.leader_epoch
+                {
+                    exits.push(IsrExit { topic: topic.id, index, partition_epoch: partition.partition_epoch });
+                }
+            }
+        }
+        exits
+    }
+}
+
+/// The brokers that are in sync with `leader`, and so reach it. `None` if it leads nothing, or nothing shows that it is working.
+fn followers_of(image: &ClusterImage, leader: BrokerId, end: OtherEnd, local: BrokerId) -> Option<BTreeSet<BrokerId>> {
+    let led = || image.topics().flat_map(|topic| &topic.partitions).filter(|one| one.leader == Some(leader));
+    let has_removed_local = |one: &PartitionRegistration| one.replicas.contains(&local) && !one.isr.contains(&local);
+    let is_working = led().any(|one| end == OtherEnd::Answers || has_removed_local(one));
+    is_working.then(|| led().flat_map(|one| one.isr.iter().copied()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{Topic, topic_records};
+    use crate::types::{ClusterId, TimestampMs, TopicId, TopicName};
+    use uuid::Uuid;
+
+    /// Three brokers, with a coordinator's partition and another one. Each ISR begins with its leader.
+    fn image(coordinator_isr: &[i32], other_isr: &[i32], epoch: i32) -> ClusterImage {
+        let mut image = ClusterImage::new(ClusterId("cluster".into()));
+        for (number, name, isr) in [(1, TOPICS[0], coordinator_isr), (2, "orders", other_isr)] {
+            let partition = PartitionRegistration {
+                replicas: [1, 2, 3].map(BrokerId).into(),
+                isr: isr.iter().copied().map(BrokerId).collect(),
+                leader_epoch: LeaderEpoch(epoch),
+                ..PartitionRegistration::on(BrokerId(isr[0]))
+            };
+            let topic = Topic {
+                name: TopicName::new(name).unwrap(),
+                id: TopicId(Uuid::from_u128(100 + number)),
+                created_at: TimestampMs(0),
+                partitions: vec![partition],
+                configs: BTreeMap::new(),
+            };
+            image.apply(TimestampMs(0), &topic_records(&topic).collect::<Vec<_>>()).unwrap();
+        }
+        image
+    }
+
+    /// Whether broker 1, whose link to broker 2 is broken, gives its coordinator away.
+    fn gives_way(moves: &mut CoordinatorMoves, image: &ClusterImage, end: OtherEnd, now: Instant) -> bool {
+        !moves.exits(image, BrokerId(1), &[(BrokerId(2), end)].into(), now).is_empty()
+    }
+
+    #[test]
+    fn a_coordinator_moves_only_to_a_broker_that_reaches_a_working_leader() {
+        for (coordinator_isr, other_isr, end, expected) in [
+            (&[1, 3][..], &[2, 3][..], OtherEnd::Unreachable, true),
+            (&[1, 3], &[2, 1, 3], OtherEnd::Answers, true),
+            (&[1, 3], &[2, 1, 3], OtherEnd::Unreachable, false),
+            (&[1, 3], &[3, 1], OtherEnd::Answers, false),
+            (&[1, 3], &[2], OtherEnd::Unreachable, false),
+            (&[1, 2], &[2, 3], OtherEnd::Unreachable, false),
+        ] {
+            let image = image(coordinator_isr, other_isr, 0);
+            let found = gives_way(&mut CoordinatorMoves::default(), &image, end, Instant::now());
+            assert_eq!(found, expected, "{coordinator_isr:?} {other_isr:?} {end:?}");
+        }
+    }
+
+    #[test]
+    fn a_coordinator_that_comes_back_stays_for_a_minute() {
+        let mut moves = CoordinatorMoves::default();
+        let start = Instant::now();
+        for (seconds, epoch, expected) in [(0, 0, true), (1, 0, true), (59, 2, false), (60, 2, true)] {
+            let now = start + Duration::from_secs(seconds);
+            assert_eq!(gives_way(&mut moves, &image(&[1, 3], &[2, 3], epoch), OtherEnd::Unreachable, now), expected);
+        }
+    }
+}
