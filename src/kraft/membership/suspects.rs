@@ -90,8 +90,8 @@ impl Suspects {
         }
     }
 
-    /// Reports a broker that has lost its partitions, and neither responds nor closes its connections. That is this broker if nobody
-    /// reaches it.
+    /// Reports a broker that has lost its partitions, and neither responds nor closes its connections. That is this broker if it is,
+    /// or has just been, cut off from all others.
     pub fn report_silent(&self, broker: BrokerId) {
         // It fails if nothing has subscribed.
         let _ = self.silent.send(broker);

@@ -30,6 +30,9 @@ const TICK: Duration = Duration::from_millis(50);
 const WITNESS_WAIT: Duration = Duration::from_millis(150);
 /// A running broker whose connections were reset has new ones within this time.
 const RECONNECT_TIME: Duration = Duration::from_millis(200);
+/// A connection no longer counts when others have carried the signs for this long. If its process has left it while the network was down,
+/// it stays open here even after the death of that process.
+const ABANDONED_AFTER: Duration = Duration::from_secs(1);
 /// How often, and for how long at most, the controller finds out who can reach a running broker.
 const CALIBRATION_INTERVAL: Duration = Duration::from_secs(30);
 const CALIBRATION_TIME_MAX: Duration = Duration::from_secs(1);
@@ -90,7 +93,8 @@ pub(super) struct Suspicions {
 struct Process {
     incarnation: Uuid,
     host: Option<IpAddr>,
-    links: Vec<Weak<Link>>,
+    /// Its connections, each with the time of its last sign.
+    links: Vec<(Weak<Link>, Instant)>,
     closed_at: Option<Instant>,
     last_sign: Instant,
     sends_pings: bool,
@@ -136,7 +140,7 @@ impl Process {
     }
 
     fn is_linked(&self) -> bool {
-        self.links.iter().any(|link| link.strong_count() > 0)
+        self.links.iter().any(|(link, used_at)| link.strong_count() > 0 && self.last_sign < *used_at + ABANDONED_AFTER)
     }
 
     fn convict(&mut self, cause: FailoverCause) {
@@ -182,11 +186,9 @@ impl Suspicions {
         if process.incarnation != incarnation {
             *process = Process::new(incarnation, now);
         }
-        let is_new = !process.links.iter().any(|known| known.as_ptr() == Arc::as_ptr(link));
-        if is_new {
-            process.links.retain(|link| link.strong_count() > 0);
-            process.links.push(Arc::downgrade(link));
-        }
+        let is_new = !process.links.iter().any(|(known, _)| known.as_ptr() == Arc::as_ptr(link));
+        process.links.retain(|(known, _)| known.strong_count() > 0 && known.as_ptr() != Arc::as_ptr(link));
+        process.links.push((Arc::downgrade(link), now));
         process.host = Some(link.host);
         process.closed_at = None;
         process.last_sign = now;

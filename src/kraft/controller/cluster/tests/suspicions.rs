@@ -68,6 +68,17 @@ fn a_refused_probe_counts_after_an_accepted_one_and_a_second_opinion() {
 }
 
 #[test]
+fn a_connection_that_was_abandoned_in_an_outage_does_not_hide_a_death() {
+    let mut cluster = Cluster::new(Sign::Ping);
+    cluster.find(CONTROLLER, Finding::Accepts);
+    let _abandoned = cluster.links.insert(1, Link::new(HOST, Arc::default()));
+    cluster.pass(1000, &[1, 2, 3]);
+    cluster.close();
+    cluster.find(CONTROLLER, Finding::Refuses);
+    assert_eq!(cluster.find(2, Finding::Refuses), Some(FailoverCause::Died));
+}
+
+#[test]
 fn behind_a_firewall_only_a_witness_that_has_reached_the_broker_counts() {
     let mut cluster = Cluster::new(Sign::Heartbeat);
     cluster.find(CONTROLLER, Finding::Refuses);
