@@ -4,6 +4,7 @@
 //! librdkafka for up to a second, franz-go for five. So the response waits for the fence.
 
 use super::{Call, Services, Software};
+use crate::metadata::ClusterImage;
 use crate::types::BrokerId;
 use crate::wire::ApiKey;
 use std::time::Duration;
@@ -15,6 +16,7 @@ const LISTED_AFTER_DEATH: Duration = Duration::from_secs(3);
 const LIBRDKAFKA_DROPS_BROKERS: (u32, u32) = (2, 10);
 /// Clients whose version is that of their librdkafka. Other wrappers append it, as in `2.16.1-rdkafka-2.16.1`.
 const LIBRDKAFKA_NAMES: [&str; 3] = ["librdkafka", "confluent-kafka-go", "confluent-kafka-dotnet"];
+const JAVA_NAME: &str = "apache-kafka-java";
 const FRANZ_GO_NAME: &str = "kgo";
 /// A client can see the end of a leader's connections before this broker does. Only for franz-go does that cost more than this delay.
 const FRANZ_GO_DELAY: Duration = Duration::from_millis(25);
@@ -46,6 +48,14 @@ pub(super) fn is_still_listed(services: &Services, call: &Call<'_>, fenced: Brok
     let since = services.suspects().and_then(|suspects| suspects.suspected_since(fenced));
     since.is_some_and(|since| since.elapsed() < LISTED_AFTER_DEATH)
         && call.client.software.lock().as_ref().is_some_and(Software::is_recent_librdkafka)
+}
+
+/// Whether Metadata omits this broker, although it is not fenced: it answers no probes, and has given up all its partitions. Java's share
+/// consumer keeps a leader until that responds or is no longer listed.
+pub(super) fn is_omitted(services: &Services, call: &Call<'_>, image: &ClusterImage, broker: BrokerId) -> bool {
+    services.partitions.link_faults().unreachable.contains(&broker)
+        && has_name(call, JAVA_NAME)
+        && image.topics().flat_map(|topic| &topic.partitions).all(|partition| partition.leader != Some(broker))
 }
 
 fn has_name(call: &Call<'_>, name: &str) -> bool {

@@ -4,7 +4,7 @@
 //! broker then responds once its partitions accept records, so that the client's first Produce request succeeds.
 //!
 //! The response always lists this broker, even if it is fenced. librdkafka drops the addresses that a response lacks, and cannot connect
-//! again after an empty list. When another broker has just failed, `failover.rs` delays the response, and may still list that broker.
+//! again after an empty list. When another broker has just failed, `failover.rs` delays the response, and may list or omit that broker.
 //!
 //! Versions:
 //! * 1: null selects all topics; version 0 uses an empty list
@@ -20,7 +20,7 @@ use super::partition_view::partitions_from;
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
-use crate::server::api::failover::{is_still_listed, wait_for_new_leaders};
+use crate::server::api::failover::{is_omitted, is_still_listed, wait_for_new_leaders};
 use crate::server::api::names::wire_name;
 use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::{TopicId, TopicName, is_internal};
@@ -126,7 +126,7 @@ fn answer(services: &Services, call: &Call<'_>) -> MetadataResponse {
         )
     };
     let is_listed = |broker: &&Broker| {
-        !broker.fenced
+        (!broker.fenced && !is_omitted(services, call, &image, broker.id))
             || broker.id == local
             || newer.as_ref().is_some_and(|newer| newer.has_leader(broker.id))
             || is_still_listed(services, call, broker.id)
