@@ -112,7 +112,12 @@ impl Links {
             }
         }
         let watched = self.peers.iter().filter(|(_, peer)| peer.is_watched);
-        partitions.set_link_faults(link::faults(&watched.map(|(id, peer)| (*id, &peer.link)).collect()));
+        let faults = link::faults(&watched.map(|(id, peer)| (*id, &peer.link)).collect());
+        if partitions.link_faults().is_cut_off && !faults.is_cut_off {
+            // The network is back, but clients retransmit their requests ever more rarely.
+            member.suspects().report_silent(local);
+        }
+        partitions.set_link_faults(faults);
     }
 
     /// Asks the controllers for the changes that let the partitions led here commit records again.

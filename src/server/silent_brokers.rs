@@ -1,7 +1,7 @@
 //! Makes clients request metadata after a broker was fenced for silence. They would wait for its responses for up to a minute.
 //!
-//! A broker cannot send metadata unasked, but clients request it when a connection ends. A broker that has given up its partitions because
-//! nobody reaches it resets all its connections, since its own packets may still get out.
+//! A broker cannot send metadata unasked, but clients request it when a connection ends. A broker that nobody reaches resets all its
+//! connections when it gives up its partitions, since its own packets may still get out, and again when the network is back.
 //!
 //! Invariants for the other brokers:
 //! * only clients that [then abandon the silent broker](Software::drops_unlisted_brokers) are disconnected, and only if they use a topic
@@ -33,7 +33,10 @@ impl Server {
             let broker = match silent.recv().await {
                 Ok(broker) if broker == services.config.node_id => {
                     let count = self.clients.reset_all();
-                    info!(count, "reset all connections, so that clients stop waiting for this unreachable broker");
+                    info!(
+                        count,
+                        "reset all connections, so that clients stop waiting for requests that did not reach this broker"
+                    );
                     continue;
                 }
                 Ok(broker) => broker,

@@ -125,7 +125,8 @@ fn measure_side(side: &'static str, program: Program, rows: &[&'static Row], lin
     let mut clients = Vec::from(start(&mut cluster, Settings::Default));
     let mut ledgers = Vec::new();
     for row in rows {
-        let is_silent = matches!(row.failure, Failure::Vanishes | Failure::Freezes | Failure::PortUnreachable);
+        let is_silent =
+            matches!(row.failure, Failure::Vanishes | Failure::Freezes | Failure::Flaps | Failure::PortUnreachable);
         if !is_silent {
             ledgers.extend(clients.drain(Library::ALL.len()..).map(Client::finish));
         } else if clients.len() == Library::ALL.len() {
