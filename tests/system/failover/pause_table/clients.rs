@@ -43,6 +43,8 @@ pub enum Settings {
 pub struct Client {
     pub library: Library,
     pub settings: Settings,
+    /// The group whose commits are measured. Only Java has one.
+    pub group: Option<String>,
     process: Child,
     progress: Arc<Mutex<Progress>>,
 }
@@ -87,8 +89,10 @@ impl Client {
         command.args([&cluster.bootstrap_servers(), &topic, &REPLICAS.len().to_string()]);
         // Tuned clients run beside the others, and their pauses last seconds.
         command.args(if settings == Settings::Tuned { ["200", "tuned"] } else { ["50", "default"] });
-        if library == Library::Java {
-            for (variable, key_type) in [("GROUP", GROUP), ("SHARE_GROUP", GROUP), ("TRANSACTIONAL_ID", TRANSACTION)] {
+        let group = (library == Library::Java).then(|| key_at(cluster, coordinator, GROUP));
+        if let Some(group) = &group {
+            command.env("GROUP", group);
+            for (variable, key_type) in [("SHARE_GROUP", GROUP), ("TRANSACTIONAL_ID", TRANSACTION)] {
                 command.env(variable, key_at(cluster, coordinator, key_type));
             }
             command.env("TRANSACTIONS_TOPIC", create_topic(cluster));
@@ -105,7 +109,7 @@ impl Client {
                 shared.lock().expect("no thread panics with the lock").record(&line, now);
             }
         });
-        Client { library, settings, process, progress }
+        Client { library, settings, group, process, progress }
     }
 
     pub fn progress(&self) -> MutexGuard<'_, Progress> {

@@ -5,6 +5,7 @@
 //! * One cluster serves all rounds of a side. The ledger of the fault tests runs beside the clients, with a light load.
 
 mod clients;
+mod large_state;
 mod progress;
 mod report;
 mod round;
@@ -12,10 +13,9 @@ mod rows;
 
 use std::time::Duration;
 
-use crate::failover::cluster::{Cluster, Layout, WITH_ACLS, ask};
+use crate::failover::cluster::{Cluster, Layout, WITH_ACLS};
 use crate::failover::nodes::Program;
 use crate::failover::{ONE_AT_A_TIME, ledger, variable};
-use crate::support::requests::{create_request, metadata_request, new_name};
 use clients::{Client, Library, Settings};
 use report::Line;
 use round::{Round, wait_until_steady};
@@ -27,8 +27,6 @@ const ROUNDS: usize = 3;
 const LIMIT_SECONDS: usize = 70;
 /// Before each failure. franz-go requests metadata at most every five seconds, which would otherwise be part of the next pause.
 const CALM: Duration = Duration::from_millis(5500);
-const MANY_PARTITIONS: i32 = 10_000;
-const PARTITIONS_PER_TOPIC: i32 = 1_000;
 
 #[test]
 fn real_clients_continue_long_before_the_session_of_a_dead_node_ends() {
@@ -132,8 +130,12 @@ fn measure_side(side: &'static str, program: Program, rows: &[&'static Row], lin
         } else if clients.len() == Library::ALL.len() {
             clients.extend(start(&mut cluster, Settings::Tuned));
         }
+        if row.failure == Failure::DiesWithManyOffsets {
+            let group = clients.iter().find_map(|client| client.group.as_deref()).expect("Java commits");
+            large_state::commit_many_offsets(&mut cluster, coordinator, group);
+        }
         if row.failure == Failure::DiesWithManyPartitions {
-            create_many_partitions(&mut cluster);
+            large_state::create_many_partitions(&mut cluster);
         }
         lines.push(Line { row, side, rounds: Vec::new() });
         measure_row(&mut cluster, &clients, coordinator, lines.last_mut().expect("a line was just added"));
@@ -153,7 +155,7 @@ fn measure_row(cluster: &mut Cluster, clients: &[Client], coordinator: u8, line:
         let plain = (1..=3).find(|id| ![active, coordinator].contains(id)).expect("there are three nodes");
         let victim = match failure {
             Failure::BrokerDies | Failure::LinkFails => plain,
-            Failure::CoordinatorDies => coordinator,
+            Failure::CoordinatorDies | Failure::DiesWithManyOffsets => coordinator,
             Failure::ControllerDies => active,
             _ => [plain, active, coordinator][number % 3],
         };
@@ -171,22 +173,8 @@ fn rounds(failure: Failure) -> usize {
     use Failure::*;
     match failure {
         BrokerDies | CoordinatorDies | ControllerDies | Restart => variable("KLAMM_TEST_ROUNDS").unwrap_or(ROUNDS),
-        Vanishes | Freezes | LinkFails | Flaps | PortUnreachable | DiesWithManyPartitions => {
+        Vanishes | Freezes | LinkFails | Flaps | PortUnreachable | DiesWithManyOffsets | DiesWithManyPartitions => {
             variable("KLAMM_TEST_LONG_ROUNDS").unwrap_or(1)
         }
     }
-}
-
-/// Creates idle partitions with three replicas.
-fn create_many_partitions(cluster: &mut Cluster) {
-    for _ in 0..MANY_PARTITIONS / PARTITIONS_PER_TOPIC {
-        let name = new_name();
-        let mut request = create_request(&name, PARTITIONS_PER_TOPIC, &[]);
-        request.topics[0].replication_factor = 3;
-        cluster.wait_until("a large topic is created", |_| {
-            ask(1, &request, 7);
-            ask(1, &metadata_request(&[&name]), 12).is_some_and(|found| found.topics[0].error_code == 0)
-        });
-    }
-    cluster.wait_until_settled();
 }

@@ -74,7 +74,9 @@ impl Round<'_> {
 
     fn inject(&self, cluster: &mut Cluster) {
         match self.failure {
-            BrokerDies | CoordinatorDies | ControllerDies | DiesWithManyPartitions => cluster.node(self.victim).kill(),
+            BrokerDies | CoordinatorDies | ControllerDies | DiesWithManyOffsets | DiesWithManyPartitions => {
+                cluster.node(self.victim).kill()
+            }
             Restart => cluster.node(self.victim).kill_and_restart(),
             Vanishes => cluster.network.cut_off(self.victim),
             Freezes => cluster.node(self.victim).signal(Signal::STOP),
@@ -96,7 +98,9 @@ impl Round<'_> {
 
     fn repair(&self, cluster: &mut Cluster) {
         match self.failure {
-            BrokerDies | CoordinatorDies | ControllerDies | DiesWithManyPartitions => cluster.node(self.victim).start(),
+            BrokerDies | CoordinatorDies | ControllerDies | DiesWithManyOffsets | DiesWithManyPartitions => {
+                cluster.node(self.victim).start()
+            }
             Restart | Flaps => {}
             Vanishes | LinkFails => cluster.network.heal(),
             Freezes => cluster.node(self.victim).signal(Signal::CONT),

@@ -11,6 +11,7 @@ pub enum Failure {
     LinkFails,
     Flaps,
     PortUnreachable,
+    DiesWithManyOffsets,
     DiesWithManyPartitions,
 }
 
@@ -20,7 +21,7 @@ pub struct Row {
     pub failure: Failure,
 }
 
-/// The row with many partitions is the last, because they stay in the cluster.
+/// The rows with many offsets and partitions are the last, because these stay in the cluster.
 pub const ROWS: &[Row] = &[
     row("failover-dies-broker", "a process dies: a plain broker", Failure::BrokerDies),
     row("failover-dies-coordinator", "a process dies: the coordinator", Failure::CoordinatorDies),
@@ -31,6 +32,7 @@ pub const ROWS: &[Row] = &[
     row("failover-network-link", "a link between two brokers fails", Failure::LinkFails),
     row("failover-network-flaps", "a node flaps", Failure::Flaps),
     row("failover-network-port", "a leader's port is unreachable", Failure::PortUnreachable),
+    row("failover-offsets", "the coordinator dies with a million offsets", Failure::DiesWithManyOffsets),
     row("failover-10000", "a process dies with 10,000 partitions", Failure::DiesWithManyPartitions),
 ];
 
