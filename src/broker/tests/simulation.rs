@@ -30,7 +30,7 @@ use network::Link;
 use plan::{Flush, Plan};
 use runner::{find_violation, seeds};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use world::{NODES, TIMEOUT};
 
 #[test]
@@ -153,6 +153,26 @@ fn an_isolated_leader_is_fenced_and_later_truncates_its_log() {
         cluster.recover().await;
         let log = Vec::from_iter(records::in_replica(&first.partition().unwrap()));
         assert!(log.starts_with(&shared) && !log.starts_with(&diverged));
+    });
+}
+
+#[test]
+fn a_controller_that_lacks_its_majority_for_a_moment_resumes_its_duties() {
+    simulate(async {
+        let mut cluster = Cluster::start(Plan::plain()).await;
+        cluster.recover().await;
+        let (active, quorum) = cluster.world.active().unwrap();
+        let followers: Vec<_> = NODES.into_iter().filter(|id| *id != active.id).collect();
+        let epoch = quorum.state().epoch;
+        cluster.kill(&followers[..1]).await;
+        sleep(TIMEOUT * 3).await;
+        cluster.freeze(followers[1]);
+        while quorum.is_active() {
+            sleep(Duration::from_millis(1)).await;
+        }
+        cluster.repair_all_but(Some(followers[0])).await;
+        timeout(TIMEOUT, quorum.wait_until_active()).await.expect("the waiting task wakes up");
+        assert_eq!(quorum.state().epoch, epoch, "the controller was not elected again");
     });
 }
 

@@ -64,6 +64,8 @@ impl Node {
                 let elected_at = *self.role.elected_at.lock();
                 if self.has_majority(members) || self.is_recent(elected_at) {
                     self.publish_leader();
+                    // The majority may have been missing for a moment since the last round, which only the waiting tasks have seen.
+                    self.role.changed.notify_waiters();
                     let _ = self.raft.trigger().heartbeat().await;
                 } else {
                     self.resign(vote).await;
