@@ -26,6 +26,8 @@ use crate::runtime::simulation::PlantedFault;
 use crate::types::BrokerId;
 use cluster::Cluster;
 use executor::simulate;
+use kafka_protocol::messages::BrokerRegistrationRequest;
+use kafka_protocol::messages::broker_registration_request::Feature;
 use network::Link;
 use plan::{Flush, Plan};
 use runner::{find_violation, seeds};
@@ -173,6 +175,35 @@ fn a_controller_that_lacks_its_majority_for_a_moment_resumes_its_duties() {
         cluster.repair_all_but(Some(followers[0])).await;
         timeout(TIMEOUT, quorum.wait_until_active()).await.expect("the waiting task wakes up");
         assert_eq!(quorum.state().epoch, epoch, "the controller was not elected again");
+    });
+}
+
+#[test]
+fn a_broker_registers_again_after_a_late_registration_of_its_previous_process() {
+    simulate(async {
+        let mut cluster = Cluster::start(Plan::plain()).await;
+        cluster.recover().await;
+        let (active, quorum) = cluster.world.active().unwrap();
+        let id = NODES.into_iter().find(|id| *id != active.id).unwrap();
+        let previous = quorum.image().brokers[&id].clone();
+        cluster.restart(id).await;
+        quorum.subscribe().wait_for(|image| image.brokers[&id].epoch != previous.epoch).await.unwrap();
+        cluster.freeze(id);
+
+        let features = previous.features.iter().map(|feature| {
+            Feature::default()
+                .with_name(feature.name.clone().into())
+                .with_min_supported_version(feature.min_level)
+                .with_max_supported_version(feature.max_level)
+        });
+        let late = BrokerRegistrationRequest::default()
+            .with_broker_id(id.0.into())
+            .with_cluster_id(quorum.image().cluster_id.to_string().into())
+            .with_incarnation_id(previous.incarnation)
+            .with_features(features.collect())
+            .with_log_dirs(previous.log_dirs.to_vec());
+        assert_eq!(active.serving().unwrap().controller.broker_registration(late).await.error_code, 0);
+        cluster.finish().await;
     });
 }
 

@@ -97,7 +97,7 @@ impl Lifecycle {
 
     /// Runs until the broker may stop, or must stop; then returns the reason.
     pub(super) async fn run(mut self) -> Option<String> {
-        let epoch = match self.register().await {
+        let mut epoch = match self.register().await {
             Ok(epoch) => epoch,
             Err(reason) => return Some(reason),
         };
@@ -133,7 +133,15 @@ impl Lifecycle {
                     }
                 }
                 Ok(Err(code)) if code == ErrorCode::StaleBrokerEpoch.code() && self.is_replaced(epoch) => {
-                    return Some(join_errors::stale_epoch_error(self.membership.node_id));
+                    if self.contact.borrow().is_some() {
+                        return Some(join_errors::stale_epoch_error(self.membership.node_id));
+                    }
+                    // Before the first heartbeat, no session protects a registration from a late request of the previous process.
+                    epoch = match self.register().await {
+                        Ok(epoch) => epoch,
+                        Err(reason) => return Some(reason),
+                    };
+                    self.epoch.send_replace(Some(epoch));
                 }
                 Ok(Err(code)) if repeated_errors.is_new(&name_of(code)) => {
                     warn!(error = name_of(code), "a controller rejected this broker's heartbeat");
