@@ -30,6 +30,8 @@ pub(super) struct Ledger {
     requested_start: Option<Offset>,
     /// The log starts of the acknowledged deletions.
     deletions: Vec<(LeaderEpoch, Offset)>,
+    /// The nodes that have opened their replica at some time.
+    pub(super) hosts: BTreeSet<BrokerId>,
     /// The acknowledged settings.
     pub(super) settings: BTreeSet<String>,
     /// The highest offset at which a command has finished.
@@ -98,6 +100,7 @@ impl Ledger {
 
     /// A leader has all records and deletions that were acknowledged up to its epoch, and tells no client of a lower high watermark.
     pub(super) fn check_partition(&mut self, id: BrokerId, partition: &Partition) {
+        self.hosts.insert(id);
         let leadership = partition.leadership();
         if !leadership.is_local {
             return;

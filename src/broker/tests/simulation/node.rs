@@ -123,6 +123,8 @@ impl Node {
         let id = self.config.node_id;
         self.world.record(format_args!("node {id} loses power"));
         self.disk.cut_power(self.world.pick(("kept", id), &[0, 0, 30, 70]));
+        // Nothing on the disk says yet that the new topic syncs each record.
+        self.may_seem_incomplete |= !self.world.ledger.lock().hosts.contains(&id);
         // Unlike a real power failure, this moves the ctime of the file, so that the folder looks like a copy.
         let topic_id = self.config.data_dir.join(format!("{TOPIC}-0/partition.metadata"));
         self.may_seem_incomplete |= topic_id.exists() && self.disk.is_torn(&topic_id);

@@ -3,7 +3,7 @@
 //! | what is repaired | within [`BOUND`] |
 //! |---|---|
 //! | two nodes that are a majority of the voters | a controller changes the metadata, and a leader acknowledges a record |
-//! | the same, but one has lost data, or has crashed during a start | the partition may instead wait for the third node, if neither of the two is eligible |
+//! | the same, but one has lost data, or has crashed during a start or before it had the topic | the partition may instead wait for the third node, if neither of the two is eligible |
 //! | all nodes | also, all are in the ISR and have equal logs |
 
 use super::clients::{self, change_metadata, produce};
