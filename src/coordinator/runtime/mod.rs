@@ -184,7 +184,7 @@ impl<S: Shard> Runtime<S> {
         let _one_at_a_time = self.hosting.lock();
         let hosted = self.partitions.hosted();
         let before = self.slots.load();
-        let mut loading = Vec::new();
+        let mut new = Vec::new();
         let mut slot = |index: usize, partition: &Arc<Partition>| {
             let leadership = partition.leadership();
             let known = before.get(index).and_then(Option::as_ref);
@@ -193,7 +193,11 @@ impl<S: Shard> Runtime<S> {
                 Some(known) if Arc::ptr_eq(&known.partition, partition) && known.epoch == leadership.epoch => {
                     Some(known.clone())
                 }
-                _ => Some(self.load(partition.clone(), leadership.epoch, &mut loading)),
+                _ => {
+                    let slot = Arc::new(Slot::new(partition.clone(), leadership.epoch));
+                    new.push(slot.clone());
+                    Some(slot)
+                }
             }
         };
         let slots = hosted.topic(S::TOPIC).map(|topic| {
@@ -204,35 +208,19 @@ impl<S: Shard> Runtime<S> {
         });
         self.slots.store(Arc::new(slots.unwrap_or_default()));
         self.slots_changed.notify_waiters();
-        loading
+        // Only now, because a load adds timers that may be due at once, and these look their slots up.
+        new.into_iter().filter(|slot| slot.is_loading.load(Ordering::Acquire)).map(|slot| self.load(slot)).collect()
     }
 
-    fn load(
-        self: &Arc<Self>,
-        partition: Arc<Partition>,
-        epoch: LeaderEpoch,
-        loading: &mut Vec<Loading<S>>,
-    ) -> Arc<Slot<S>> {
-        let positions = partition.positions();
-        let is_empty = positions.log_start == positions.log_end.offset;
-        let content = if is_empty { Content::Ready(S::default()) } else { Content::Loading };
-        let slot = Arc::new(Slot {
-            partition,
-            epoch,
-            content: DiskMutex::new(content),
-            is_loading: AtomicBool::new(!is_empty),
-        });
-        if !is_empty {
-            let runtime = self.clone();
-            let filled = slot.clone();
-            let fill = move || {
-                runtime.fill(&filled);
-                filled.is_loading.store(false, Ordering::Release);
-                runtime.slots_changed.notify_waiters();
-            };
-            loading.push((slot.clone(), tokio::task::spawn_blocking(fill)));
-        }
-        slot
+    fn load(self: &Arc<Self>, slot: Arc<Slot<S>>) -> Loading<S> {
+        let runtime = self.clone();
+        let filled = slot.clone();
+        let fill = move || {
+            runtime.fill(&filled);
+            filled.is_loading.store(false, Ordering::Release);
+            runtime.slots_changed.notify_waiters();
+        };
+        (slot, tokio::task::spawn_blocking(fill))
     }
 
     fn fill(&self, slot: &Slot<S>) {
@@ -444,11 +432,19 @@ impl<S: Shard> Runtime<S> {
     }
 }
 
-impl<S> Slot<S> {
+impl<S: Default> Slot<S> {
+    /// A slot that must be loaded, unless the log is empty.
+    fn new(partition: Arc<Partition>, epoch: LeaderEpoch) -> Slot<S> {
+        let positions = partition.positions();
+        let is_empty = positions.log_start == positions.log_end.offset;
+        let content = if is_empty { Content::Ready(S::default()) } else { Content::Loading };
+        Slot { partition, epoch, content: DiskMutex::new(content), is_loading: AtomicBool::new(!is_empty) }
+    }
+
     /// Whether this broker still leads the partition in the epoch in which it loaded the shard.
     pub(super) fn is_current(&self) -> bool {
         let leadership = self.partition.leadership();
-        leadership.is_local && leadership.epoch == self.epoch
+        leadership.is_local && leadership.epoch == self.epoch && !self.partition.is_replaced()
     }
 
     /// Locks the shard, unless another broker coordinates by now, or the holder of the lock is stuck in an append.

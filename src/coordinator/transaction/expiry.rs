@@ -6,8 +6,12 @@ use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::timers::Wake;
 use std::sync::Arc;
-use tokio::time::sleep;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 use tracing::info;
+
+/// The pause after an abort could not be appended, for example for lack of replicas.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl TransactionCoordinator {
     /// Aborts transactions that have not ended within their timeouts. Never returns.
@@ -21,9 +25,14 @@ impl TransactionCoordinator {
                 let is_fenced = fenced.is_some();
                 Ok::<_, TransactionError>(result(&id, fenced, is_fenced))
             });
-            if let Ok(Done { value: true, end }) = expired {
-                info!(transactional_id = %id, "transaction timed out; aborting it");
-                tokio::spawn(self.clone().complete_when_replicated(id, slot, end));
+            match expired {
+                Ok(Done { value: true, end }) => {
+                    info!(transactional_id = %id, "transaction timed out; aborting it");
+                    tokio::spawn(self.clone().complete_when_replicated(id, slot, end));
+                }
+                // A deadline is reported only once.
+                Err(_) if slot.is_current() => self.runtime.timers.add(Instant::now() + RETRY_PAUSE, id),
+                Ok(_) | Err(_) => {}
             }
         }
     }

@@ -3,6 +3,7 @@
 //! Invariant: each decision has one task in each epoch of the coordinator, which ends with the transaction or with that epoch. The marker
 //! of a second task could arrive after the first one has completed the transaction, and end the producer's next one.
 
+use super::other_brokers::Leaders;
 use super::shard::Transactions;
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, result};
 use crate::coordinator::runtime::Slot;
@@ -13,7 +14,7 @@ use crate::partition::{Acks, LookupError, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{LeaderEpoch, Offset, TopicPartition, TransactionalId};
 use futures_util::future::join_all;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -49,10 +50,13 @@ impl TransactionCoordinator {
         let mut retries = Retries::new(self.runtime.partitions());
         // The transaction of the last attempt, and the partitions that still lack its marker.
         let mut attempted: Option<(Transaction, BTreeSet<TopicPartition>)> = None;
-        while slot.is_current()
-            && let Ok(Some(transaction)) = slot.read(|shard, _| shard.get(id).cloned())
-            && let Some(end) = transaction.state.ending()
-        {
+        while slot.is_current() {
+            let Ok(known) = slot.read(|shard, _| shard.get(id).cloned()) else {
+                sleep(STUCK_PAUSE).await;
+                continue;
+            };
+            let Some(transaction) = known else { return };
+            let Some(end) = transaction.state.ending() else { return };
             let marker = marker(&transaction, end, slot.epoch);
             let same = attempted.take().filter(|(before, _)| *before == transaction);
             let mut missing = same.map_or_else(|| transaction.partitions.clone(), |(_, missing)| missing);
@@ -86,14 +90,12 @@ impl TransactionCoordinator {
         marker: &EndMarker,
         retries: &Retries,
     ) -> Result<(), String> {
-        let others = self.led_by_others(missing.iter().cloned())?;
-        let elsewhere: HashSet<&TopicPartition> = others.values().flatten().collect();
-        let here = missing.iter().filter(|partition| !elsewhere.contains(partition));
+        let Leaders { here, others, leaderless } = self.find_leaders(missing);
         let appended: Vec<_> =
-            here.map(|partition| (partition.clone(), self.append_marker(partition, marker))).collect();
+            here.iter().map(|partition| (partition.clone(), self.append_marker(partition, marker))).collect();
         let sent = others.iter().map(|(broker, partitions)| self.send_marker(*broker, partitions, marker, retries));
         let sent = join_all(sent).await;
-        let mut result = Ok(());
+        let mut result = leaderless.first().map_or(Ok(()), |partition| Err(format!("{partition} has no leader")));
         let mut finish = |partitions: &[TopicPartition], written: Result<(), String>| match written {
             Ok(()) => partitions.iter().for_each(|partition| _ = missing.remove(partition)),
             Err(error) => result = Err(error),

@@ -11,31 +11,41 @@ use crate::coordinator::runtime::retries::Retries;
 use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
+use crate::wire::messages::WriteTxnMarkersRequest;
+use crate::wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::error::ParseResponseErrorCode;
-use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
-use kafka_protocol::messages::{self, WriteTxnMarkersRequest};
-use std::collections::BTreeMap;
+use kafka_protocol::messages;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The `transaction.version` that makes a leader refuse a marker in the epoch of an open transaction (KIP-1228).
+const NEEDS_NEW_EPOCH: i8 = 2;
+
+/// The partitions of a transaction, by the destination of their markers.
+#[derive(Default)]
+pub(super) struct Leaders {
+    /// Those that this broker leads, or that have been deleted.
+    pub(super) here: Vec<TopicPartition>,
+    pub(super) others: BTreeMap<BrokerId, Vec<TopicPartition>>,
+    pub(super) leaderless: Vec<TopicPartition>,
+}
 
 impl TransactionCoordinator {
-    /// The partitions of a transaction that other brokers lead, by leader. This broker leads the rest, or they have been deleted.
-    ///
-    /// # Errors
-    /// A partition has no leader now.
-    pub(super) fn led_by_others(
-        &self,
-        partitions: impl IntoIterator<Item = TopicPartition>,
-    ) -> Result<BTreeMap<BrokerId, Vec<TopicPartition>>, String> {
-        let mut others: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
+    /// Sorts the partitions of a transaction by their leaders.
+    pub(super) fn find_leaders(&self, partitions: &BTreeSet<TopicPartition>) -> Leaders {
+        let mut leaders = Leaders::default();
         let image = self.groups.images.load();
         for partition in partitions {
-            let topic = image.topic(partition.topic.as_str());
-            let Some(known) = topic.and_then(|topic| topic.partition(partition.partition)) else { continue };
-            let leader = known.leader.ok_or_else(|| format!("{partition} has no leader"))?;
-            if self.router.is_remote(Destination::Broker(leader.0)) {
-                others.entry(leader).or_default().push(partition);
-            }
+            let known = image.topic(partition.topic.as_str()).and_then(|topic| topic.partition(partition.partition));
+            let list = match known.map(|known| known.leader) {
+                Some(None) => &mut leaders.leaderless,
+                Some(Some(leader)) if self.router.is_remote(Destination::Broker(leader.0)) => {
+                    leaders.others.entry(leader).or_default()
+                }
+                Some(Some(_)) | None => &mut leaders.here,
+            };
+            list.push(partition.clone());
         }
-        Ok(others)
+        leaders
     }
 
     /// Asks another broker to write a marker to partitions that it leads.
@@ -54,6 +64,7 @@ impl TransactionCoordinator {
             .with_producer_epoch(marker.producer_epoch.0)
             .with_transaction_result(marker.end == TransactionEnd::Commit)
             .with_coordinator_epoch(marker.coordinator_epoch)
+            .with_transaction_version(if marker.needs_new_epoch { NEEDS_NEW_EPOCH } else { 0 })
             .with_topics(topics.collect());
         let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
         // While the broker leads one of the partitions, a marker that it writes late could end the producer's next transaction.

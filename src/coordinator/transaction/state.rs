@@ -189,6 +189,7 @@ pub(super) fn begin(
             id,
         )));
     };
+    expected.map_or(Ok(()), |expected| known.check_not_next(expected))?;
     let producer = known.producer;
     let is_successor = |expected: &ProducerIdAndEpoch| {
         expected.id == producer.id || expected.id == known.previous_id && is_exhausted(expected.epoch)
@@ -232,7 +233,14 @@ impl Transaction {
         (!is_open).then(|| Transaction { producer: self.producer.at(FENCE_EPOCH.0), ..self.clone() })
     }
 
+    /// The response to EndTxn can give a producer its next id before the transaction is complete (KAFKA-18660). It must wait for that.
+    fn check_not_next(&self, producer: ProducerIdAndEpoch) -> Result<(), TransactionError> {
+        let is_next = self.next_id != ProducerId::NONE && self.next_id == producer.id;
+        if is_next { Err(TransactionError::Concurrent) } else { Ok(()) }
+    }
+
     fn check_producer(&self, producer: ProducerIdAndEpoch) -> Result<(), TransactionError> {
+        self.check_not_next(producer)?;
         if self.producer.id != producer.id {
             return Err(TransactionError::InvalidProducerIdMapping);
         }
@@ -327,6 +335,7 @@ impl Transaction {
         new_id: Option<ProducerId>,
         now: TimestampMs,
     ) -> Result<EndOutcome, TransactionError> {
+        self.check_not_next(producer)?;
         let current = self.producer.epoch;
         let is_new_id =
             self.previous_id == producer.id && producer.epoch.0 == i16::MAX - 1 && current == ProducerEpoch(0);

@@ -19,6 +19,7 @@ mod requests_of_nodes;
 mod secured;
 mod settings;
 mod several;
+mod transactions;
 
 use std::process::Command;
 use std::time::Duration;

@@ -194,3 +194,17 @@ fn exhausted_epochs_give_the_next_transaction_another_producer_id() {
     assert_eq!(done.producer, producer(9, 0));
     assert_eq!(end(&done, None), Ok(EndOutcome::Already(producer(9, 0))), "the response was lost");
 }
+
+#[test]
+fn a_producer_with_its_next_id_waits_until_its_transaction_is_complete() {
+    let last = producer(7, i16::MAX - 1);
+    let open = Transaction { producer: last, ..ongoing(TransactionProtocol::V2) };
+    let ending = prepared(&open, last, TransactionEnd::Commit, TransactionProtocol::V2);
+    let next = producer(9, 0);
+    let errors = [
+        ending.with_partitions(next, &[partition(0)], TransactionProtocol::V2, NOW).err(),
+        ending.ended(next, TransactionEnd::Abort, TransactionProtocol::V2, None, NOW).err(),
+        begin(Some(&ending), MINUTE, Some(next), None, NOW).err(),
+    ];
+    assert_eq!(errors, [Some(TransactionError::Concurrent); 3]);
+}
