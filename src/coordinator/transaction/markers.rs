@@ -60,7 +60,7 @@ impl TransactionCoordinator {
             let marker = marker(&transaction, end, slot.epoch);
             let same = attempted.take().filter(|(before, _)| *before == transaction);
             let mut missing = same.map_or_else(|| transaction.partitions.clone(), |(_, missing)| missing);
-            match self.write_markers(&mut missing, &marker, &retries).await {
+            match self.write_markers(&mut missing, &marker, slot, &retries).await {
                 Ok(()) if self.append_completion(id, slot).is_ok() => return,
                 Ok(()) => {}
                 Err(error) if is_first => {
@@ -88,13 +88,16 @@ impl TransactionCoordinator {
         &self,
         missing: &mut BTreeSet<TopicPartition>,
         marker: &EndMarker,
+        slot: &Slot<Transactions>,
         retries: &Retries,
     ) -> Result<(), String> {
         let Leaders { here, others, leaderless } = self.find_leaders(missing);
         let appended: Vec<_> =
             here.iter().map(|partition| (partition.clone(), self.append_marker(partition, marker))).collect();
         let sent = others.iter().map(|(broker, partitions)| self.send_marker(*broker, partitions, marker, retries));
-        let sent = join_all(sent).await;
+        // Dropping a request resets its connection, so that the marker cannot arrive after those of the next coordinator.
+        let sent = retries.unless_moved(|| !slot.is_current(), join_all(sent)).await;
+        let sent = sent.ok_or("this broker is no longer the coordinator")?;
         let mut result = leaderless.first().map_or(Ok(()), |partition| Err(format!("{partition} has no leader")));
         let mut finish = |partitions: &[TopicPartition], written: Result<(), String>| match written {
             Ok(()) => partitions.iter().for_each(|partition| _ = missing.remove(partition)),
